@@ -201,7 +201,7 @@ func (k *checkout) sendBegin(ctx context.Context) error {
 }
 
 func (k *checkout) openTx(commit string) *poolTx {
-	k.tx = &poolTx{checkout: k, commitSQL: commit, pgxFields: k.session.cluster.config.pgxFields}
+	k.tx = &poolTx{checkout: k, commitSQL: commit}
 	k.tx.root, k.reader.Lent = k.tx, &k.tx.connExposed
 	return k.tx
 }
@@ -295,12 +295,12 @@ func (a access) sendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
 		return pgx.FailedBatchResults(b, a.err)
 	}
 	queued, sent := b.QueuedQueries, native.Sent{ResolvedTag: pgconn.NewCommandTag(TagResolved)}
-	opts, err := a.session.cluster.config.pgxFields.TxOptions(b)
+	opts, begins, err := a.session.cluster.config.pgxFields.TxOptions(b)
 	if err != nil {
 		return pgx.FailedBatchResults(b, notSent(err))
 	}
-	if opts != nil && len(queued) > 0 {
-		if err := a.begin(ctx, opts); err != nil {
+	if begins && len(queued) > 0 {
+		if err := a.begin(ctx, &opts); err != nil {
 			return pgx.FailedBatchResults(b, err)
 		}
 		queued, sent.Tx, a.tx.begunByBatch = queued[1:], a.tx, true

@@ -134,7 +134,7 @@ func (c *Cluster) topologyConfig() topology.Config {
 			WrapTracer: c.wrapTracer,
 		},
 		Attach: func(conn *topology.Conn) topology.Attachment {
-			return exchange.Attach(conn, &c.fence.Fence, c.config.pgxFields)
+			return exchange.Attach(conn, &c.fence.Fence)
 		},
 		Mismatch: func(m topology.Mismatch) error { return (*IdentityError)(&m) },
 	}

@@ -189,11 +189,7 @@ func (c Config) resolve() (Config, []string, error) {
 		if n.Conn == nil {
 			return c, nil, errors.New("anywriter: Config.Nodes has an entry without Conn")
 		}
-		chain, ok := c.pgxFields.ClientCertificates(&n.Conn.Config)
-		if !ok {
-			chain = dsn.ReadClientCertificates(n.toDSN())
-		}
-		c.Nodes[i] = nodeFromDSN(dsn.Presenting(n.toDSN(), chain))
+		c.Nodes[i] = nodeFromDSN(dsn.Presenting(n.toDSN(), dsn.ReadClientCertificates(n.toDSN())))
 	}
 	if c.parsed != nil {
 		base.MinIdle = c.Settings.MinIdle // here zero is a value, and not "unset"

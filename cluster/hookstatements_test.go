@@ -79,18 +79,16 @@ func prepareAnswer(c *cluster.Config) {
 func TestResetKeepsSessionWithLoginHook(t *testing.T) {
 	for name, setup := range sessionSetups {
 		t.Run(name, func(t *testing.T) {
-			for _, hide := range []func(*cluster.Config){func(*cluster.Config) {}, cluster.HidePgxFields} {
-				p := openOurPool(t, drivertest.SharedDSN(t), hide, prepareAnswer, setup.install)
-				defer p.close()
-				pid := scanned[int](t, p, backendPID)
-				for _, request := range []string{
-					"set work_mem = '2MB'", "set work_mem = '3MB'", "deallocate all", "listen other", "discard all",
-					"prepare other as select 1", "create temp table other ()", "discard plans", "reset all",
-				} {
-					mustExec(t, p, request)
-					require.Equal(t, 42, scanned[int](t, p, setup.check), request)
-					require.Equal(t, pid, scanned[int](t, p, backendPID), request)
-				}
+			p := openOurPool(t, drivertest.SharedDSN(t), prepareAnswer, setup.install)
+			defer p.close()
+			pid := scanned[int](t, p, backendPID)
+			for _, request := range []string{
+				"set work_mem = '2MB'", "set work_mem = '3MB'", "deallocate all", "listen other", "discard all",
+				"prepare other as select 1", "create temp table other ()", "discard plans", "reset all",
+			} {
+				mustExec(t, p, request)
+				require.Equal(t, 42, scanned[int](t, p, setup.check), request)
+				require.Equal(t, pid, scanned[int](t, p, backendPID), request)
 			}
 		})
 	}

@@ -16,11 +16,10 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
-	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
-// TestEveryPgxFieldMissing runs the driver as with a version of pgx that has none of the
-// unexported fields that the driver uses.
+// TestEveryPgxFieldMissing runs the driver as with a version of pgx that lacks the unexported
+// field that the driver reads.
 func TestEveryPgxFieldMissing(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
@@ -43,7 +42,6 @@ func TestEveryPgxFieldMissing(t *testing.T) {
 		p := openOurPool(t, server.DSN(), cluster.HidePgxFields)
 		defer p.close()
 		tx := txCases()
-		tx["large objects"] = largeObjectsAreRefused
 		tx["Batch.BeginTx on the pool"] = func(t *testing.T, p *anyPool) { batchTxIsRefused(t, p) }
 		tx["Batch.BeginTx on a connection"] = func(t *testing.T, p *anyPool) {
 			p.withConn(t, func(c poolConn) { batchTxIsRefused(t, c) })
@@ -71,24 +69,12 @@ func TestEveryPgxFieldMissing(t *testing.T) {
 			_, err := c.Conn().Prepare(t.Context(), "select 3", "select 4")
 			require.NoError(t, err)
 			require.Equal(t, 4, scanned[int](t, c, "select 3"))
+			require.NoError(t, c.Conn().Deallocate(t.Context(), "select 3"))
+			require.Equal(t, 3, scanned[int](t, c, "select 3"))
 		})
 		require.Equal(t, 3, scanned[int](t, p, "select 3"), "the reset drops the names of a checkout")
 		require.Equal(t, 2, scanned[int](t, p, name))
 	})
-}
-
-func largeObjectsAreRefused(t *testing.T, p *anyPool) {
-	ctx, tx := t.Context(), begin(t, p)
-	mustExec(t, tx, insertItem, 1)
-	objects := tx.LargeObjects()
-	_, createErr := objects.Create(ctx, 0)
-	_, openErr := objects.Open(ctx, 1, pgx.LargeObjectModeRead)
-	for _, err := range []error{createErr, openErr, objects.Unlink(ctx, 1)} {
-		requireSQLState(t, err, sqlstate.FeatureNotSupported)
-		require.ErrorContains(t, err, "Tx.LargeObjects is not supported with this version of pgx")
-	}
-	require.NoError(t, tx.Commit(ctx))
-	requireItems(t, p, 1)
 }
 
 func batchTxIsRefused(t *testing.T, q querier) {
@@ -103,13 +89,16 @@ func batchTxIsRefused(t *testing.T, q querier) {
 	requireItems(t, q)
 }
 
-// Without pgx's certificate loaders, SetNodes still replaces a node's connections if, and only
-// if, its client certificate has changed.
-func TestSetNodesWithoutPgxCertificateLoaders(t *testing.T) {
-	for name, byPgx := range map[string]bool{"data source name": false, "pgx.ParseConfig": true} {
+// SetNodes replaces a node's connections if, and only if, its client certificate has changed.
+func TestSetNodesComparesClientCertificates(t *testing.T) {
+	for name, c := range map[string]struct {
+		sslmode string
+		byPgx   bool
+	}{"data source name": {"prefer", false}, "pgx.ParseConfig": {"prefer", true}, "without TLS": {"disable", false}} {
 		t.Run(name, func(t *testing.T) {
+			sslmode, byPgx := c.sslmode, c.byPgx
 			cert, key := drivertest.Certificate(t, "first")
-			dsn := strings.Replace(drivertest.SharedDSN(t), "sslmode=disable", "sslmode=prefer", 1) + "&sslcert=" + cert + "&sslkey=" + key
+			dsn := strings.Replace(drivertest.SharedDSN(t), "sslmode=disable", "sslmode="+sslmode, 1) + "&sslcert=" + cert + "&sslkey=" + key
 			newConfig := func() cluster.Config {
 				config := cluster.Config{DSNs: []string{dsn}}
 				if byPgx {
@@ -118,7 +107,6 @@ func TestSetNodesWithoutPgxCertificateLoaders(t *testing.T) {
 					config = cluster.Config{Nodes: []cluster.NodeConfig{{Name: drivertest.Shared(t).Addr(), Conn: conn}}}
 				}
 				config.Settings.AcquireTimeout = time.Minute
-				cluster.HidePgxFields(&config)
 				return config
 			}
 			c, err := cluster.Open(t.Context(), newConfig())
@@ -134,7 +122,7 @@ func TestSetNodesWithoutPgxCertificateLoaders(t *testing.T) {
 			require.NoError(t, os.Rename(nextCert, cert))
 			require.NoError(t, os.Rename(nextKey, key))
 			require.NoError(t, c.SetNodes(t.Context(), newConfig()))
-			require.True(t, replaced.Load())
+			require.Equal(t, sslmode != "disable", replaced.Load())
 		})
 	}
 }

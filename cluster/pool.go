@@ -8,7 +8,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
-	"github.com/anywriter/anywriter/cluster/internal/wire/pgxfield"
 	"github.com/anywriter/anywriter/cluster/internal/wire/stubconn"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -266,8 +265,6 @@ type poolTx struct {
 	begunByBatch bool
 	// connExposed is set once the application has called Rows.Conn.
 	connExposed bool
-	// pgxFields is set in the root. LargeObjects needs it after the transaction's end too.
-	pgxFields *pgxfield.Fields
 }
 
 func (t *poolTx) closed() bool { return t.checkout == nil || t.root.checkout == nil }
@@ -386,7 +383,7 @@ func (t *poolTx) Prepare(ctx context.Context, name, sql string) (*pgconn.Stateme
 }
 
 // LargeObjects implements pgx.Tx.
-func (t *poolTx) LargeObjects() pgx.LargeObjects { return t.root.pgxFields.LargeObjects(t) }
+func (t *poolTx) LargeObjects() pgx.LargeObjects { return stubconn.LargeObjects(t) }
 
 // Conn returns the server connection after BEGIN; see Conn.Conn.
 func (t *poolTx) Conn() *pgx.Conn {

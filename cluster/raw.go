@@ -23,7 +23,6 @@ import (
 
 // wrapTracer adds the driver's tracers and frontend to the configuration of a new connection.
 func (c *Cluster) wrapTracer(config *pgx.ConnConfig) {
-	c.config.pgxFields.TrackStatements(config)
 	exchange.Configure(config, func(ctx context.Context) error { return effectsOf(ctx).beforeCommit() })
 }
 

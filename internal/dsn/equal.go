@@ -29,8 +29,11 @@ func Presenting(n Node, certificates [][]byte) Node {
 
 // ReadClientCertificates returns the certificates in the file that the node's data source name,
 // its service or the environment gives as sslcert, or else in libpq's default file. It returns
-// nil if the file can't be read.
+// nil if the file can't be read, or if the node doesn't use TLS.
 func ReadClientCertificates(n Node) (chain [][]byte) {
+	if len(tlsConfigs(n.Conn)) == 0 {
+		return nil
+	}
 	file := n.captured.certFile
 	if file == "" { // the application may have made the node with pgx.ParseConfig
 		written, _ := read(n.Conn.ConnString()) // pgx has accepted it

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
-	"github.com/anywriter/anywriter/cluster/internal/wire/pgxfield"
+	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -18,6 +18,7 @@ import (
 //
 // No tracer sees the calls of a *pgconn.PgConn.
 func Configure(config *pgx.ConnConfig, beforeCommit func(context.Context) error) {
+	prepared.TrackNames(config)
 	config.Tracer = &rawTracer{Forwarder: trace.NewForwarder(config.Tracer), beforeCommit: beforeCommit, bundle: bundle.New(&config.Config)}
 }
 
@@ -30,8 +31,8 @@ type rawTracer struct {
 	bundle *bundle.Bundle
 	// conn is the connection, and doesn't change after Attach. The application may open other
 	// connections with a copy of the configuration, whose calls must not use the fields below.
-	conn      *pgx.Conn
-	pgxFields *pgxfield.Fields
+	conn  *pgx.Conn
+	names *prepared.Names
 
 	// active is false while the calls are those of the driver or of a login hook.
 	active bool
@@ -73,7 +74,7 @@ func (t *rawTracer) end(conn *pgx.Conn) {
 
 // classify classifies a text, or the prepared statement that it names.
 func (t *rawTracer) classify(conn *pgx.Conn, sql string) stmtclass.Info {
-	if text, isName := t.pgxFields.PreparedSQL(conn, sql); isName {
+	if text, isName := t.names.SQL(sql); isName {
 		sql = text
 	}
 	info := stmtclass.Classify(sql)

@@ -17,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
 	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
-	"github.com/anywriter/anywriter/cluster/internal/wire/pgxfield"
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
 	"github.com/anywriter/anywriter/internal/sqlstate"
@@ -41,12 +40,11 @@ type ServerConn struct {
 	// LastError is the latest error that the server has sent.
 	LastError *pgconn.PgError
 
-	fence     *commitfence.Fence
-	pgxFields *pgxfield.Fields
-	tracer    trace.Tracer
-	raw       *rawTracer
-	encoder   pgx.ExtendedQueryBuilder
-	bundle    *bundle.Bundle
+	fence   *commitfence.Fence
+	tracer  trace.Tracer
+	raw     *rawTracer
+	encoder pgx.ExtendedQueryBuilder
+	bundle  *bundle.Bundle
 
 	// lastErrorInDoubt is set if LastError has followed the warning 08007.
 	lastErrorInDoubt bool
@@ -67,15 +65,15 @@ type ServerConn struct {
 
 // Attach returns the ServerConn of a new connection, for topology.Config. The connection's
 // configuration must have been passed to Configure last.
-func Attach(conn *topology.Conn, f *commitfence.Fence, fields *pgxfield.Fields) *ServerConn {
+func Attach(conn *topology.Conn, f *commitfence.Fence) *ServerConn {
 	config := conn.Node.ConnConfig()
 	stmts := prepared.NewCache(config.StatementCacheCapacity)
 	raw := conn.Pgx.Config().Tracer.(*rawTracer)
-	raw.conn, raw.pgxFields = conn.Pgx, fields
+	raw.conn, raw.names = conn.Pgx, prepared.NamesOf(conn.Pgx)
 	raw.bundle.Attach(conn.PG)
 	return &ServerConn{
 		Conn: conn, Stmts: stmts, Preparer: prepared.New(conn.PG, stmts), Causal: causal.NewServer(conn),
-		fence: f, pgxFields: fields, tracer: trace.New(config.Tracer), bundle: raw.bundle,
+		fence: f, tracer: trace.New(config.Tracer), bundle: raw.bundle,
 		raw: raw,
 	}
 }
@@ -189,7 +187,7 @@ func (sc *ServerConn) preparedSQL(name string) (string, bool) {
 	if sql, ok := sc.names[name]; ok {
 		return sql, true
 	}
-	return sc.pgxFields.PreparedSQL(sc.Pgx, name)
+	return sc.raw.names.SQL(name)
 }
 
 // Reset returns these errors to have the pool replace the connection.
@@ -272,7 +270,8 @@ func (sc *ServerConn) resetStatements(ctx context.Context) error {
 func (sc *ServerConn) deallocateAll(ctx context.Context) error {
 	sc.Prepared = false
 	sc.Stmts.Clear()
-	return sc.pgxFields.DeallocateAll(ctx, sc.Pgx)
+	sc.raw.names.Clear()
+	return sc.Pgx.DeallocateAll(ctx)
 }
 
 // deallocateHookStatements removes the statements that a login hook has prepared by SQL or by
@@ -303,8 +302,8 @@ func (sc *ServerConn) deallocateHookStatements(ctx context.Context) error {
 func (sc *ServerConn) isTrackedByPgx(name string) bool {
 	// The server truncates longer names, so pgx may know this one by another name.
 	const maxNameBytes = 63
-	_, ok := sc.pgxFields.PreparedSQL(sc.Pgx, name)
-	return ok || pgxfield.IsGeneratedName(name) || len(name) >= maxNameBytes
+	_, ok := sc.raw.names.SQL(name)
+	return ok || prepared.IsGeneratedName(name) || len(name) >= maxNameBytes
 }
 
 // dropNotifications discards the notifications that pgx has buffered for the previous user.

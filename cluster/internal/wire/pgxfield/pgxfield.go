@@ -1,81 +1,62 @@
 package pgxfield
 
 import (
-	"crypto/tls"
-	"fmt"
+	"errors"
 	"reflect"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // testedVersion is the version of pgx in go.mod.
 const testedVersion = "v5.13.0"
 
+var errBatchTx = errors.New("Batch.BeginTx is not supported with this version of pgx: " +
+	"send the batch in a transaction from Begin or RunTx, upgrade anywriter, or use github.com/jackc/pgx/v5 " + testedVersion)
+
 // Fields locates the unexported fields of pgx. In the zero value all of them are missing.
 // It is immutable, and so safe for concurrent use.
 type Fields struct {
-	statements         field[pgx.Conn, map[string]*pgconn.StatementDescription]
-	txOptions          field[pgx.Batch, *pgx.TxOptions]
-	largeObjectsTx     field[pgx.LargeObjects, pgx.Tx]
-	certificateLoaders field[pgconn.Config, map[*tls.Config]certificateLoader]
+	// txOptions is the index of pgx.Batch.txOptions, or nil. SendBatch needs the field to support
+	// Batch.BeginTx: a Batch has no accessor for the options, and its queries lack CommitQuery.
+	// If pgx renames or retypes the field, SendBatch refuses a batch with BeginTx, with the outcome
+	// NotSent. Other batches still work.
+	txOptions []int
 }
-
-// certificateLoader reads a client certificate from its files.
-type certificateLoader = func(*tls.CertificateRequestInfo) (*tls.Certificate, error)
 
 // Find returns the fields of the version of pgx that the program is built with.
 func Find() *Fields {
-	f := new(Fields)
-	f.statements.find("preparedStatements")
-	f.txOptions.find("txOptions")
-	f.largeObjectsTx.find("tx")
-	f.certificateLoaders.find("clientCertificateLoaders")
-	return f
+	return &Fields{txOptions: find[pgx.Batch, *pgx.TxOptions]("txOptions")}
 }
 
-// field is an unexported field of type F in the struct S. The zero value is a missing field.
-type field[S, F any] struct {
-	found bool
-	index int
-}
-
-// find looks the field up. A field of another type, or in an embedded struct, is missing.
-func (f *field[S, F]) find(name string) {
-	owner := reflect.TypeFor[S]()
-	if owner.Kind() != reflect.Struct {
-		return
+// find returns the index of a field of type F in the struct S. It returns nil for a field of
+// another type, or in an embedded struct.
+func find[S, F any](name string) []int {
+	if field, ok := reflect.TypeFor[S]().FieldByName(name); ok && len(field.Index) == 1 && field.Type == reflect.TypeFor[F]() {
+		return field.Index
 	}
-	if sf, ok := owner.FieldByName(name); ok && len(sf.Index) == 1 && sf.Type == reflect.TypeFor[F]() {
-		f.found, f.index = true, sf.Index[0]
-	}
+	return nil
 }
 
-// in returns the address of the field in s, or nil if the field is missing.
-func (f field[S, F]) in(s *S) *F {
-	if !f.found {
-		return nil
-	}
-	return (*F)(reflect.ValueOf(s).Elem().Field(f.index).Addr().UnsafePointer())
-}
-
-// unsupported returns the message for a feature whose field is missing.
-func unsupported(feature, alternative string) string {
-	return fmt.Sprintf("%s is not supported with this version of pgx: %s, upgrade anywriter, or use github.com/jackc/pgx/v5 %s",
-		feature, alternative, testedVersion)
-}
-
-// ClientCertificates returns the current contents of the file that sslcert names, or nil if
-// there is no such file or it can't be read. ok is false if the field is missing.
-func (f *Fields) ClientCertificates(config *pgconn.Config) (chain [][]byte, ok bool) {
-	loaders := f.certificateLoaders.in(config)
-	if loaders == nil {
-		return nil, false
-	}
-	for _, load := range *loaders { // all loaders of a configuration read the same files
-		if certificate, err := load(nil); err == nil {
-			return certificate.Certificate, true
+// TxOptions returns the argument of b.BeginTx, and whether BeginTx was called. It returns an
+// error if BeginTx was called and the field is missing.
+func (f *Fields) TxOptions(b *pgx.Batch) (options pgx.TxOptions, begins bool, err error) {
+	if f.txOptions == nil {
+		if pgx.FailedBatchResults(b, errBatchTx).Tx() != nil {
+			return options, true, errBatchTx
 		}
+		return options, false, nil
 	}
-	return nil, true
+	field := reflect.ValueOf(b).Elem().FieldByIndex(f.txOptions)
+	if field.IsNil() {
+		return options, false, nil
+	}
+	// Package reflect copies a string from an unexported field, but not a struct.
+	text := func(name string) string { return field.Elem().FieldByName(name).String() }
+	return pgx.TxOptions{
+		IsoLevel:       pgx.TxIsoLevel(text("IsoLevel")),
+		AccessMode:     pgx.TxAccessMode(text("AccessMode")),
+		DeferrableMode: pgx.TxDeferrableMode(text("DeferrableMode")),
+		BeginQuery:     text("BeginQuery"),
+		CommitQuery:    text("CommitQuery"),
+	}, true, nil
 }

@@ -1,4 +1,5 @@
 // Package stubconn makes pgx connections that have no server, for methods of pgx's interfaces
-// that must return a concrete type and can't return an error. pgx creates a connection only
-// by a login, so the responses come from memory. It starts no goroutine. Open stubconn.go.
+// that must return a concrete type of pgx: a closed Conn, and LargeObjects (largeobjects.go).
+// pgx creates a connection only by a login, so the responses come from memory. No goroutine
+// outlives a call. Open stubconn.go first.
 package stubconn

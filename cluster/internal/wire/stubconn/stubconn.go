@@ -2,88 +2,75 @@ package stubconn
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"io"
 	"net"
-	"os"
-	"sync"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
-// Closed returns a closed connection. It returns nil if pgx rejects the PG… environment variables.
+// settings override the PG… environment variables that could fail a login.
+const settings = "host=localhost port=5432 user=stub password=stub sslmode=disable sslnegotiation=postgres sslrootcert='' " +
+	"sslcertmode=disable channel_binding=disable require_auth=none target_session_attrs=any connect_timeout=0 " +
+	"min_protocol_version=3.0 max_protocol_version=3.0 default_query_exec_mode=exec"
+
+// Closed returns a closed connection. It returns nil if PGSERVICE names a service that can't be read.
 func Closed() *pgx.Conn {
-	conn, err := connect(newSocket())
+	conn, err := new(server).connect(nil)
 	if err != nil {
 		return nil
 	}
-	_ = conn.Close(context.Background()) // the socket can't fail
+	_ = conn.Close(context.Background()) // nothing is written
 	return conn
 }
 
-// FailingTx returns a transaction in which every statement fails with a *pgconn.PgError that
-// has the code and the message. It needn't be ended.
-func FailingTx(code, message string) (pgx.Tx, error) {
-	s := newSocket()
-	conn, err := connect(s)
-	if err != nil {
-		return nil, err
-	}
-	ready := &pgproto3.ReadyForQuery{TxStatus: 'T'}
-	s.response = encode(&pgproto3.CommandComplete{CommandTag: []byte("BEGIN")}, ready)
-	tx, err := conn.Begin(context.Background())
-	s.response = encode(&pgproto3.ErrorResponse{Severity: "ERROR", Code: code, Message: message}, ready)
-	return tx, err
+// server is the other end of a connection. It ignores what pgx sends, and returns the response
+// that was set last.
+type server struct {
+	response bytes.Reader
+	// err is the error of a read after the response.
+	err error
 }
 
-// connect logs in over s. The connection sends each statement in one write.
-func connect(s *socket) (*pgx.Conn, error) {
-	config, err := pgx.ParseConfig("host=localhost port=5432 sslmode=disable sslnegotiation=postgres sslrootcert='' " +
-		"channel_binding=disable require_auth=none target_session_attrs=any connect_timeout=0 default_query_exec_mode=exec")
+// connect logs in. tracer may be nil.
+func (s *server) connect(tracer pgx.QueryTracer) (*pgx.Conn, error) {
+	config, err := pgx.ParseConfig(settings)
 	if err != nil {
 		return nil, err
 	}
+	config.Tracer = tracer
 	config.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
-	config.DialFunc = func(context.Context, string, string) (net.Conn, error) { return s, nil }
+	config.DialFunc = func(context.Context, string, string) (net.Conn, error) {
+		unused, _ := net.Pipe()
+		return unused, unused.Close()
+	}
+	// pgconn may read its net.Conn in the background, so the responses bypass that.
+	config.BuildFrontend = func(io.Reader, io.Writer) *pgproto3.Frontend { return pgproto3.NewFrontend(s, io.Discard) }
+	s.respond(&pgproto3.AuthenticationOk{}, &pgproto3.ReadyForQuery{TxStatus: 'I'})
 	return pgx.ConnectConfig(context.Background(), config)
 }
 
-func encode(messages ...pgproto3.BackendMessage) (buf []byte) {
+// respond sets the response.
+func (s *server) respond(messages ...pgproto3.BackendMessage) { s.set(encode(nil, messages...), nil) }
+
+func (s *server) set(response []byte, err error) {
+	s.response.Reset(response)
+	s.err = err
+}
+
+// Read returns the response, and then s.err.
+func (s *server) Read(p []byte) (int, error) {
+	if s.response.Len() == 0 {
+		return 0, cmp.Or(s.err, io.EOF)
+	}
+	return s.response.Read(p)
+}
+
+func encode(buf []byte, messages ...pgproto3.BackendMessage) []byte {
 	for _, m := range messages {
-		buf, _ = m.Encode(buf) // fails only for a message of a gigabyte
+		buf, _ = m.Encode(buf) // fails only for a message that no server could have sent
 	}
 	return buf
-}
-
-// socket is a net.Conn that answers each write with the same response.
-type socket struct {
-	net.Conn // supplies addresses and deadlines, and carries no data
-	response []byte
-
-	mu     sync.Mutex // mu is needed because pgconn reads in the background while a write is slow.
-	unread bytes.Buffer
-}
-
-// newSocket returns a socket whose response accepts a login.
-func newSocket() *socket {
-	unused, _ := net.Pipe()
-	return &socket{Conn: unused, response: encode(&pgproto3.AuthenticationOk{}, &pgproto3.ReadyForQuery{TxStatus: 'I'})}
-}
-
-// Write discards b and queues the response.
-func (s *socket) Write(b []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.unread.Write(s.response)
-	return len(b), nil
-}
-
-// Read returns the queued responses. Without one it times out at once.
-func (s *socket) Read(b []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.unread.Len() == 0 {
-		return 0, os.ErrDeadlineExceeded
-	}
-	return s.unread.Read(b)
 }
