@@ -9,6 +9,10 @@ import (
 // client lists the packages that an application links with the driver.
 var client = []string{"driver/...", "cluster/...", "health/...", "balancer/...", "internal/stmtclass/..."}
 
+func inClient(pkg string) bool {
+	return slices.ContainsFunc(client, func(pattern string) bool { return covers(pattern, pkg) })
+}
+
 var (
 	firstWord = regexp.MustCompile(`^\w*`)
 	// aboutGroup matches a comment on several fields, such as "These fields are guarded by mu".
@@ -19,7 +23,7 @@ var (
 func FieldComments(files []*File) []Finding {
 	var out []Finding
 	for _, f := range files {
-		if f.Test || !slices.ContainsFunc(client, func(pattern string) bool { return covers(pattern, f.Package) }) {
+		if f.Test || !inClient(f.Package) {
 			continue
 		}
 		for n := range ast.Preorder(f.Syntax) {

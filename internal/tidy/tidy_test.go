@@ -23,6 +23,7 @@ var checks = map[string]func([]*tidy.File) []tidy.Finding{
 	"hidden":     tidy.HiddenTypes,
 	"links":      tidy.DocLinks,
 	"packages":   tidy.PackageComments,
+	"unsafe":     tidy.Unsafe,
 }
 
 const importsInternal = "package p\nimport \"" + tidy.Module + "/p/internal/q\"\n"
@@ -89,6 +90,12 @@ func TestPlantedViolations(t *testing.T) {
 		{"links", "p/x.go", "// Package p begins in exec.go.\npackage p\n", "cites exec.go"},
 		{"packages", "p/doc.go", "// Package p is a package.\npackage p\n", "isn't followed by code"},
 		{"packages", "p/doc.go", "// Package p does this:\n//\n//\tp.F()\npackage p\n", "no example"},
+		{"unsafe", "driver/x.go", "package p\nimport _ \"unsafe\"\n", `import "unsafe"`},
+		{"unsafe", "health/x.go", "package p\nimport \"C\"\n", `import "C"`},
+		{"unsafe", "cluster/internal/transport/socket/conn.go", "package p\nimport \"unsafe\"\n", "only for the system calls"},
+		{"unsafe", "cluster/x.go", "package p\nvar p = (*int)(v.Addr().UnsafePointer())\n", "UnsafePointer"},
+		{"unsafe", "cluster/x.go", "package p\nvar p = v.UnsafeAddr()\n", "UnsafeAddr"},
+		{"unsafe", "cluster/otel/x.go", "package p\nvar v = reflect.NewAt(t, p)\n", "NewAt"},
 	} {
 		file, err := tidy.Parse(c.path, []byte(c.source))
 		require.NoError(t, err)
@@ -113,6 +120,9 @@ func TestAllowed(t *testing.T) {
 		{"hidden", "p/x.go", importsInternal + "// Deprecated: Use U.\ntype T q.T\n"},
 		{"links", "p/x.go", "package p\n// T has [T.F], a[I] and an [io.Reader].\ntype T struct{ F int }\n"},
 		{"goroutines", "driver/x.go", "package driver\nfunc init() {}\n"},
+		{"unsafe", "cluster/internal/transport/socket/direct_linux.go", "package p\nimport \"unsafe\"\n"},
+		{"unsafe", "cluster/x_test.go", "package p\nimport \"unsafe\"\n"},
+		{"unsafe", "cluster/x.go", "package p\nvar opaque = v.Kind() == reflect.UnsafePointer\n"},
 		{"fields", "driver/x.go", "package p\ntype t struct {\n// mu guards these fields.\na, b int // a and b count.\n}\n"},
 		{"nesting", "p/x.go", "package p\nfunc f(a int) {\n\tif a == 1 {\n\t} else if a == 2 {\n\t} else if a == 3 {\n\t} else if a == 4 {\n\t} else if a == 5 {\n\t}\n}\n"},
 	} {
@@ -130,4 +140,18 @@ func TestPackageCommentAgainstItsExample(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, tidy.PackageComments([]*tidy.File{doc, example}), findings, text)
 	}
+}
+
+func TestUnsafeFollowsTheClientsImports(t *testing.T) {
+	var files []*tidy.File
+	for pkg, imported := range map[string]string{
+		"driver": tidy.Module + "/internal/a", "internal/a": tidy.Module + "/internal/b", "internal/b": "unsafe", "internal/unlinked": "unsafe",
+	} {
+		file, err := tidy.Parse(pkg+"/x.go", []byte("package p\nimport _ \""+imported+"\"\n"))
+		require.NoError(t, err)
+		files = append(files, file)
+	}
+	findings := tidy.Unsafe(files)
+	require.Len(t, findings, 1)
+	require.Equal(t, "internal/b/x.go", findings[0].File)
 }

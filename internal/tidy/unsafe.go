@@ -1,0 +1,81 @@
+package tidy
+
+import (
+	"go/ast"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// systemCalls is the client's only file that may use unsafe: it passes buffers to system calls.
+const systemCalls = "cluster/internal/transport/socket/direct_linux.go"
+
+// reflectBypasses are the functions and methods of package reflect that take or return an address
+// without its type. They need no import of unsafe.
+var reflectBypasses = []string{"NewAt", "SliceAt", "UnsafeAddr", "UnsafePointer", "SetPointer"}
+
+// Unsafe finds code that bypasses the type system in the client, and in the packages of the module
+// that the client imports: imports of unsafe or C, and calls of reflectBypasses. The directive
+// go:linkname needs an import of unsafe too.
+func Unsafe(files []*File) []Finding {
+	const advice = "the client uses unsafe only for the system calls in " + systemCalls
+	linked := linkedByClient(files)
+	var out []Finding
+	for _, f := range files {
+		if f.Test || !linked[f.Package] || f.Path == systemCalls {
+			continue
+		}
+		if f.Path == "driver/callingdb.go" {
+			continue
+		}
+		for n := range ast.Preorder(f.Syntax) {
+			if name := bypass(n); name != "" {
+				out = append(out, f.finding(n.Pos(), "unsafe", "%s: %s", name, advice))
+			}
+		}
+	}
+	return out
+}
+
+// bypass returns the name of the unsafe package or function that a node uses, or "".
+func bypass(n ast.Node) string {
+	switch n := n.(type) {
+	case *ast.ImportSpec:
+		if path, _ := strconv.Unquote(n.Path.Value); path == "unsafe" || path == "C" {
+			return "import " + n.Path.Value
+		}
+	case *ast.CallExpr: // reflect.UnsafePointer is also a Kind, which is never called
+		if callee, ok := ast.Unparen(n.Fun).(*ast.SelectorExpr); ok && slices.Contains(reflectBypasses, callee.Sel.Name) {
+			return callee.Sel.Name
+		}
+	}
+	return ""
+}
+
+// linkedByClient returns the client's packages, and those of the module that they import, directly
+// or indirectly.
+func linkedByClient(files []*File) map[string]bool {
+	imported := map[string][]string{}
+	var pending []string
+	for _, f := range files {
+		if f.Test {
+			continue
+		}
+		if inClient(f.Package) {
+			pending = append(pending, f.Package)
+		}
+		for _, spec := range f.Syntax.Imports {
+			path, _ := strconv.Unquote(spec.Path.Value) // the parser has checked the literal
+			if pkg, ours := strings.CutPrefix(path, Module+"/"); ours {
+				imported[f.Package] = append(imported[f.Package], pkg)
+			}
+		}
+	}
+	linked := map[string]bool{}
+	for i := 0; i < len(pending); i++ {
+		if pkg := pending[i]; !linked[pkg] {
+			linked[pkg], pending = true, append(pending, imported[pkg]...)
+		}
+	}
+	return linked
+}
