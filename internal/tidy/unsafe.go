@@ -2,13 +2,15 @@ package tidy
 
 import (
 	"go/ast"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
 )
 
-// systemCalls is the client's only file that may use unsafe: it passes buffers to system calls.
-const systemCalls = "cluster/internal/transport/socket/direct_linux.go"
+// systemCalls matches the client's only files that may use unsafe. They pass buffers to system
+// calls, and report those calls to the race detector.
+const systemCalls = "cluster/internal/transport/socket/direct_*.go"
 
 // reflectBypasses are the functions and methods of package reflect that take or return an address
 // without its type. They need no import of unsafe.
@@ -22,7 +24,7 @@ func Unsafe(files []*File) []Finding {
 	linked := linkedByClient(files)
 	var out []Finding
 	for _, f := range files {
-		if f.Test || !linked[f.Package] || f.Path == systemCalls {
+		if allowed, _ := path.Match(systemCalls, f.Path); allowed || f.Test || !linked[f.Package] {
 			continue
 		}
 		if f.Path == "driver/callingdb.go" {
@@ -41,7 +43,7 @@ func Unsafe(files []*File) []Finding {
 func bypass(n ast.Node) string {
 	switch n := n.(type) {
 	case *ast.ImportSpec:
-		if path, _ := strconv.Unquote(n.Path.Value); path == "unsafe" || path == "C" {
+		if name, _ := strconv.Unquote(n.Path.Value); name == "unsafe" || name == "C" {
 			return "import " + n.Path.Value
 		}
 	case *ast.CallExpr: // reflect.UnsafePointer is also a Kind, which is never called
@@ -65,8 +67,8 @@ func linkedByClient(files []*File) map[string]bool {
 			pending = append(pending, f.Package)
 		}
 		for _, spec := range f.Syntax.Imports {
-			path, _ := strconv.Unquote(spec.Path.Value) // the parser has checked the literal
-			if pkg, ours := strings.CutPrefix(path, Module+"/"); ours {
+			name, _ := strconv.Unquote(spec.Path.Value) // the parser has checked the literal
+			if pkg, ours := strings.CutPrefix(name, Module+"/"); ours {
 				imported[f.Package] = append(imported[f.Package], pkg)
 			}
 		}

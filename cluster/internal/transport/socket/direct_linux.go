@@ -1,4 +1,4 @@
-//go:build (amd64 || arm64) && !race && !msan && !asan
+//go:build (amd64 || arm64) && !msan && !asan
 
 package socket
 
@@ -20,8 +20,8 @@ const maxDirectBytes = 64 << 10
 // calls wake the scheduler's monitor thread, which then takes the processor from a goroutine
 // whose write is waking the server. That costs a statement over loopback about 5 %.
 //
-// Waits and deadlines are still the runtime's. The sanitizers rely on package syscall's
-// annotations, so their builds have no directIO.
+// Waits and deadlines are still the runtime's. The race detector learns of the calls from
+// direct_race_linux.go. Builds with -msan or -asan have no directIO.
 type directIO struct {
 	raw         syscall.RawConn // raw is nil unless the transport is one of package net's sockets.
 	read, write directCall
@@ -41,12 +41,23 @@ func (d *directIO) init(conn net.Conn, raw syscall.RawConn) {
 	switch conn.(type) {
 	case *net.TCPConn, *net.UnixConn:
 		d.raw = raw
-		d.read.try = func(fd uintptr) bool { return d.read.syscall(syscall.SYS_RECVFROM, fd) != syscall.EAGAIN }
-		d.write.try = func(fd uintptr) bool {
-			_ = d.write.syscall(syscall.SYS_SENDTO, fd) // conn waits if the buffer is full
-			return true
-		}
+		d.read.try, d.write.try = d.read.tryRead, d.write.tryWrite
 	}
+}
+
+func (c *directCall) tryRead(fd uintptr) (done bool) {
+	errno := c.syscall(syscall.SYS_RECVFROM, fd)
+	if errno == 0 {
+		raceAfterRead(fd, c.buf[:c.n])
+	}
+	return errno != syscall.EAGAIN
+}
+
+func (c *directCall) tryWrite(fd uintptr) (done bool) {
+	raceBeforeWrite()
+	_ = c.syscall(syscall.SYS_SENDTO, fd) // conn waits if the buffer is full
+	raceAfterWrite(c.buf[:c.n])
+	return true
 }
 
 // syscall calls recvfrom or sendto. The flags keep it from waiting even if the application has

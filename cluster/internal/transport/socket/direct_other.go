@@ -1,4 +1,4 @@
-//go:build !linux || !(amd64 || arm64) || race || msan || asan
+//go:build !linux || !(amd64 || arm64) || msan || asan
 
 package socket
 
