@@ -201,7 +201,7 @@ func (k *checkout) sendBegin(ctx context.Context) error {
 }
 
 func (k *checkout) openTx(commit string) *poolTx {
-	k.tx = &poolTx{checkout: k, commitSQL: commit}
+	k.tx = &poolTx{Tx: fallbackTx, checkout: k, commitSQL: commit}
 	k.tx.root, k.reader.Lent = k.tx, &k.tx.connExposed
 	return k.tx
 }

@@ -251,8 +251,14 @@ func (c *Conn) Explain() Explanation {
 	return c.checkout.session.Explain()
 }
 
+// fallbackTx supplies the methods that a newer pgx adds to pgx.Tx, so that the driver still builds.
+// It is closed, so such a method reports pgx.ErrTxClosed and leaves the real transaction alone.
+var fallbackTx = stubconn.ClosedTx()
+
 // poolTx is a session's transaction, or a savepoint in it, as a pgx.Tx.
 type poolTx struct {
+	pgx.Tx // is fallbackTx
+
 	// checkout is nil once the transaction or savepoint has ended.
 	checkout *checkout
 	// root is the transaction of a savepoint, or the transaction itself.
@@ -292,7 +298,7 @@ func (t *poolTx) endSavepoint(ctx context.Context, command string) error {
 // Begin sets a savepoint.
 func (t *poolTx) Begin(ctx context.Context) (pgx.Tx, error) {
 	t.root.savepointID++
-	inner := &poolTx{checkout: t.checkout, root: t.root, savepointID: t.root.savepointID}
+	inner := &poolTx{Tx: fallbackTx, checkout: t.checkout, root: t.root, savepointID: t.root.savepointID}
 	if err := inner.savepoint(ctx, "savepoint"); err != nil {
 		return nil, err
 	}

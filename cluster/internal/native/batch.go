@@ -17,6 +17,8 @@ var (
 
 // Batch implements pgx.BatchResults.
 type Batch struct {
+	pgx.BatchResults // is fallbackBatch
+
 	reader *Reader // reader is nil once closed.
 	queued []*pgx.QueuedQuery
 	next   int
@@ -38,7 +40,7 @@ type Sent struct {
 
 // Batch opens the results of a batch.
 func (d *Reader) Batch(queued []*pgx.QueuedQuery, sent Sent) *Batch {
-	d.batch = &Batch{reader: d, queued: queued, sent: sent}
+	d.batch = &Batch{BatchResults: fallbackBatch, reader: d, queued: queued, sent: sent}
 	return d.batch
 }
 

@@ -82,7 +82,7 @@ func (d *Reader) Rows(source Source, conn *pgx.Conn) *Rows {
 		both := new(rowsWith[[8]pgconn.FieldDescription])
 		d.rows, storage = &both.rows, both.fields[:0]
 	}
-	*d.rows = Rows{reader: d, source: source, conn: conn, lent: d.Lent, fields: append(storage, fields...)}
+	*d.rows = Rows{Rows: fallbackRows, reader: d, source: source, conn: conn, lent: d.Lent, fields: append(storage, fields...)}
 	return d.rows
 }
 
@@ -93,6 +93,7 @@ type rowsWith[A any] struct {
 
 // Row opens a result of which only the first row is read.
 func (d *Reader) Row(source Source, conn *pgx.Conn) *Row {
-	d.rows = &Rows{reader: d, source: source, conn: conn, lent: d.Lent, fields: source.Fields()}
-	return (*Row)(d.rows)
+	row := &Row{Row: fallbackRow, rows: Rows{Rows: fallbackRows, reader: d, source: source, conn: conn, lent: d.Lent, fields: source.Fields()}}
+	d.rows = &row.rows
+	return row
 }

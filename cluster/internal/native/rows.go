@@ -19,6 +19,8 @@ var (
 
 // Rows implements pgx.Rows.
 type Rows struct {
+	pgx.Rows // is fallbackRows
+
 	reader *Reader // reader is nil once closed.
 	source Source
 	conn   *pgx.Conn
@@ -30,7 +32,7 @@ type Rows struct {
 }
 
 // FailedRows returns closed rows with an error.
-func FailedRows(err error) *Rows { return &Rows{err: err} }
+func FailedRows(err error) *Rows { return &Rows{Rows: fallbackRows, err: err} }
 
 // Close reads what is left. If a scan and the statement have both failed, Err has both
 // errors, so that the outcome isn't lost.
@@ -181,15 +183,21 @@ func (r *Rows) Values() ([]any, error) {
 }
 
 // Row implements pgx.Row.
-type Row Rows
+type Row struct {
+	pgx.Row // is fallbackRow
+
+	rows Rows
+}
 
 // FailedRow returns a row whose Scan fails.
-func FailedRow(err error) *Row { return &Row{err: err} }
+func FailedRow(err error) *Row {
+	return &Row{Row: fallbackRow, rows: Rows{Rows: fallbackRows, err: err}}
+}
 
 // Scan reads the first row and closes the result, also if a scanner panics. Without a row it
 // returns pgx.ErrNoRows.
 func (row *Row) Scan(dest ...any) error {
-	r := (*Rows)(row)
+	r := &row.rows
 	defer r.Close()
 	if !r.Next() {
 		return cmp.Or(r.err, pgx.ErrNoRows)
