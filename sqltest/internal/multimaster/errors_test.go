@@ -166,9 +166,11 @@ func TestOneAddressWithANodeThatIsNotOnline(t *testing.T) {
 
 func TestLastingRejectionIsNotRetried(t *testing.T) {
 	s := startWithTable(t)
-	db := s.open(t)
 	for _, code := range []string{"42P02", "25001"} {
 		for how, write := range writes {
+			// After an error of class 42 a cached statement is prepared again and gets one more attempt,
+			// which the stand-in's fault doesn't last for. A new DB has no cached statement.
+			db := s.open(t)
 			s.failCommit(t, commitFault{ErrorResponse: mtmError(code, peerRefusal.Routine, "failed to prepare transaction MTM-2-612-1 at node 1")}, rollBack)
 			err := write(t.Context(), db)
 			drivertest.RequireState(t, err, code)
