@@ -27,6 +27,10 @@ type Bundle struct {
 	// frontend is that of conn. The streams of other connections read it too.
 	frontend atomic.Pointer[pgproto3.Frontend]
 
+	// first is the last command that was passed to Start, and firstMessages is its encoding.
+	first         string
+	firstMessages []byte
+
 	messages  []byte
 	encodeErr error
 	// commands has an entry for each command, and next is the index of the next result.
@@ -72,10 +76,17 @@ func (b *Bundle) Attach(conn *pgconn.PgConn) {
 func (b *Bundle) Start(sql string) {
 	b.messages, b.encodeErr, b.commands, b.next = b.messages[:0], nil, b.commands[:0], 0
 	b.results, b.serverErr = nil, nil
-	if sql != "" {
+	switch {
+	case sql == "":
+	case sql == b.first:
+		b.messages, b.commands = append(b.messages, b.firstMessages...), append(b.commands, command{})
+	default:
 		b.keep((&pgproto3.Parse{Query: sql}).Encode(b.messages))
 		b.keep((&pgproto3.Bind{}).Encode(b.messages))
 		b.execute(command{})
+		if b.encodeErr == nil {
+			b.first, b.firstMessages = sql, append(b.firstMessages[:0], b.messages...)
+		}
 	}
 }
 

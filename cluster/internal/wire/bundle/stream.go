@@ -125,15 +125,24 @@ func (s *scanner) scan(p []byte) (n int) {
 		if n == len(p) || s.headerLen == 0 && s.begin(p[n]) {
 			return n
 		}
+		if s.headerLen == 0 && len(p)-n >= len(s.header) { // the usual case needs no copy
+			s.bodyLeft = bodyLength(p[n:])
+			n += len(s.header)
+			continue
+		}
 		copied := copy(s.header[s.headerLen:], p[n:])
 		s.headerLen += copied
 		n += copied
 		if s.headerLen == len(s.header) {
-			// The length includes its own four bytes. pgproto3 rejects one that is out of range.
-			length := min(binary.BigEndian.Uint32(s.header[1:]), math.MaxInt32)
-			s.headerLen, s.bodyLeft = 0, max(int(length)-4, 0)
+			s.headerLen, s.bodyLeft = 0, bodyLength(s.header[:])
 		}
 	}
+}
+
+// bodyLength returns the number of bytes after a header. The length in the header includes its
+// own four bytes. pgproto3 rejects one that is out of range.
+func bodyLength(header []byte) int {
+	return max(int(min(binary.BigEndian.Uint32(header[1:]), math.MaxInt32))-4, 0)
 }
 
 // begin notes the type of the next message, and reports whether a description must precede it.
