@@ -182,9 +182,12 @@ func (c *Cluster) NewSession() *Session { return &Session{cluster: c} }
 //
 // Unless the application has set acquire_timeout, Ping waits as long as other operations
 // do for a server that is slow to start, for a free connection, and for a busy node.
-func (c *Cluster) Ping(ctx context.Context) error {
+func (c *Cluster) Ping(ctx context.Context) error { return c.ping(ctx, nil) }
+
+// ping is Ping for a checkout of a handle, which may be nil.
+func (c *Cluster) ping(ctx context.Context, handle *topology.Handle) error {
 	h, start := hintsOf(ctx), c.attemptStart()
-	err := publicError(c.topology.Ping(ctx, topology.Request{Node: h.node, Key: h.key}))
+	err := publicError(c.topology.Ping(ctx, topology.Request{Node: h.node, Key: h.key, Handle: handle}))
 	c.attempted(ctx, start, nil, AttemptEvent{Command: "PING", Err: err})
 	return err
 }
@@ -236,7 +239,7 @@ func (c *Cluster) checkOnlyNodesDiffer(next Config) error {
 	was, now := reflect.ValueOf(c.config.Settings), reflect.ValueOf(next.Settings)
 	for i := range was.NumField() {
 		switch name := was.Type().Field(i).Name; name {
-		case "Weights", "Zones", "BalancerSet", "MinIdleSet", "DialTimeoutSet", "FenceResolveTimeoutSet":
+		case "Weights", "Zones", "BalancerSet", "MaxConnsPerNodeSet", "MinIdleSet", "DialTimeoutSet", "FenceResolveTimeoutSet":
 		default:
 			if !reflect.DeepEqual(was.Field(i).Interface(), now.Field(i).Interface()) {
 				return fmt.Errorf("anywriter: SetNodes: Settings.%s can't be changed from %v to %v: "+

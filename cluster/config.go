@@ -195,6 +195,7 @@ func (c Config) resolve() (Config, []string, error) {
 		base.MinIdle = c.Settings.MinIdle // here zero is a value, and not "unset"
 	}
 	base.BalancerSet = base.BalancerSet || c.parsed == nil && c.Settings.Balancer != ""
+	base.MaxConnsPerNodeSet = base.MaxConnsPerNodeSet || c.parsed == nil && c.Settings.MaxConnsPerNode == dsn.DefaultMaxConnsPerNode
 	settings := overlay(base, c.Settings)
 	settings.MinIdle = min(settings.MinIdle, settings.MaxConnsPerNode)
 	c.Settings, c.parsed = settings, &settings

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/dsn"
@@ -25,8 +24,22 @@ func (driverAPI) CheckDialable(config Config) error { return dsn.CheckDialable(c
 // above zero. The next operation connects again.
 func (driverAPI) KeepIdle(c *Cluster, keep bool) { c.topology.KeepIdle(keep) }
 
-// LimitConnAge makes the cluster retire its connections before they reach an age. 0 removes the limit.
-func (driverAPI) LimitConnAge(c *Cluster, limit time.Duration) { c.topology.LimitConnAge(limit) }
+// OpenHandle returns the session of a new connection of database/sql. The server connections follow
+// such handles in number and in age. The caller must pass it to CloseHandle, once.
+func (driverAPI) OpenHandle(c *Cluster) *Session {
+	return &Session{cluster: c, handle: c.topology.Follower().Open()}
+}
+
+// CheckOut calls Follower.CheckOut for the handle of a session.
+func (driverAPI) CheckOut(s *Session) { s.cluster.topology.Follower().CheckOut(s.handle) }
+
+// Return calls Follower.Return for the handle of a session.
+func (driverAPI) Return(s *Session) bool { return s.cluster.topology.Follower().Return(s.handle) }
+
+// CloseHandle calls Follower.Close for the handle of a session.
+func (driverAPI) CloseHandle(s *Session, returnsHidden bool) {
+	s.cluster.topology.Follower().Close(s.handle, returnsHidden)
+}
 
 // Busy reports whether Close would wait for an operation.
 func (driverAPI) Busy(c *Cluster) bool { return c.topology.Busy() }

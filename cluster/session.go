@@ -26,8 +26,9 @@ import (
 // belongs to one goroutine at a time.
 type Session struct {
 	cluster *Cluster
-	// setup outlives Release.
-	setup handleSetup
+	// handle is nil unless the session is a connection of database/sql. It and setup outlive Release.
+	handle *topology.Handle
+	setup  handleSetup
 
 	// lease is the server connection, and conn its state. Both are zero while none is held.
 	lease topology.Lease
@@ -190,7 +191,10 @@ func (s *Session) Prepare(ctx context.Context, sql string) error {
 	checker := s
 	if !s.lease.Held() {
 		// The first execution chooses the node and begins the transaction, not this check.
-		checker = &Session{cluster: s.cluster, setup: s.setup, route: route{node: s.route.node}, tokens: s.tokens.Fork(), contention: s.contention.Fork()}
+		checker = &Session{
+			cluster: s.cluster, handle: s.handle, setup: s.setup,
+			route: route{node: s.route.node}, tokens: s.tokens.Fork(), contention: s.contention.Fork(),
+		}
 		defer checker.Release()
 	}
 	err := statementCheck{checker, o}.run(ctx)
@@ -205,7 +209,7 @@ func (s *Session) Prepare(ctx context.Context, sql string) error {
 // connection, whether any node answers.
 func (s *Session) Ping(ctx context.Context) error {
 	if !s.lease.Held() && s.lost == nil {
-		return s.cluster.Ping(ctx)
+		return s.cluster.ping(ctx, s.handle)
 	}
 	_, err := s.Exec(ctx, pingSQL, nil)
 	return err
@@ -265,9 +269,9 @@ func (s *Session) Release() {
 	}
 	s.contention.Release()
 	s.tokens.Release()
-	cluster, exec, setup, unused := s.cluster, s.spareOp, s.setup, s.onlySettings
+	cluster, exec, handle, setup, unused := s.cluster, s.spareOp, s.handle, s.setup, s.onlySettings
 	*s = Session{}
-	s.cluster, s.spareOp, s.setup = cluster, exec, setup
+	s.cluster, s.spareOp, s.handle, s.setup = cluster, exec, handle, setup
 	if unused {
 		cluster.warnOfUnusedSetting()
 	}
@@ -376,11 +380,11 @@ func (s *Session) discardConn(cause error) {
 // yieldConn keeps an idle session from holding a connection that other sessions need. A caller
 // that isn't told when a checkout ends calls it after every other method.
 //
-// While half of the node's connections are free, the session keeps its connection. Otherwise it
-// releases the connection and acquires another for its next statement. If the session has
-// written, it stays on the same node, and yieldConn returns true. A session that has changed
-// session state keeps its connection, which then counts in extra and not in max_conns_per_node.
-// yieldConn does nothing during a transaction or while rows are open.
+// The session keeps its connection unless the lease is contended. Otherwise it releases the
+// connection and acquires another for its next statement. If the session has written, it stays on
+// the same node, and yieldConn returns true. A session that has changed session state keeps its
+// connection, which then counts in extra and not in max_conns_per_node. yieldConn does nothing
+// during a transaction or while rows are open.
 func (s *Session) yieldConn(extra *extraConns) (moved bool) {
 	l, c := &s.lease, s.cluster
 	if !l.Held() || s.tx.active() || s.openOp != nil {
@@ -392,7 +396,7 @@ func (s *Session) yieldConn(extra *extraConns) (moved bool) {
 		return false
 	}
 	if !s.dirty && l.Conn.Reusable() {
-		next := Session{cluster: c, setup: s.setup, spareOp: s.spareOp, last: s.last, route: route{choice: s.route.choice}} // Explain may still need them
+		next := Session{cluster: c, handle: s.handle, setup: s.setup, spareOp: s.spareOp, last: s.last, route: route{choice: s.route.choice}} // Explain may still need them
 		if s.bound {
 			next.route.node = l.Node.Addr()
 		}

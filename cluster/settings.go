@@ -46,14 +46,20 @@ type Settings struct {
 	ReadFrom string
 
 	// MaxConnsPerNode (max_conns_per_node) limits the pool of server connections to each node.
-	// The default is 16. The prober has one more connection. During a failure the driver also
-	// opens short-lived ones: up to five logins of the prober at once, a check of a silent node,
-	// a search for the primary, and one for each outcome that it resolves while no connection is
-	// idle. Behind a wrapper that doesn't forward IsValid, an idle handle that has session state
-	// may keep its connection beyond the limit.
+	// If it is unset, the limit is 16, but a sql.DB raises it while work waits and no connection
+	// is released.
+	//
+	// The prober has one more connection. During a failure the driver also opens short-lived
+	// ones: up to five logins of the prober at once, a check of a silent node, a search for the
+	// primary, and one for each outcome that it resolves while no connection is idle. Behind a
+	// wrapper that doesn't forward IsValid, an idle handle that has session state may keep its
+	// connection beyond the limit.
 	MaxConnsPerNode int
+	// MaxConnsPerNodeSet makes MaxConnsPerNode count as set even if it is 16.
+	MaxConnsPerNodeSet bool
 	// MinIdle (min_idle) is the number of idle connections that are kept open to each node.
-	// If it is unset, the pool keeps 2, but an unused pool may close them.
+	// If it is unset, the pool keeps 2, but no more than a sql.DB has handles. An unused pool may
+	// close them.
 	MinIdle int
 	// MinIdleSet makes MinIdle count as set even if it is 2.
 	MinIdleSet bool
@@ -65,12 +71,13 @@ type Settings struct {
 	MaxConnLifetimeJitter time.Duration
 	// MaxConnIdleTime (pool_max_conn_idle_time) is how long an unused connection is kept. A
 	// pool that is unused for so long closes all its connections, unless MinIdle is set. Zero
-	// means unset: connections beyond MinIdle are closed after 30 minutes.
+	// means unset: connections beyond MinIdle are closed after 30 minutes, and those beyond the
+	// handles of a sql.DB within seconds.
 	MaxConnIdleTime time.Duration
 	// AcquireTimeout (acquire_timeout) limits an operation's wait for a node and a connection.
 	// If it is unset, the operation waits for as long as its context allows. It then gives up
 	// after 1 s without an available node only if the context has no deadline, or if no node
-	// has worked yet.
+	// has worked yet. A node that has worked and is now silent gets 30 s.
 	AcquireTimeout time.Duration
 	// AcquireTimeoutSet makes AcquireTimeout count as set even if it is 1 s.
 	AcquireTimeoutSet bool

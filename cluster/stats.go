@@ -17,7 +17,7 @@ type Stats struct {
 	// Queue is the number of operations that wait because every node that could serve
 	// them is unwell or has all its connections in use.
 	Queue int
-	// MaxConnsPerNode is the limit of each node's pool.
+	// MaxConnsPerNode is the limit of each node's pool. A sql.DB may exceed it if it is unset.
 	MaxConnsPerNode int
 	// NoNode counts operations that no node could be found for (ErrNoNode): they were
 	// sent nowhere, so no node's Outcomes have them.

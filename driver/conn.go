@@ -58,19 +58,20 @@ func (c *conn) ResetSession(ctx context.Context) error {
 	if c.wrapper.lacksValidator {
 		c.endPreviousCheckout()
 	}
+	internals.CheckOut(c.session)
 	c.checkoutCtx, c.isNew = ctx, false
 	return nil
 }
 
-// IsValid is called when a checkout ends. It gives the server connection back;
-// the handle itself never goes bad.
+// IsValid is called when a checkout ends. It gives the server connection back. A handle never goes
+// bad, but it is reported as invalid if it would take the idle place of an older one (ADR 1).
 func (c *conn) IsValid() bool {
 	if c.wrapper.lacksValidator {
 		c.wrapper.sawIsValid()
 	}
 	c.session.Release()
 	c.checkoutCtx, c.isNew = context.Background(), false
-	return true
+	return internals.Return(c.session)
 }
 
 // Close gives the server connection back, for the checkouts that end without
@@ -84,6 +85,7 @@ func (c *conn) Close() error {
 		return nil
 	}
 	c.closed = true
+	internals.CloseHandle(c.session, c.wrapper.lacksValidator)
 	c.connector.removeHandle()
 	if c.onClose != nil {
 		c.onClose()

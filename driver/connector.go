@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/friend"
@@ -32,8 +31,6 @@ type Connector struct {
 	// cleanup closes the cluster if the connector becomes unreachable without Close. The first
 	// Connect sets it, in connectOnce.
 	cleanup runtime.Cleanup
-	// lifetime applies SetConnMaxLifetime to the server connections. It is set with cluster.
-	lifetime *lifetimeWatcher
 }
 
 var _ driver.Connector = (*Connector)(nil)
@@ -60,8 +57,7 @@ func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) {
 		// open DB is never garbage, so the cluster is closed in time.
 		c.cleanup = runtime.AddCleanup(c, func(cluster *cluster.Cluster) { go cluster.Close() }, opened) // ends within seconds: no lease is left
 	})
-	c.lifetime.connecting()
-	return &conn{cluster: opened, session: opened.NewSession(), connector: c, isNew: true, checkoutCtx: ctx, wrapper: c.forwarded.detectWrapper()}, nil
+	return &conn{cluster: opened, session: internals.OpenHandle(opened), connector: c, isNew: true, checkoutCtx: ctx, wrapper: c.forwarded.detectWrapper()}, nil
 }
 
 // Driver returns a driver that knows this connector.
@@ -118,7 +114,6 @@ func (c *Connector) open(ctx context.Context) (*cluster.Cluster, error) {
 		return nil, err
 	}
 	c.cluster = opened
-	c.lifetime = newLifetimeWatcher(func(limit time.Duration) { internals.LimitConnAge(opened, limit) })
 	return opened, nil
 }
 

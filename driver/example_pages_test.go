@@ -112,14 +112,16 @@ func Example_fromPgx() {
 	defer db.Close()
 }
 
-// Limit server connections in the data source name, and checkouts on the DB.
+// The server connections follow the settings of the DB.
 func Example_poolSizes() {
-	db, err := sql.Open("anywriter", "postgres://app:secret@n1,n2,n3/bank?max_conns_per_node=20&min_idle=4")
+	db, err := sql.Open("anywriter", "postgres://app:secret@n1,n2,n3/bank")
 	if err != nil {
 		log.Fatal(err)
 	}
-	db.SetMaxIdleConns(100) // handles, which have no socket
 	defer db.Close()
+	db.SetMaxOpenConns(50)
+	db.SetMaxIdleConns(10)
+	db.SetConnMaxLifetime(5 * time.Minute)
 }
 
 // Behind a pooler in transaction mode a setting belongs to the transaction that needs it.

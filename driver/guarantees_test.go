@@ -89,8 +89,11 @@ var promiseTests = map[string][]string{
 		"TestResultsChangeTheirShape", "TestProgramsBehindBouncer",
 	},
 	"`SetConnMaxLifetime` retires server connections.": {
-		"TestConnMaxLifetimeRetiresConnections", "TestClosedHandlesRetireNoConnection", "TestConnMaxLifetimeBehindWrappers",
+		"TestConnMaxLifetimeRetiresConnections", "TestLoginsAndAgesBesidePgx", "TestConnMaxLifetimeBehindWrappers",
 		"TestConnMaxLifetimeFollowsMovedAddress", "TestConnMaxLifetimeFollowsLeasedRoles",
+	},
+	"Work that holds connections doesn't block other work.": {
+		"TestNestedCallsComplete", "TestCallsWorkWhileWritesWaitForALock", "TestCallsWorkWhileRunningCallsGetNoResponse",
 	},
 	"A new connection uses the current password file and certificates.": {
 		"TestRenewedFilesAreUsed", "TestCredentialsAreReloaded", "TestRootCertsAreReloaded",

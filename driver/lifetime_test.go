@@ -1,21 +1,29 @@
 package driver_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
+	"maps"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -120,19 +128,109 @@ func TestConnMaxLifetimeRetiresConnections(t *testing.T) {
 	}
 }
 
-func TestClosedHandlesRetireNoConnection(t *testing.T) {
-	for name, use := range handleUses {
-		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
-				cfg, ages := agedConfig(t)
-				db := closeLater(t, sql.OpenDB(driver.NewConnector(cfg)))
-				use.set(db)
-				keepBusy(t, db, use.workers, 2*lifetime)
-				require.Greater(t, ages.takeOldest(), lifetime*3/2)
-				stat := drivertest.ClusterOf(t, db).Stat()
-				require.Zero(t, stat.MaxLifetimeDestroyCount()+stat.MaxIdleDestroyCount())
-			})
+// poolProgram is a load on a DB, and the settings of its pool.
+type poolProgram struct {
+	workers, maxIdle int
+	// pause is the mean time between a worker's statements, which take 40 ms on average.
+	pause              time.Duration
+	lifetime, idleTime time.Duration
+	// hides has the methods that a wrapper doesn't forward.
+	hides     forwards
+	holdsConn bool
+}
+
+// run runs the program for a time. It returns when connections were opened, and the greatest age
+// at which one has run a statement.
+func (p poolProgram) run(t *testing.T, d time.Duration, peer bool) (logins []time.Time, oldest time.Duration) {
+	virtualtime.Test(t, func(t *testing.T) {
+		cfg, ages := agedConfig(t)
+		var connector sqldriver.Connector = driver.NewConnector(cfg)
+		if peer {
+			cfg.Nodes[0].Conn.DialFunc = pgconn.DialFunc(cfg.DialFunc)
+			connector = stdlib.GetConnector(*cfg.Nodes[0].Conn)
+		} else if p.hides != 0 {
+			connector = wrap(connector, forwardsAll&^p.hides)
+		}
+		db := closeLater(t, sql.OpenDB(connector))
+		db.SetMaxIdleConns(p.maxIdle)
+		db.SetConnMaxLifetime(p.lifetime)
+		db.SetConnMaxIdleTime(p.idleTime)
+		if p.holdsConn {
+			conn, err := db.Conn(t.Context())
+			require.NoError(t, err)
+			defer conn.Close()
+		}
+		var seeds atomic.Uint64
+		inParallel(p.workers, func() {
+			random := rand.New(rand.NewPCG(1, seeds.Add(1)))
+			for began := time.Now(); time.Since(began) < d; {
+				time.Sleep(time.Duration(random.ExpFloat64() * float64(p.pause)))
+				_, err := db.Exec("select pg_sleep($1)", random.ExpFloat64()*0.04)
+				assert.NoError(t, err)
+			}
 		})
+		oldest = ages.takeOldest()
+		ages.mu.Lock()
+		defer ages.mu.Unlock()
+		logins = slices.SortedFunc(maps.Values(ages.openedAt), time.Time.Compare)
+	})
+	return logins, oldest
+}
+
+func TestLoginsAndAgesBesidePgx(t *testing.T) {
+	const ms, duration = time.Millisecond, 45 * time.Second
+	for name, c := range map[string]struct {
+		poolProgram
+		// most is the most logins, or 0 for twice as many as with pgx.
+		most int
+	}{
+		"defaults":                  {poolProgram{workers: 16, pause: 40 * ms, maxIdle: 2}, 40},
+		"a held Conn":               {poolProgram{workers: 16, pause: 40 * ms, maxIdle: 2, holdsConn: true}, 40},
+		"a lifetime":                {poolProgram{workers: 16, pause: 40 * ms, maxIdle: 2, lifetime: 10 * time.Second}, 130},
+		"kept handles":              {poolProgram{workers: 16, pause: 40 * ms, maxIdle: 16}, 0},
+		"kept handles, a lifetime":  {poolProgram{workers: 16, pause: 40 * ms, maxIdle: 16, lifetime: 10 * time.Second}, 0},
+		"kept handles, idle time":   {poolProgram{workers: 16, pause: 40 * ms, maxIdle: 16, idleTime: 5 * time.Second}, 0},
+		"kept handles, no IsValid":  {poolProgram{workers: 16, pause: 40 * ms, maxIdle: 16, hides: forwardsValid}, 0},
+		"kept handles, no Reset":    {poolProgram{workers: 16, pause: 40 * ms, maxIdle: 16, hides: forwardsReset}, 0},
+		"kept handles, neither":     {poolProgram{workers: 16, pause: 40 * ms, maxIdle: 16, hides: forwardsValid | forwardsReset}, 48},
+		"no IsValid":                {poolProgram{workers: 16, pause: 40 * ms, maxIdle: 2, hides: forwardsValid}, 400},
+		"no IsValid, a lifetime":    {poolProgram{workers: 16, pause: 40 * ms, maxIdle: 2, hides: forwardsValid, lifetime: 10 * time.Second}, 400},
+		"no idle handle":            {poolProgram{workers: 16, pause: 40 * ms, lifetime: 10 * time.Second}, 400},
+		"one idle handle":           {poolProgram{workers: 16, pause: 40 * ms, maxIdle: 1}, 40},
+		"light":                     {poolProgram{workers: 16, pause: 500 * ms, maxIdle: 2}, 30},
+		"one goroutine":             {poolProgram{workers: 1, pause: 100 * ms, maxIdle: 2}, 0},
+		"one goroutine, a lifetime": {poolProgram{workers: 1, pause: 100 * ms, maxIdle: 2, lifetime: 5 * time.Second}, 0},
+		"quiet, a lifetime":         {poolProgram{workers: 1, pause: 3 * time.Second, maxIdle: 2, lifetime: 10 * time.Second}, 0},
+		"half a second":             {poolProgram{workers: 1, pause: 300 * ms, maxIdle: 2, lifetime: 500 * ms}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if c.workers > 1 && name != "defaults" && name != "kept handles, a lifetime" {
+				longtest.Skip(t)
+			}
+			t.Parallel()
+			logins, oldest := c.run(t, duration, false)
+			if c.lifetime != 0 {
+				require.LessOrEqual(t, oldest, c.lifetime)
+			}
+			peer, _ := c.run(t, duration, true)
+			t.Log(len(logins), "logins, and", len(peer), "with pgx")
+			require.LessOrEqual(t, len(logins), cmp.Or(c.most, 2*len(peer)))
+		})
+	}
+}
+
+// Only the first expiry shows the lifetime, so the first connections end together.
+func TestConnectionsRetireAtDifferentTimes(t *testing.T) {
+	for _, maxIdle := range []int{2, 8} {
+		const lifetime = 10 * time.Second
+		logins, oldest := poolProgram{workers: 8, maxIdle: maxIdle, lifetime: lifetime}.run(t, 4*lifetime+time.Second, false)
+		require.LessOrEqual(t, oldest, lifetime)
+		later := logins[slices.IndexFunc(logins, func(at time.Time) bool { return at.Sub(logins[0]) > lifetime*3/2 }):]
+		const many = 7
+		require.Greater(t, len(later), 2*many)
+		for i, at := range later[many:] {
+			require.Greater(t, at.Sub(later[i]), lifetime/100)
+		}
 	}
 }
 
@@ -255,4 +353,40 @@ func TestConnMaxLifetimeFollowsMovedAddress(t *testing.T) {
 			drivertest.RequireState(t, err, "42P01")
 		}
 	})
+}
+
+// No lifetime is set, and the handle that is older than the connections is closed as surplus.
+func TestConnectionsWithoutProofOutlastFailingLogins(t *testing.T) {
+	for name, dial := range map[string]func(context.Context) error{
+		"refused": func(context.Context) error { return &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED} },
+		"hanging": func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				var failing atomic.Bool
+				db := openCounted(t, func(cfg *driver.Config) {
+					working := cfg.DialFunc
+					cfg.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+						if failing.Load() {
+							return nil, dial(ctx)
+						}
+						return working(ctx, network, address)
+					}
+				})
+				db.SetMaxIdleConns(1)
+				first := holdConns(t, db.DB, 1, "transaction")
+				time.Sleep(time.Second)
+				second, err := db.Conn(t.Context())
+				require.NoError(t, err)
+				require.NoError(t, second.Close())
+				first()
+				failing.Store(true)
+				time.Sleep(10 * time.Second)
+				repeat(t, 1, 3*time.Minute, func() {
+					_, err := db.ExecContext(within(t, 1200*time.Millisecond), "select pg_sleep(1)")
+					assert.NoError(t, err)
+				})
+			})
+		})
+	}
 }

@@ -55,6 +55,7 @@ type Settings struct {
 	Zones                                  []string
 	ReadFrom                               string
 	MaxConnsPerNode                        int
+	MaxConnsPerNodeSet                     bool
 	MinIdle                                int
 	MinIdleSet                             bool
 	MaxConnLifetime, MaxConnLifetimeJitter time.Duration
@@ -94,6 +95,15 @@ func (s Settings) Fenced() bool {
 func (s Settings) AcquireLimited() bool {
 	return s.AcquireTimeoutSet || s.AcquireTimeout != defaultAcquireTimeout
 }
+
+// ConnsLimited reports whether the application has set MaxConnsPerNode. If it hasn't, the pools
+// of a sql.DB may exceed it.
+func (s Settings) ConnsLimited() bool {
+	return s.MaxConnsPerNodeSet || s.MaxConnsPerNode != DefaultMaxConnsPerNode
+}
+
+// DefaultMaxConnsPerNode lets six programs share the 100 connections that PostgreSQL allows by default.
+const DefaultMaxConnsPerNode = 16
 
 // DialLimited reports whether the application has set DialTimeout. If it hasn't, a login may
 // take longer while an operation waits for it.

@@ -44,10 +44,8 @@ func poolKeys() []Key {
 			func(s *Settings) *string { return &s.ReadFrom }),
 		durationKey("max_lag", 0, 0, 24*time.Hour,
 			func(s *Settings) *time.Duration { return &s.MaxLag }),
-		// 16 connections to each of three nodes are 48 of the 100 that
-		// PostgreSQL allows by default.
-		intKey("max_conns_per_node", 16, 1, 10000,
-			func(s *Settings) *int { return &s.MaxConnsPerNode }),
+		afterSet(intKey("max_conns_per_node", DefaultMaxConnsPerNode, 1, 10000,
+			func(s *Settings) *int { return &s.MaxConnsPerNode }), markMaxConnsSet),
 		// Two warm connections take the first operations after a failover while
 		// more are dialed.
 		afterSet(intKey("min_idle", 2, 0, 10000,
@@ -198,6 +196,9 @@ func durationKey(name string, def, low, high time.Duration, field func(*Settings
 	}
 }
 
+// markMaxConnsSet marks a limit as set if its value doesn't show that.
+func markMaxConnsSet(s *Settings) { s.MaxConnsPerNodeSet = s.MaxConnsPerNode == DefaultMaxConnsPerNode }
+
 // withSetFlag makes a key also record that it was set.
 func withSetFlag(k Key, field func(*Settings) *bool) Key {
 	return afterSet(k, func(s *Settings) { *field(s) = true })
@@ -232,7 +233,7 @@ func DefaultSettings() Settings {
 		k.set(&s, k.Default)
 	}
 	s.MinIdleSet, s.AcquireTimeoutSet, s.FenceResolveTimeoutSet, s.BalancerSet = false, false, false, false
-	s.RetryMaxAttemptsSet, s.DialTimeoutSet = false, false
+	s.RetryMaxAttemptsSet, s.DialTimeoutSet, s.MaxConnsPerNodeSet = false, false, false
 	return s
 }
 

@@ -54,7 +54,7 @@ var forbidden = []struct {
 // no clock, no locks.
 var pure = []string{
 	"balancer", "cluster/internal/topology/role", "cluster/internal/topology/nodestate", "cluster/internal/decision", "internal/outcome", "internal/sqlstate", "internal/stmtclass",
-	"internal/migration", "internal/secret",
+	"cluster/internal/topology/handles", "internal/migration", "internal/secret",
 	"simnode/internal/quorum/message", "simnode/internal/quorum/certify", "simnode/internal/quorum/origin",
 	"simnode/internal/storage/volume", "simnode/internal/quorum/member",
 	"simnode/explore/internal/record", "simnode/explore/internal/search", "simnode/explore/internal/mask",
@@ -69,6 +69,8 @@ var impureImports = []string{"net", "os", "os/exec", "syscall", "sync", "databas
 var pureAllows = map[string][]string{
 	// Candidates share their in-flight counters as atomics; pickers take no lock.
 	"balancer": {"sync/atomic"},
+	// A checkout records its times in atomics, and takes no lock.
+	"cluster/internal/topology/handles": {"sync/atomic"},
 }
 
 // ownedImports gives the packages that alone may import something.

@@ -27,9 +27,6 @@ func Unsafe(files []*File) []Finding {
 		if allowed, _ := path.Match(systemCalls, f.Path); allowed || f.Test || !linked[f.Package] {
 			continue
 		}
-		if f.Path == "driver/callingdb.go" {
-			continue
-		}
 		for n := range ast.Preorder(f.Syntax) {
 			if name := bypass(n); name != "" {
 				out = append(out, f.finding(n.Pos(), "unsafe", "%s: %s", name, advice))

@@ -37,6 +37,8 @@ type Request struct {
 	Spare string
 	// SpareWait is how long a request with Spare may wait at a busy node nevertheless.
 	SpareWait time.Duration
+	// Handle is the handle of database/sql whose checkout needs the connection, or nil.
+	Handle *Handle
 	// Work, if not nil, describes the operation where that makes a difference. It is an interface
 	// because a closure would be allocated.
 	Work Work

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"time"
 
@@ -35,9 +36,14 @@ type Conn struct {
 	Setup string
 
 	connectedAt time.Time
-	generation  int32
-	tally       *tally
-	socket      *socket.Conn
+	// openedAt is connectedAt by the topology's clock.
+	openedAt int64
+	// ageShare is the part of a known lifetime that the connection lasts.
+	ageShare float64
+
+	generation int32
+	tally      *tally
+	socket     *socket.Conn
 	// server is nil unless the host name has several servers.
 	server    *addresses.Session
 	lag       lag.ConnCheck
@@ -66,7 +72,7 @@ const connKey = "anywriter.conn"
 func newConn(n *Node, conn *pgx.Conn, generation int32) *Conn {
 	pg := conn.PgConn()
 	c := &Conn{
-		Node: n, Pgx: conn, PG: pg, tally: n.counters.tally(), generation: generation,
+		Node: n, Pgx: conn, PG: pg, tally: n.counters.tally(), generation: generation, ageShare: 1 - maxAgeJitter*rand.Float64(),
 		socket: socket.Find(pg.Conn()), server: addresses.SessionOf(pg), pulseBase: n.topology.clock.At(n.pulse.Base()),
 	}
 	c.Attachment = n.topology.config.Attach(c)
@@ -246,9 +252,6 @@ func closeAndWait(conn *pgconn.PgConn, timeout time.Duration) {
 	case <-ctx.Done():
 	}
 }
-
-// openedAt returns when the connection's login ended, by the topology's clock.
-func (c *Conn) openedAt() int64 { return c.Node.topology.clock.At(c.connectedAt) }
 
 // recordLatency counts an exchange that the server has completed.
 func (c *Conn) recordLatency(r *Result) {

@@ -147,6 +147,15 @@ func (t *Topology) wake() {
 	t.monitor.Resume()
 }
 
+// wantedConns returns the number of connections beyond which a pool keeps none idle, or 0. The
+// default of min_idle follows the handles, and a value that the application has set doesn't.
+func (t *Topology) wantedConns() int {
+	if t.idle.keepWarm {
+		return 0
+	}
+	return t.follower.wantedConns()
+}
+
 // wantsNoIdleConns reports whether the pools should open no idle connections. After a sleep they
 // wait as after the start, because the topology may soon sleep again.
 func (t *Topology) wantsNoIdleConns() bool {

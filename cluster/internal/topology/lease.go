@@ -102,10 +102,12 @@ func (l *Lease) recordBreakerResult(result health.BreakerResult) {
 	}
 }
 
-// Contended reports whether the lease has a slot of a node on which more than half are in use.
+// Contended reports whether other work may need the lease's slot or connection: more than half of
+// the node's slots are in use, work waits, or the server has no room for another connection.
 func (l *Lease) Contended() bool {
-	t := l.Node.topology
-	return l.slotAt != 0 && 2*t.admission.InUse(l.Node.index) > t.settings.MaxConnsPerNode
+	n, t := l.Node, l.Node.topology
+	return l.slotAt != 0 &&
+		(2*t.admission.InUse(n.index) > t.settings.MaxConnsPerNode || t.admission.QueueLen() > 0 || n.pool.limiter.ServerFull())
 }
 
 // FreeSlot gives the lease's slot to another operation and keeps the connection. The caller

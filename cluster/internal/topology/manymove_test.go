@@ -24,6 +24,7 @@ func TestManyMove(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 		db := drivertest.OpenSim(t, sim, true, "max_conns_per_node=900&acquire_timeout=20s")
 		defer func() { require.NoError(t, db.Close()) }()
+		db.SetMaxIdleConns(readers)
 		require.NoError(t, db.PingContext(t.Context()))
 		for i := range 3 {
 			_, err := sim.Node(i + 1).SetMaxConnections(1000)

@@ -149,7 +149,7 @@ func TestHintFollowsItsNode(t *testing.T) {
 		hinted := driver.WithNode(t.Context(), here)
 		held, err := db.Conn(t.Context())
 		require.NoError(t, err)
-		_, err = held.ExecContext(hinted, "set application_name = 'held'")
+		_, err = held.ExecContext(hinted, "set application_name = 'held'; select 1")
 		require.NoError(t, err)
 		defer c.Listen(cluster.EventListener{Picked: func(n string) { assert.Equal(t, here, n) }})()
 		began := time.Now()

@@ -19,6 +19,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/hedge"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology/addresses"
+	"github.com/anywriter/anywriter/cluster/internal/topology/handles"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/topology/seeded"
@@ -37,7 +38,9 @@ type Node struct {
 	// current is never nil. It changes only under Topology.mu.
 	current atomic.Pointer[nodestate.State]
 
-	pool   connPool
+	pool connPool
+	// limit belongs to Follower.adjustLimits once the node exists.
+	limit  handles.Limit
 	prober prober
 	trials trialState
 
@@ -73,7 +76,9 @@ func newNode(t *Topology, index int, from dsn.Node, facts nodestate.Facts) *Node
 		pulse: health.NewPulse(), load: t.admission.Load(index), breaker: health.NewBreaker(from.Name),
 	}
 	n.origin.Conn = from.Conn.Copy()
+	n.limit = handles.NewLimit(t.settings.MaxConnsPerNode)
 	n.load.Reset() // a node that has left may have had the index
+	t.admission.SetCapacity(index, n.limit.Slots)
 	expected := engine.ExpectLogin(from.Conn.Host, from.Conn.RuntimeParams)
 	facts.Addr, facts.Profile = n.addr, cmp.Or(t.namedEngine, &expected)
 	n.current.Store(&nodestate.State{Facts: facts})
@@ -154,6 +159,24 @@ func (n *Node) SetFindings(v any) { n.findings.Store(v) }
 
 // AddMaxConns changes the limit of the node's pool, for leases that have no slot.
 func (n *Node) AddMaxConns(delta int) { n.pool.AddMaxConns(delta) }
+
+// setLimit gives the node the slots and the pool size of a limit.
+func (n *Node) setLimit(next handles.Limit) {
+	last := n.limit
+	n.limit = next
+	if next.Conns != last.Conns {
+		n.pool.AddMaxConns(next.Conns - last.Conns)
+	}
+	if next.Conns < last.Conns {
+		n.pool.CloseSurplus(next.Conns, 0)
+	}
+	if next.Slots != last.Slots {
+		n.topology.admission.SetCapacity(n.index, next.Slots)
+	}
+}
+
+// slots returns how many operations may have a connection of the node at once.
+func (n *Node) slots() int { return n.topology.admission.Capacity(n.index) }
 
 // behindPooler reports whether a pooler is known to answer the node's logins.
 func (n *Node) behindPooler() bool {
@@ -501,9 +524,17 @@ func (n *Node) describe() string {
 	if err := n.pool.limiter.WaitTimeoutErr(t.clock.Nanos()); err != nil {
 		add(true, err.Error())
 	}
-	limit := t.settings.MaxConnsPerNode
-	add(max(n.pool.Stat().Acquired, t.admission.InUse(n.index)) >= limit, fmt.Sprintf("all %d connections are in use", limit))
+	limit := n.slots()
+	add(max(n.pool.Stat().Acquired, t.admission.InUse(n.index)) >= limit, n.describeLimit(limit))
 	return text
+}
+
+// describeLimit says that a node's connections are all in use, and what limits their number.
+func (n *Node) describeLimit(limit int) string {
+	if t := n.topology; t.follower.active.Load() && !t.settings.ConnsLimited() {
+		return fmt.Sprintf("all %d connections are in use (set max_conns_per_node if the server can run more at once)", limit)
+	}
+	return fmt.Sprintf("all %d connections are in use (the limit of max_conns_per_node)", limit)
 }
 
 // configuredLifetime returns the lifetime of the settings, or the engine's if that is shorter.
@@ -520,12 +551,4 @@ func (n *Node) followEngine(profile *engine.Profile) {
 	if profile.IdleTimeout != 0 {
 		n.topology.idle.setEngineTimeout(profile.IdleTimeout)
 	}
-}
-
-// connLifetime returns the age at which the prober's connection is replaced.
-func (n *Node) connLifetime() time.Duration {
-	if limit := time.Duration(n.topology.connAgeLimit.Load()); limit != 0 {
-		return min(max(limit, minProberAgeLimit), n.configuredLifetime())
-	}
-	return n.configuredLifetime()
 }

@@ -42,6 +42,7 @@ type connPool struct {
 	lastFailure atomic.Pointer[connectError]
 	// brokeAt is when a connection to the node last broke, by the topology's clock.
 	brokeAt atomic.Int64
+	renewal renewalState
 	// sessionFailedAt is when a pooler failed to give the last new connection a session, or 0.
 	// Waiting operations then don't dial before sessionRetryAt. Both are by the topology's clock.
 	sessionFailedAt, sessionRetryAt atomic.Int64
@@ -59,7 +60,7 @@ func (p *connPool) start(dial DialFunc) {
 		Constructor: p.connect, Destructor: (*Conn).close, Limiter: p.limiter, Now: t.clock.Nanos, ShouldShrink: t.wantsNoIdleConns,
 		MaxConns: t.settings.MaxConnsPerNode, MinIdleConns: min(t.settings.MinIdle, t.settings.MaxConnsPerNode), WarmupDelay: warmupDelay,
 		MaxConnLifetime: lifetime, MaxConnLifetimeJitter: jitter, MaxConnIdleTime: cmp.Or(t.settings.MaxConnIdleTime, defaultConnIdleTime),
-		AgeLimit: &t.connAgeLimit, OpenedAt: (*Conn).openedAt,
+		WantedConns: t.wantedConns,
 	})
 	p.Start()
 }
@@ -133,6 +134,8 @@ const retryInterval = 20 * time.Millisecond
 type connRequest struct {
 	// beganAt is when the caller began to look for one, by the topology's clock.
 	beganAt int64
+	// handle, if not nil, excludes the connections that are too old for its checkout.
+	handle *Handle
 	// notBefore excludes the connections that were opened earlier.
 	notBefore time.Time
 	// waitForBusy makes the caller wait for a connection in use if the server accepts no new one.
@@ -166,6 +169,12 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 			}
 			readyAt = clock.Nanos()
 		}
+		if tooOld, sawExpiry := p.node.topology.follower.tooOld(r.handle, conn.Value, readyAt); tooOld {
+			conn, readyAt = p.renew(ctx, conn, sawExpiry), clock.Nanos()
+		}
+		if conn == nil {
+			continue
+		}
 		c := conn.Value
 		alive := !c.dead(r.beganAt) && !c.connectedAt.Before(r.notBefore)
 		if alive && !conn.HasPoolerSession() && c.Pooled() {
@@ -189,7 +198,7 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 		}
 		c.Destroy()
 		p.Destroy(conn)
-		switch isNew := clock.At(c.connectedAt) >= r.beganAt; {
+		switch isNew := c.openedAt >= r.beganAt; {
 		case isNew && c.obsolete():
 			return nil, 0, errConnOutdated
 		case isNew:
@@ -220,14 +229,14 @@ func (p *connPool) await(ctx context.Context, r connRequest) (*pool.Conn[*Conn],
 	}
 	limit := min(wait, t.settings.AcquireTimeout/4)
 	wait, err := p.dialWait(r, limit)
-	if err != nil {
-		if r.waitForBusy {
-			ctx, cancel := context.WithTimeout(ctx, limit)
-			defer cancel()
-			if conn := p.AcquireOpen(ctx, r.beganAt); conn != nil {
-				return conn, nil
-			}
+	if err != nil && r.waitForBusy || p.node.prober.sharing.Load() {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		if conn := p.AcquireOpen(ctx, r.beganAt); conn != nil {
+			return conn, nil
 		}
+	}
+	if err != nil {
 		return nil, err
 	}
 	if r.waitForBusy && p.handoff.HasOffer() && p.openConns() == 0 {
@@ -251,7 +260,7 @@ func (p *connPool) dialWait(r connRequest, limit time.Duration) (time.Duration, 
 	if r.waitForBusy && !r.trial && !p.claimSessionRetry(t.clock.Nanos()) {
 		return 0, errPoolerHasNoServer
 	}
-	full := func() bool { return p.Stat().Total >= t.settings.MaxConnsPerNode }
+	full := func() bool { return p.Stat().Total >= p.node.slots() }
 	return p.limiter.WaitTimeout(r.beganAt, limit, r.waitForBusy, full)
 }
 
@@ -383,10 +392,12 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 		return nil, n.topology.divertedError(s.Diverted) // the other cluster isn't dialed for each operation
 	}
 	seq, generation := n.topology.sequence.Load(), n.state().Generation
+	began := time.Now()
 	conn, err := p.dial(ctx)
 	if p.connector.ShouldRefreshCredential(err) {
 		conn, err = p.dial(ctx)
 	}
+	p.renewal.recordLogin(time.Since(began), err, n.topology.clock.Nanos())
 	if w.lastResort && pgerr.Code(err) != "" || err != nil && health.KindOf(err) != health.EventProbeTimeout && starved() {
 		if c, err := p.takeFromProber(ctx, true); c != nil || err != nil {
 			return c, err
@@ -508,7 +519,7 @@ func (p *connPool) prepare(ctx context.Context, conn *pgx.Conn, connectedAt time
 	if c.socket != nil {
 		c.socket.MarkEstablished()
 	}
-	c.connectedAt, c.answeredAt = connectedAt, c.AnsweredAt(0)
+	c.connectedAt, c.openedAt, c.answeredAt = connectedAt, p.node.topology.clock.At(connectedAt), c.AnsweredAt(0)
 	if err := p.connector.AfterConnect(ctx, conn); err != nil {
 		return nil, err
 	}

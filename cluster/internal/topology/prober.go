@@ -40,6 +40,8 @@ type prober struct {
 
 	// connected is set while conn isn't nil, and slowLogin if opening it took longer than poolWait.
 	connected, slowLogin atomic.Bool
+	// sharing is set while a probe uses the only connection of the pool, which an operation then waits for.
+	sharing atomic.Bool
 	// loginWanted is set by a trial, and ends the backoff at the next probe.
 	loginWanted atomic.Bool
 	// loginSince is when the running login began, by the topology's clock, or 0.
@@ -124,9 +126,11 @@ func (p *prober) runSteps(ctx context.Context, onOpenConn *bool) (err error) {
 			f.Conn = p.connAfter(err)
 		case nodestate.ProbeOnPool:
 			f.Pool = nodestate.PoolSilent
+			p.sharing.Store(f.OneSession)
 			if p.poolAnswers(ctx) {
 				f.Pool = nodestate.PoolAnswered
 			}
+			p.sharing.Store(false)
 		case nodestate.LogIn:
 			f.Login, err = p.probeNewConn(ctx)
 			f.Pool = nodestate.PoolNotAsked
@@ -145,10 +149,12 @@ func (p *prober) runSteps(ctx context.Context, onOpenConn *bool) (err error) {
 // updateFacts fills in the facts that don't result from a step.
 func (p *prober) updateFacts(f *nodestate.ProbeFacts, s *nodestate.State) {
 	n := p.node
+	f.OneSession = n.behindPooler() && n.topology.wantedConns() == 1 && n.pool.openConns() > 0
 	switch f.Conn {
 	case nodestate.ConnOpen:
-		f.ConnAge, f.ConnLifetime = time.Since(p.connectedAt), n.connLifetime()
-		f.ConnStale = p.generation.Load() != s.Generation || n.pool.resolver.ShouldReconnect(p.conn, f.ConnAge)
+		f.ConnAge, f.ConnLifetime = time.Since(p.connectedAt), n.configuredLifetime()
+		f.ConnStale = p.generation.Load() != s.Generation || n.pool.resolver.ShouldReconnect(p.conn, f.ConnAge) ||
+			n.topology.follower.tooOldForProber(n, p.connectedAt)
 	case nodestate.ConnProbed: // the usual end of a probe, which needs no further fact
 	default:
 		f.MultipleServers, f.PoolHasConns = n.pool.resolver.HasMultipleServers(), n.pool.openConns() > 0
@@ -311,7 +317,9 @@ func (p *prober) login(ctx context.Context) error {
 	if err == nil {
 		p.conn, p.connectedAt = conn, time.Now()
 		p.connected.Store(true)
-		p.slowLogin.Store(t.clock.Since(p.loginSince.Load()) > poolWait)
+		took := t.clock.Since(p.loginSince.Load())
+		p.slowLogin.Store(took > poolWait)
+		n.pool.renewal.recordLogin(took, nil, t.clock.Nanos())
 		n.detectPooler(conn)
 	}
 	return err

@@ -105,7 +105,7 @@ func (s *search) leaseFrom(ctx context.Context, n *Node) error {
 	if !ok {
 		return errBreakerOpen
 	}
-	r := connRequest{beganAt: s.pickedAt, waitForBusy: s.waiter != nil, mustPing: lastResort || s.MustPing, setup: s.Setup}
+	r := connRequest{beganAt: s.pickedAt, waitForBusy: s.waiter != nil, mustPing: lastResort || s.MustPing, handle: s.Handle, setup: s.Setup}
 	if n == s.Renew.Node {
 		r.notBefore = s.Renew.Since
 	}
@@ -417,6 +417,7 @@ func (s *search) enqueue(ctx context.Context) error {
 		excluded = append(excluded, e.node.index)
 	}
 	s.waiter = s.topology.admission.Enqueue(s.route.class, only, s.beganAt, excluded...)
+	s.topology.follower.notifyWaiting()
 	return nil
 }
 
@@ -619,7 +620,7 @@ func (s *search) timeLeft(ctx context.Context) (left time.Duration, limited bool
 	}
 	if !f.hasNode {
 		f.serverFull, f.loginTimeout, f.trialInterval = s.serverFull(), s.loginTimeout(hasDeadline), t.trialInterval()
-		f.reconfiguration = s.reconfiguration()
+		f.reconfiguration, f.stalled = s.reconfiguration(), s.stalled()
 	}
 	s.limit, left, limited = s.limit.next(f)
 	return left, limited
@@ -662,6 +663,11 @@ func (s *search) serverFull() bool {
 		state := n.state()
 		return state.LastError != nil && isSaturated(state.LastError) && !state.Health.State.Serving()
 	})
+}
+
+// stalled reports whether a suitable node is silent, and has refused no connection.
+func (s *search) stalled() bool {
+	return slices.ContainsFunc(s.suitable(), func(n *Node) bool { return n.state().Stalled() })
 }
 
 // reconfiguration returns how long a suitable node that is offline may take to come back, or 0.
@@ -761,7 +767,7 @@ func (s *search) causes() (errs []error) {
 // unavailable returns the error of a search that has ended without a connection.
 func (s *search) unavailable(ctx context.Context) error {
 	t, causes := s.topology, s.causes()
-	allSlotsTaken := func(n *Node) bool { return t.admission.InUse(n.index) >= t.settings.MaxConnsPerNode }
+	allSlotsTaken := func(n *Node) bool { return t.admission.InUse(n.index) >= n.slots() }
 	if s.waiter != nil && s.anyAvailable(allSlotsTaken) || slices.ContainsFunc(causes, isSaturated) {
 		causes = append(causes, errInUse)
 	}
@@ -779,6 +785,10 @@ func (s *search) unavailable(ctx context.Context) error {
 // low never ends.
 const serverFullTimeout = time.Minute
 
+// stallTimeout is how long an operation without a deadline waits for a server that has worked and is
+// now silent. pgx would wait for ever. A pause of a virtual machine or a disk takes some seconds.
+const stallTimeout = 30 * time.Second
+
 // waitLimit decides when a search gives up. An acquire_timeout that the application has set limits
 // all of it. The default limits only the time without an available node, and only if the context
 // has no deadline or no node has ever worked. The zero value is that of a new search.
@@ -788,6 +798,10 @@ type waitLimit struct {
 	noNodeSince time.Duration
 	// hadNode is set if a node was available, or logging in, when the last wait began.
 	hadNode bool
+	// extended is set if the last wait had a reason to exceed the default. extendedUntil is how long
+	// after the search's beginning the last such wait ended, or 0.
+	extended      bool
+	extendedUntil time.Duration
 }
 
 // waitFacts is what a search knows when it begins or ends a wait.
@@ -809,6 +823,8 @@ type waitFacts struct {
 
 	// serverFull is set if a suitable node refuses even the prober for lack of room.
 	serverFull bool
+	// stalled is set if a suitable node is silent, and has refused no connection.
+	stalled bool
 	// reconfiguration is how long a suitable node that is offline may take to come back, or 0.
 	reconfiguration time.Duration
 	// loginTimeout is how long the search waits in all for a pending login, or 0 if there is none.
@@ -829,8 +845,11 @@ func (l waitLimit) next(f waitFacts) (_ waitLimit, left time.Duration, limited b
 	case l.hadNode:
 		l.noNodeSince = f.elapsed
 	}
-	l.hadNode = f.hasNode
+	if l.extended {
+		l.extendedUntil = f.elapsed
+	}
 	waited, login := f.elapsed-l.noNodeSince, f.loginTimeout-f.elapsed
+	l.hadNode, l.extended = f.hasNode, !f.hasNode
 	switch {
 	case f.hasNode:
 		return l, 0, false
@@ -838,10 +857,14 @@ func (l waitLimit) next(f waitFacts) (_ waitLimit, left time.Duration, limited b
 		return l, serverFullTimeout - waited, true
 	case f.reconfiguration > 0 && !f.ping:
 		return l, f.reconfiguration - waited, true
-	case login > max(f.timeout-waited, 0):
+	case f.stalled && f.everWorked && !f.ping && login <= stallTimeout-waited:
+		return l, stallTimeout - waited, true
+	}
+	// A node that has just recovered may not be available yet, so it gets the default time.
+	l.extended, left = false, f.timeout-min(waited, f.elapsed-l.extendedUntil)
+	if login > max(left, 0) {
 		l.hadNode = login > f.timeout+f.trialInterval
 		return l, min(login, f.trialInterval), true // no view is published if the login fails
-	default:
-		return l, f.timeout - waited, true
 	}
+	return l, left, true
 }

@@ -101,6 +101,7 @@ type Topology struct {
 	discovery discoveryStatus
 	quorum    quorumState
 	idle      idleState
+	follower  Follower
 	shutdown  shutdownState
 	tasks     taskGroup
 
@@ -122,8 +123,6 @@ type Topology struct {
 	worked, hadWriter atomic.Bool
 	// writerMissedAt is when a writer's new connection last led to a standby, by the clock.
 	writerMissedAt atomic.Int64
-	// connAgeLimit is the argument of LimitConnAge.
-	connAgeLimit atomic.Int64
 	// unserved counts the operations that found no node, and canceled those whose context ended.
 	unserved, canceled atomic.Int64
 
@@ -150,6 +149,7 @@ func Open(config Config) (*Topology, error) {
 		Balancer: cmp.Or(config.Picker, picker), KeepBalancer: t.settings.BalancerNamed(), Seed: config.Seed,
 	}, rand.Uint64())
 	t.shutdown.init()
+	t.follower.topology, t.follower.waitCh = t, make(chan struct{}, 1)
 	t.idle.init(&t.settings)
 	t.admission = admission.New(balancer.MaxCandidates, t.settings.MaxConnsPerNode, t.clock.Nanos)
 	t.update(func(map[*Node][]nodestate.Event) {
@@ -190,6 +190,16 @@ func (t *Topology) Background(f func(context.Context)) {
 
 // Context returns a context that is canceled when Close no longer waits for started work.
 func (t *Topology) Context() context.Context { return t.shutdown.running }
+
+// await waits for a timer. It returns false if the topology is closed first.
+func (t *Topology) await(timer <-chan time.Time) bool {
+	select {
+	case <-timer:
+		return true
+	case <-t.Context().Done():
+		return false
+	}
+}
 
 // Calls returns a counter, which the caller may keep.
 func (t *Topology) Calls() *Calls {
@@ -262,7 +272,7 @@ func (t *Topology) Ping(ctx context.Context, r Request) error {
 			if !limited && (members == 1 || l.Node.state().Health.Reason == health.ReasonBusy) {
 				timeout = math.MaxInt64 // the monitor closes the connection if the node freezes
 			}
-			old := t.clock.At(l.Conn.connectedAt) < began
+			old := l.Conn.openedAt < began
 			broken, err := l.ping(ctx, timeout)
 			if err == nil {
 				return nil
@@ -362,17 +372,8 @@ func (t *Topology) trialInterval() time.Duration {
 	return min(t.settings.ProbeInterval, health.DefaultProbeInterval) * 4 / 5
 }
 
-const (
-	// defaultConnLifetime is the age at which a connection is closed once it is idle.
-	defaultConnLifetime = time.Hour
-	// minProberAgeLimit keeps a tiny age limit from adding a login to every probe.
-	minProberAgeLimit = time.Second
-)
-
-// LimitConnAge retires each connection before it reaches an age, including those that are open.
-// A connection in use is closed when it is released. 0 removes the limit; the lifetime of the
-// settings always applies.
-func (t *Topology) LimitConnAge(limit time.Duration) { t.connAgeLimit.Store(int64(limit)) }
+// defaultConnLifetime is the age at which a connection is closed once it is idle.
+const defaultConnLifetime = time.Hour
 
 // poolLifetime returns the lifetime of a pool's connections to an engine, and the jitter that
 // keeps connections that were opened together from being closed together.

@@ -79,12 +79,7 @@ func (n *Node) runTrials() {
 			n.startTrials() // an operation has just come, or a hook has ended the goroutine
 		}
 	}()
-	for {
-		select {
-		case <-time.After(time.Until(s.next)):
-		case <-t.Context().Done():
-			return
-		}
+	for t.await(time.After(time.Until(s.next))) {
 		s.mu.Lock()
 		wanted, newestAt, hookCtx := s.waiters > 0 || s.requested, s.newestAt, cmp.Or(s.hookCtx, t.Context())
 		s.requested = false
@@ -162,7 +157,7 @@ func (n *Node) probeOnPool(ctx context.Context, r connRequest, mode probeMode) (
 		if isDenial(err) { // a pooler may refuse a client at its first query
 			_ = n.pool.recordLogin(ctx, seq, errors.Unwrap(err), n.pool.openConns() > 0)
 		}
-		if t.clock.At(c.connectedAt) >= r.beganAt || ctx.Err() != nil || health.KindOf(err) == health.EventProbeTimeout {
+		if c.openedAt >= r.beganAt || ctx.Err() != nil || health.KindOf(err) == health.EventProbeTimeout {
 			return c.connectedAt, err
 		}
 	}

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,10 +23,9 @@ const (
 // Controller holds the slots of a fixed number of nodes, which are identified by index, and
 // the queue. Create it with New. It is safe for concurrent use.
 type Controller struct {
-	capacity int64        // capacity is the number of slots of each node.
-	now      func() int64 // now returns nanoseconds.
-	nodes    []slots
-	waiting  atomic.Int64 // waiting is the number of waiters in all queues, and changes only under mu.
+	now     func() int64 // now returns nanoseconds.
+	nodes   []slots
+	waiting atomic.Int64 // waiting is the number of waiters in all queues, and changes only under mu.
 
 	mu      sync.Mutex
 	used    int // used is the lowest index from which on SetClasses has never been called.
@@ -35,23 +35,27 @@ type Controller struct {
 
 // slots is the state of one node. Operations write only to its first cache line.
 type slots struct {
-	free atomic.Int64
-	load balancer.Load
+	inUse atomic.Int64
+	load  balancer.Load
+
+	// capacity is the number of slots, and changes only under Controller.mu. inUse may exceed it.
+	capacity atomic.Int64
 
 	// Controller.mu guards these fields.
 	classes     Class // classes has the classes of waiters that the node takes.
+	released    bool  // released is set if a used slot was released, while there were waiters, since the last Sample.
 	slowStart   bool
 	slowStartAt int64 // slowStartAt is when the last slow start began.
 	burst       int64 // burst is the number of slots that may be in use at slowStartAt.
-	_           [64 - 8 - 8 - 8]byte
+	_           [64 - 8 - 8 - 8 - 8]byte
 }
 
 // New returns a Controller for nodes with capacity slots each, which take no waiters yet. now
 // returns nanoseconds, and never 0.
 func New(nodes, capacity int, now func() int64) *Controller {
-	c := &Controller{capacity: int64(capacity), now: now, nodes: make([]slots, nodes), queues: make(map[queueKey]*queue)}
+	c := &Controller{now: now, nodes: make([]slots, nodes), queues: make(map[queueKey]*queue)}
 	for i := range c.nodes {
-		c.nodes[i].free.Store(int64(capacity))
+		c.nodes[i].capacity.Store(int64(capacity))
 	}
 	return c
 }
@@ -69,8 +73,8 @@ func (c *Controller) TryAcquire(node int, class Class) bool {
 }
 
 func (s *slots) take() bool {
-	for n := s.free.Load(); n > 0; n = s.free.Load() {
-		taken := s.free.CompareAndSwap(n, n-1)
+	for n := s.inUse.Load(); n < s.capacity.Load(); n = s.inUse.Load() {
+		taken := s.inUse.CompareAndSwap(n, n+1)
 		if taken {
 			return true
 		}
@@ -82,13 +86,15 @@ func (s *slots) take() bool {
 func (c *Controller) Release(node int, since int64) {
 	// Release frees the slot before it reads waiting, and a waiter raises waiting before it
 	// looks for slots. So at least one of them sees the other.
-	c.nodes[node].free.Add(1)
+	c.nodes[node].inUse.Add(-1)
 	if c.waiting.Load() == 0 {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s := &c.nodes[node]; s.slowStart && since != 0 && since < s.slowStartAt {
+	s := &c.nodes[node]
+	s.released = s.released || since != 0
+	if s.slowStart && since != 0 && since < s.slowStartAt {
 		s.burst = max(s.burst-1, slowStartBurst) // a slot from before the slow start makes no room
 	}
 	c.dispatchLocked(node)
@@ -117,7 +123,7 @@ func (c *Controller) SetClasses(node int, classes Class, slowStart bool) {
 // hasRoom reports whether a waiter may take another slot of a node. The caller holds mu.
 func (c *Controller) hasRoom(node int) bool {
 	s := &c.nodes[node]
-	return s.free.Load() > 0 &&
+	return s.inUse.Load() < s.capacity.Load() &&
 		(!s.slowStart || int64(c.InUse(node)) < s.burst+(c.now()-s.slowStartAt)*slowStartRate/int64(time.Second))
 }
 
@@ -149,4 +155,53 @@ func (c *Controller) Load(node int) *balancer.Load { return &c.nodes[node].load 
 func (c *Controller) QueueLen() int { return int(c.waiting.Load()) }
 
 // InUse returns how many slots of a node are acquired.
-func (c *Controller) InUse(node int) int { return int(c.capacity - c.nodes[node].free.Load()) }
+func (c *Controller) InUse(node int) int { return int(c.nodes[node].inUse.Load()) }
+
+// Capacity returns how many slots a node has.
+func (c *Controller) Capacity(node int) int { return int(c.nodes[node].capacity.Load()) }
+
+// SetCapacity changes the number of a node's slots. Acquired slots aren't affected.
+func (c *Controller) SetCapacity(node, capacity int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.nodes[node].capacity.Store(int64(capacity))
+	c.dispatchLocked(node)
+}
+
+// Sample returns the nodes for which there is a waiter. stalled has those with a waiter none of whose
+// nodes has had a used slot released since the last call.
+func (c *Controller) Sample() (waiting, stalled balancer.Set) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, q := range c.queues {
+		if q.waiters.Len() == 0 {
+			continue
+		}
+		nodes := c.nodesOfLocked(key)
+		moving := slices.ContainsFunc(nodes, func(i int) bool { return c.nodes[i].released })
+		for _, i := range nodes {
+			waiting = waiting.With(i)
+			if !moving {
+				stalled = stalled.With(i)
+			}
+		}
+	}
+	for i := range c.used {
+		c.nodes[i].released = false
+	}
+	return waiting, stalled
+}
+
+// nodesOfLocked returns the nodes that serve a queue.
+func (c *Controller) nodesOfLocked(key queueKey) (nodes []int) {
+	for i := range c.used {
+		if c.servesLocked(i, key) {
+			nodes = append(nodes, i)
+		}
+	}
+	return nodes
+}
+
+func (c *Controller) servesLocked(node int, key queueKey) bool {
+	return c.nodes[node].classes&key.class != 0 && (key.node == AnyNode || key.node == node)
+}

@@ -61,7 +61,7 @@ func (w *Waiter) Granted() <-chan int { return w.granted }
 // Requeue returns a granted slot that couldn't be used, and excludes its node. The waiter gets
 // its old position back.
 func (w *Waiter) Requeue(node int) {
-	w.controller.nodes[node].free.Add(1)
+	w.controller.nodes[node].inUse.Add(-1)
 	w.controller.mu.Lock()
 	defer w.controller.mu.Unlock()
 	w.excluded = append(w.excluded, node)
@@ -181,8 +181,8 @@ func (q *queue) oldest(node int) *Waiter {
 // capacityLocked returns how many slots serve a queue.
 func (c *Controller) capacityLocked(key queueKey) (n int) {
 	for i := range c.used {
-		if c.nodes[i].classes&key.class != 0 && (key.node == AnyNode || key.node == i) {
-			n += int(c.capacity)
+		if c.servesLocked(i, key) {
+			n += c.Capacity(i)
 		}
 	}
 	return n

@@ -18,6 +18,9 @@ const (
 	// forbiddenConnLifetime is how often the prober of a lagging replica, or of another cluster's
 	// server, reconnects. The address may also lead to a better server, and has no other work.
 	forbiddenConnLifetime = 2 * time.Second
+	// extraSessionTime is how long the prober keeps a connection that it has opened despite
+	// ProbeFacts.OneSession. Otherwise each slow statement would cause a login.
+	extraSessionTime = 2 * time.Second
 )
 
 // ProbeStep is what the prober does next.
@@ -102,8 +105,8 @@ type ProbeFacts struct {
 	Conn ProberConn
 	// ConnAge is the age of an open connection, which may reach ConnLifetime.
 	ConnAge, ConnLifetime time.Duration
-	// ConnStale is set if the pool has been reset since the connection was opened, or if the
-	// connection leads to the wrong one of a name's servers.
+	// ConnStale is set if the pool has been reset since the connection was opened, if the connection
+	// leads to the wrong one of a name's servers, or if it is too old for the handles of a sql.DB.
 	ConnStale bool
 	// MultipleServers is set if the host name has several servers.
 	MultipleServers bool
@@ -118,14 +121,24 @@ type ProbeFacts struct {
 	Pool PoolAnswer
 	// PoolHasConns is set if the pool has connections, idle or in use.
 	PoolHasConns bool
+	// OneSession is set if the pool has a connection to a pooler, and the application has only one
+	// handle. In session mode, a connection of the prober's would take another program's session.
+	OneSession bool
 }
 
 // NextProbe returns the next step of a probe. If maxBackoff isn't 0, the prober's next login must
 // wait: twice as long as the last one did, but at most for maxBackoff.
 func NextProbe(s *State, f ProbeFacts) (step ProbeStep, maxBackoff time.Duration) {
+	shares := f.OneSession && !s.NeedsTrial() && (f.Conn == NoConn || f.Conn == ConnOpen && f.ConnAge > extraSessionTime)
 	switch {
 	case f.Login != NoLogin:
 		return afterLogin(f)
+	case shares && f.Pool == PoolNotAsked:
+		return ProbeOnPool, 0
+	case shares && f.Pool == PoolAnswered && f.Conn == NoConn:
+		return Pass, 0
+	case shares && f.Pool == PoolAnswered:
+		return Disconnect, 0
 	case f.Conn == ConnOpen && (f.ConnStale || f.ConnAge > proberConnLifetime(s, f.ConnLifetime)):
 		return Disconnect, 0
 	case f.Conn == ConnOpen:

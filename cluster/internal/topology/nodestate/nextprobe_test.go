@@ -40,6 +40,13 @@ func TestNextProbe(t *testing.T) {
 		{"the end of an idle session is no result", nil, ProbeFacts{Conn: ConnEndedIdle}, LogIn, 0},
 		{"without a connection the prober logs in", nil, ProbeFacts{}, LogIn, 0},
 
+		{"a single session is shared with the pool", nil, ProbeFacts{OneSession: true}, ProbeOnPool, 0},
+		{"its answer is the result", nil, ProbeFacts{OneSession: true, Pool: PoolAnswered}, Pass, 0},
+		{"a slow statement on it needs a second session", nil, ProbeFacts{OneSession: true, Pool: PoolSilent}, LogIn, 0},
+		{"which is kept for a while", nil, ProbeFacts{OneSession: true, Conn: ConnOpen, ConnLifetime: time.Hour}, ProbeOnOwnConn, 0},
+		{"and then given up", nil, ProbeFacts{OneSession: true, Conn: ConnOpen, ConnAge: time.Minute, Pool: PoolAnswered}, Disconnect, 0},
+		{"a standby's prober keeps its own", []Event{standby}, ProbeFacts{OneSession: true}, LogIn, 0},
+
 		{"a denied node rests", []Event{denied}, ProbeFacts{Backoff: LoginDenied, PoolHasConns: true}, Skip, 0},
 		{"unless operations use it", []Event{denied, TrialPassed{}}, ProbeFacts{Backoff: LoginDenied}, ProbeOnPool, 0},
 		{"no login follows a denial early", []Event{denied, TrialPassed{}}, ProbeFacts{Backoff: LoginDenied, Pool: PoolSilent}, Skip, 0},

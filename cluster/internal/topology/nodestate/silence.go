@@ -58,6 +58,9 @@ const ReasonDown = "the node was declared down"
 
 const reasonMoved = "its server is silent, and the address leads to another one"
 
+// Stalled reports whether the node is silent, and nothing shows that its server has ended.
+func (s *State) Stalled() bool { return s.Health.Reason == health.ReasonFrozen }
+
 // Spared reports whether the node is silent, and its sessions wait for it to respond again.
 func (s *State) Spared() bool { return !s.silence.sparedSince.IsZero() && !s.silence.passed }
 

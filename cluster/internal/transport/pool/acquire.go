@@ -26,7 +26,7 @@ func (p *Pool[T]) TryAcquire(now int64) *Conn[T] {
 			break
 		}
 		since := c.idleSince.Load()
-		claimed := now-since < int64(localReuseWindow) && !p.expired(c, now) && c.claim(since)
+		claimed := now-since < int64(localReuseWindow) && !c.expired(now) && c.claim(since)
 		if claimed {
 			return c
 		}
@@ -65,7 +65,7 @@ func (p *Pool[T]) claimNewestLocked(now int64) *Conn[T] {
 		case newest == nil:
 			return nil
 		case !claimed: // another caller was faster
-		case !p.expired(newest, now):
+		case !newest.expired(now):
 			return newest
 		default:
 			p.destroyLocked(newest)

@@ -3,7 +3,6 @@ package pool
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 )
 
 var errGoexit = errors.New("opening a connection has ended its goroutine (runtime.Goexit)")
@@ -65,7 +64,7 @@ func (p *Pool[T]) finishConstruct(value T, err error, acquire bool) (*Conn[T], e
 		p.freeSlotLocked()
 		return nil, err
 	}
-	c := &Conn[T]{Value: value, openedAt: p.config.OpenedAt(value), addedAt: now, ageShare: 1 - maxAgeJitter*rand.Float64()}
+	c := &Conn[T]{Value: value, addedAt: now}
 	p.setExpiryLocked(c)
 	p.conns = append(p.conns, c)
 	p.counts.NewConns++
@@ -99,7 +98,7 @@ func (p *Pool[T]) AcquireNew(ctx context.Context) (*Conn[T], error) {
 // room. It does nothing during WarmupDelay.
 func (p *Pool[T]) CreateIdle(ctx context.Context) error {
 	p.mu.Lock()
-	wanted := !p.warmupPending && !p.config.ShouldShrink() && p.idleCountLocked()+p.constructing < p.config.MinIdleConns
+	wanted := !p.warmupPending && !p.config.ShouldShrink() && p.idleCountLocked()+p.constructing < p.minIdleLocked()
 	allowed := !p.closed.Load() && p.total < p.config.MaxConns && p.config.Limiter.BackoffErr(p.config.Now(), p.constructing) == nil
 	if !wanted || !allowed {
 		p.mu.Unlock()

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -64,6 +65,43 @@ func (p *Pool[T]) refill() {
 	}
 }
 
+// minIdleLocked returns how many idle connections the pool wants.
+func (p *Pool[T]) minIdleLocked() int {
+	conns := p.config.MaxConns
+	if wanted := p.config.WantedConns(); wanted > 0 {
+		conns = min(conns, wanted)
+	}
+	acquired := len(p.conns) - p.idleCountLocked()
+	return min(p.config.MinIdleConns, conns-acquired)
+}
+
+// CloseSurplus closes connections that have been idle for idleTime, until at most keep and MaxConns
+// are open. It begins with the one that has been idle for longest, and leaves those that the pool
+// would replace.
+func (p *Pool[T]) CloseSurplus(keep int, idleTime time.Duration) {
+	before := p.config.Now() - int64(idleTime)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	surplus := min(len(p.conns)-min(keep, p.config.MaxConns), p.idleCountLocked()-p.minIdleLocked())
+	if surplus <= 0 {
+		return
+	}
+	var unused []idleConn[T]
+	for _, c := range p.conns {
+		if since := c.idleSince.Load(); since != 0 && since <= before {
+			unused = append(unused, idleConn[T]{c, since})
+		}
+	}
+	slices.SortFunc(unused, func(a, b idleConn[T]) int { return cmp.Compare(a.since, b.since) })
+	for _, c := range unused[:min(surplus, len(unused))] {
+		claimed := c.conn.claim(c.since)
+		if claimed {
+			p.destroyLocked(c.conn)
+			p.counts.IdleDestroyed++
+		}
+	}
+}
+
 // destroyExpired closes the idle connections that are too old or unused for too long.
 func (p *Pool[T]) destroyExpired() {
 	now := p.config.Now()
@@ -79,19 +117,19 @@ func (p *Pool[T]) destroyExpired() {
 			maxIdle = min(maxIdle, contendedIdleTime)
 		}
 		since := c.idleSince.Load()
-		claimed := (p.expired(c, now) || now-since > int64(maxIdle)) && c.claim(since)
+		claimed := (c.expired(now) || now-since > int64(maxIdle)) && c.claim(since)
 		if !claimed {
 			continue
 		}
 		p.destroyLocked(c)
 		surplus--
-		if !p.expired(c, now) {
+		if !c.expired(now) {
 			p.counts.IdleDestroyed++
 		}
 	}
 }
 
-// idleConn is a connection that was claimed, and the time since which it had been idle.
+// idleConn is a connection, and the time since which it was seen to be idle.
 type idleConn[T any] struct {
 	conn  *Conn[T]
 	since int64

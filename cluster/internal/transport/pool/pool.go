@@ -16,8 +16,8 @@ import (
 // ErrClosed is the error of a pool after Close.
 var ErrClosed = errors.New("the pool is closed")
 
-// Config configures a Pool. Limiter, MinIdleConns, ShouldShrink, WarmupDelay,
-// MaxConnLifetimeJitter, AgeLimit and OpenedAt are optional.
+// Config configures a Pool. Limiter, MinIdleConns, WantedConns, ShouldShrink, WarmupDelay
+// and MaxConnLifetimeJitter are optional.
 type Config[T any] struct {
 	// Constructor opens a connection, on its own goroutine. Its context has the values of the
 	// caller's, but ends only with the pool: a late connection serves the next caller.
@@ -29,6 +29,9 @@ type Config[T any] struct {
 	Limiter *dials.Limiter
 	// MaxConns bounds the connections. MinIdleConns of them are kept idle if there is room.
 	MaxConns, MinIdleConns int
+	// WantedConns returns a number of connections beyond which none is opened or kept for
+	// MinIdleConns, or 0. It must not block.
+	WantedConns func() int
 	// ShouldShrink reports whether idle connections are unwanted at the moment. The pool then
 	// ignores MinIdleConns and closes unused connections soon. It must not block.
 	ShouldShrink func() bool
@@ -37,12 +40,6 @@ type Config[T any] struct {
 	// MaxConnLifetime, plus up to MaxConnLifetimeJitter, is the age at which a connection is
 	// closed once it is idle.
 	MaxConnLifetime, MaxConnLifetimeJitter time.Duration
-	// AgeLimit, unless it holds 0, is an age in nanoseconds that no acquired connection exceeds. It
-	// may change at any time, and then applies to the open connections too.
-	AgeLimit *atomic.Int64
-	// OpenedAt returns when a result of Constructor was opened, by Now. The age of AgeLimit counts
-	// from then. nil means the time at which Constructor returns.
-	OpenedAt func(T) int64
 	// MaxConnIdleTime is how long an unused connection is kept.
 	MaxConnIdleTime time.Duration
 	// Now is the pool's clock, in nanoseconds. It never returns 0.
@@ -55,12 +52,10 @@ type Conn[T any] struct {
 	Value T
 
 	expires       atomic.Int64 // expires is the end of MaxConnLifetime and its jitter.
-	openedAt      int64        // openedAt is the result of OpenedAt.
 	addedAt       int64        // addedAt is when Constructor returned.
-	ageShare      float64      // ageShare is the part of AgeLimit that the connection lasts.
 	idleSince     atomic.Int64 // idleSince is 0 unless the connection is idle; see claim.
 	poolerSession bool         // poolerSession is set once AwaitPoolerSession has found a session.
-	_             [15]byte     // If T is a pointer, a Conn fills one cache line.
+	_             [31]byte     // If T is a pointer, a Conn fills one cache line.
 }
 
 // claim acquires the connection if it is still idle since the given time.
@@ -105,36 +100,20 @@ func New[T any](config Config[T]) *Pool[T] {
 	if config.ShouldShrink == nil {
 		config.ShouldShrink = func() bool { return false }
 	}
-	if config.AgeLimit == nil {
-		config.AgeLimit = new(atomic.Int64)
-	}
-	if config.OpenedAt == nil {
-		config.OpenedAt = func(T) int64 { return config.Now() }
+	if config.WantedConns == nil {
+		config.WantedConns = func() int { return 0 }
 	}
 	p := &Pool[T]{config: config, refillCh: make(chan struct{}, 1), drained: make(chan struct{})}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
 }
 
-const (
-	// maxAgeJitter is the most by which a connection falls short of AgeLimit, so that connections
-	// that were opened together aren't closed together.
-	maxAgeJitter = 0.2
-	// minUsableTime is how long a new connection is exempt from AgeLimit. A slow dial outlasts its
-	// caller, who must be able to come back for the connection.
-	minUsableTime = 100 * time.Millisecond
-)
-
 // expired reports whether a connection is too old to be acquired.
-func (p *Pool[T]) expired(c *Conn[T], now int64) bool {
-	limit := p.config.AgeLimit.Load()
-	overLimit := limit != 0 && float64(now-c.openedAt) >= float64(limit)*c.ageShare && now-c.addedAt >= int64(minUsableTime)
-	return overLimit || now >= c.expires.Load()
-}
+func (c *Conn[T]) expired(now int64) bool { return now >= c.expires.Load() }
 
 // Release returns a reusable connection. now may be the time of its last response.
 func (p *Pool[T]) Release(c *Conn[T], now int64) {
-	retire := p.expired(c, now) || c.poolerSession && p.claimRotation(now) && p.mayGiveUpSession(c, now)
+	retire := c.expired(now) || c.poolerSession && p.claimRotation(now) && p.mayGiveUpSession(c, now)
 	if retire {
 		p.Destroy(c)
 		return
@@ -151,7 +130,7 @@ func (p *Pool[T]) Release(c *Conn[T], now int64) {
 
 // releaseLocked is Release without the fast path and without rotation.
 func (p *Pool[T]) releaseLocked(c *Conn[T], now int64) {
-	if p.expired(c, now) {
+	if c.expired(now) {
 		p.destroyLocked(c)
 		return
 	}
@@ -166,8 +145,21 @@ func (p *Pool[T]) Destroy(c *Conn[T]) {
 	p.destroyLocked(c)
 }
 
+// Retire is Destroy for a connection that the caller finds too old. If keepLast is set, it does
+// nothing with the only open connection while the pool has room for a second, and returns false.
+func (p *Pool[T]) Retire(c *Conn[T], keepLast bool) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if keepLast && len(p.conns) == 1 && p.config.MaxConns > 1 {
+		return false
+	}
+	c.expires.Store(0)
+	p.destroyLocked(c)
+	return true
+}
+
 func (p *Pool[T]) destroyLocked(c *Conn[T]) {
-	if p.expired(c, p.config.Now()) {
+	if c.expired(p.config.Now()) {
 		p.counts.LifetimeDestroyed++
 	}
 	i := slices.Index(p.conns, c)
@@ -200,8 +192,7 @@ func (p *Pool[T]) freeSlotLocked() {
 	}
 }
 
-// AddMaxConns changes MaxConns by n, which may be negative. Surplus connections are closed
-// when they reach their maximum lifetime or idle time.
+// AddMaxConns changes MaxConns by n, which may be negative. It closes no connection.
 func (p *Pool[T]) AddMaxConns(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,0 +1,63 @@
+package handles
+
+import "time"
+
+// closing is what is known about a handle that database/sql closes. It gives a driver no reason.
+type closing struct {
+	when moment
+	// age is the handle's age, and proven the age at its last checkout.
+	age, proven time.Duration
+	// provenByOthers is an age that an open handle has proven. It is the greatest one if that is below age.
+	provenByOthers time.Duration
+	// othersIdle is how many handles may be idle, for atReturn. places is the number of idle places, or 0.
+	othersIdle, places int
+}
+
+// moment says when a handle is closed.
+type moment uint8
+
+const (
+	// afterRejection is the close that Set.Admit has asked for.
+	afterRejection moment = iota
+	// inUse is a close during a checkout, after an error.
+	inUse
+	// atReturn is a close at the end of a checkout, or one that may be so.
+	atReturn
+	// whileIdle is a close in the background, or in place of a checkout.
+	whileIdle
+)
+
+// cause is why a handle is closed.
+type cause uint8
+
+const (
+	// other is a cause that says nothing about the lifetime or the idle places.
+	other cause = iota
+	// surplus means that all idle places are taken.
+	surplus
+	// expiry means that the handle has reached its lifetime or its idle time.
+	expiry
+	// expiryOrSurplus may be either, because the number of idle places isn't known.
+	expiryOrSurplus
+	// hiddenExpiry is another cause, of a handle that may also have expired.
+	hiddenExpiry
+)
+
+// cause infers the cause. A wrong result costs logins or handles until the next events correct it.
+func (c closing) cause() cause {
+	mayHaveExpired := c.age >= c.provenByOthers
+	// Without a reused handle there may be no idle place at all.
+	placesTaken := c.places > 0 && c.othersIdle >= c.places || c.proven == 0 && c.provenByOthers == 0
+	switch {
+	case c.when == atReturn && !mayHaveExpired:
+		return surplus
+	case c.when == afterRejection || !mayHaveExpired:
+		return other
+	case c.when == inUse || c.when == atReturn && placesTaken:
+		return hiddenExpiry
+	case c.when == atReturn && c.places == 0 && c.othersIdle > 0:
+		return expiryOrSurplus
+	default:
+		return expiry
+	}
+}

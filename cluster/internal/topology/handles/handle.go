@@ -1,0 +1,56 @@
+package handles
+
+import (
+	"container/list"
+	"sync/atomic"
+	"time"
+)
+
+// longUse is how long a checkout may last before its handle no longer gets an idle place kept for
+// it. A held sql.Conn would otherwise take that place for ever.
+const longUse = time.Second
+
+// Handle is one connection of database/sql. Its methods need no lock.
+type Handle struct {
+	openedAt int64
+	// checkedOutAt is when the last known checkout began. It is openedAt until the second one.
+	checkedOutAt atomic.Int64
+	// returnedAt is when the last checkout ended, or 0 during a checkout.
+	returnedAt atomic.Int64
+
+	// The remaining fields belong to the Set.
+
+	// elem is nil once the handle is closed.
+	elem *list.Element
+	// listed is set while the handle is in Set.idle.
+	listed bool
+	// rejected is set once Admit has refused the handle.
+	rejected bool
+}
+
+// OpenedAt returns when the handle was opened. A connection that was opened later is never too old
+// for it: a driver with a socket for each handle would use an older one.
+func (h *Handle) OpenedAt() int64 { return h.openedAt }
+
+// CheckOut records the beginning of a checkout.
+func (h *Handle) CheckOut(now int64) {
+	h.checkedOutAt.Store(now)
+	h.returnedAt.Store(0)
+}
+
+// Return records the end of a checkout.
+func (h *Handle) Return(now int64) {
+	if last := h.returnedAt.Swap(now); last != 0 { // a wrapper has hidden the checkout, which began after last
+		h.checkedOutAt.Store(last)
+	}
+}
+
+// provenAge returns an age that the lifetime is known to allow. Only a checkout proves one, because
+// a handle in use doesn't expire, and an idle one may be closed late.
+func (h *Handle) provenAge() time.Duration { return time.Duration(h.checkedOutAt.Load() - h.openedAt) }
+
+func (h *Handle) isIdle() bool { return h.returnedAt.Load() != 0 }
+
+func (h *Handle) inLongUse(now int64) bool {
+	return !h.isIdle() && now-h.checkedOutAt.Load() >= int64(longUse)
+}

@@ -1,0 +1,202 @@
+package handles
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+const ms = time.Millisecond
+
+// script plays database/sql for a Set.
+type script struct {
+	Set
+	now int64
+}
+
+func newScript() *script { return &script{now: 1} }
+
+func (s *script) wait(d time.Duration) { s.now += int64(d) }
+
+// put ends a checkout, and closes the handle if it isn't admitted.
+func (s *script) put(h *Handle) bool {
+	h.Return(s.now)
+	admitted := s.Admit(h, s.now)
+	if !admitted {
+		s.close(h)
+	}
+	return admitted
+}
+
+func (s *script) close(h *Handle) { s.Close(h, false, s.now) }
+
+// idleHandle returns a new handle after its first checkout.
+func (s *script) idleHandle() *Handle {
+	h := s.Open(s.now)
+	s.put(h)
+	return h
+}
+
+// useAfter checks an idle handle out after a time, and returns it.
+func (s *script) useAfter(d time.Duration, h *Handle) {
+	s.wait(d)
+	h.CheckOut(s.now)
+	s.put(h)
+}
+
+// expire has a handle used until shortly before a lifetime, and closed at its next checkout.
+func (s *script) expire(lifetime time.Duration) {
+	h := s.idleHandle()
+	s.useAfter(lifetime-10*ms, h)
+	s.wait(20 * ms)
+	s.close(h)
+}
+
+func (s *script) limits() AgeLimits {
+	limits, _ := s.AgeLimits()
+	return limits
+}
+
+func TestMaxAge(t *testing.T) {
+	for name, c := range map[string]struct {
+		run  func(*script)
+		want time.Duration
+	}{
+		"without proof": {func(s *script) { s.idleHandle() }, 2 * time.Second},
+		"a checkout proves its handle's age": {func(s *script) {
+			s.useAfter(time.Minute, s.idleHandle())
+			s.idleHandle()
+		}, time.Minute},
+		"a long checkout proves nothing": {func(s *script) {
+			h := s.Open(s.now)
+			s.wait(time.Minute)
+			s.put(h)
+		}, 2 * time.Second},
+		"a hidden checkout began after the last return": {func(s *script) {
+			h := s.idleHandle()
+			s.wait(time.Minute)
+			s.put(h)
+			s.wait(time.Hour)
+			s.put(h)
+		}, time.Minute},
+		"a proof ends with its handle": {func(s *script) { s.expire(time.Minute) }, 2 * time.Second},
+		"unless two generations agree": {func(s *script) {
+			s.expire(time.Minute)
+			s.expire(time.Minute)
+		}, time.Minute - 10*ms},
+		"one generation doesn't confirm itself": {func(s *script) {
+			a, b := s.idleHandle(), s.idleHandle()
+			s.useAfter(time.Hour, a)
+			s.useAfter(0, b)
+			s.wait(time.Second)
+			s.close(a)
+			s.close(b)
+		}, 2 * time.Second},
+		"an earlier expiry shows a lower lifetime": {func(s *script) {
+			s.expire(time.Minute)
+			s.expire(time.Minute)
+			s.expire(10 * time.Second)
+		}, 2 * time.Second},
+		"so may the end of the oldest handle for any reason": {func(s *script) {
+			s.expire(time.Minute)
+			s.expire(time.Minute)
+			h := s.Open(s.now)
+			s.wait(10 * time.Second)
+			s.close(h)
+		}, 2 * time.Second},
+		"a short lifetime lowers the bound": {func(s *script) { s.expire(500 * ms) }, 490 * ms},
+		"but not to nothing":                {func(s *script) { s.expire(20 * ms) }, 100 * ms},
+		"until a handle outlives it": {func(s *script) {
+			s.expire(500 * ms)
+			s.useAfter(600*ms, s.idleHandle())
+		}, 2 * time.Second},
+		"a pool without idle places doesn't": {func(s *script) {
+			h := s.Open(s.now)
+			s.wait(20 * ms)
+			s.put(h)
+			s.close(h)
+		}, 2 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScript()
+			c.run(s)
+			require.Equal(t, c.want, s.limits().Max)
+		})
+	}
+}
+
+func TestExpectedLifetime(t *testing.T) {
+	s := newScript()
+	s.expire(time.Minute)
+	require.Zero(t, s.limits().Expected, "one connection needs no jitter")
+	a, b := s.idleHandle(), s.idleHandle()
+	require.Equal(t, time.Minute-10*ms, s.limits().Expected)
+	s.useAfter(2*time.Minute, a)
+	require.Equal(t, AgeLimits{Max: 2 * time.Minute}, s.limits(), "the lifetime was raised")
+	s.wait(time.Minute)
+	s.close(b)
+	s.close(a)
+	require.Zero(t, s.limits().Expected, "they may have been idle for too long")
+}
+
+// crowdedScript returns a Set that knows of two idle places. They have the oldest handle and another.
+func crowdedScript() (s *script, oldest, other *Handle) {
+	s = newScript()
+	oldest = s.idleHandle()
+	s.useAfter(time.Minute, oldest)
+	other = s.idleHandle()
+	s.close(s.idleHandle())
+	return s, oldest, other
+}
+
+func TestOldestHandleKeepsItsPlace(t *testing.T) {
+	s, oldest, other := crowdedScript()
+	oldest.CheckOut(s.now)
+	require.False(t, s.put(s.Open(s.now)), "it would take the last place")
+	other.CheckOut(s.now)
+	third := s.Open(s.now)
+	require.True(t, s.put(third))
+	require.False(t, s.put(other))
+	require.True(t, s.put(oldest))
+	require.False(t, s.put(s.Open(s.now)), "the oldest one may just be leaving its place")
+	require.Equal(t, time.Minute, s.limits().Max)
+}
+
+func TestHeldHandleLosesItsPlace(t *testing.T) {
+	s, oldest, other := crowdedScript()
+	oldest.CheckOut(s.now)
+	s.wait(longUse)
+	require.True(t, s.put(s.Open(s.now)))
+	other.CheckOut(s.now)
+	require.False(t, s.put(s.Open(s.now)), "the next oldest has it")
+}
+
+func TestMoreIdlePlacesAreNoticed(t *testing.T) {
+	s, _, _ := crowdedScript()
+	s.wait(placeTestInterval)
+	third := s.Open(s.now)
+	require.True(t, s.put(third))
+	s.close(third)
+	require.False(t, s.put(s.Open(s.now)), "the test has failed")
+
+	s.wait(placeTestInterval)
+	third = s.idleHandle()
+	for range placeTestPasses {
+		require.Equal(t, 2, s.places.count)
+		s.useAfter(ms, third)
+	}
+	require.Equal(t, 3, s.places.count)
+	require.False(t, s.Crowded())
+}
+
+func TestIdleTimeShowsNoPlaces(t *testing.T) {
+	s := newScript()
+	oldest := s.idleHandle()
+	s.wait(time.Second)
+	unused := s.idleHandle()
+	s.useAfter(time.Minute, oldest)
+	s.close(unused)
+	require.Zero(t, s.places.count)
+	require.Equal(t, AgeLimits{Max: time.Minute + time.Second}, s.limits())
+}

@@ -1,0 +1,391 @@
+package driver_test
+
+import (
+	"context"
+	"database/sql"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+// socketCounter counts the connections that a DB opens, the prober's too.
+type socketCounter struct {
+	open, peak, total atomic.Int64
+}
+
+type countedSocket struct {
+	net.Conn
+	onClose func()
+}
+
+func (c countedSocket) Close() error {
+	c.onClose()
+	return c.Conn.Close()
+}
+
+// install makes cfg dial sim through the counter.
+func (s *socketCounter) install(cfg *driver.Config, sim *simnode.Sim) {
+	cfg.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := sim.Dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		s.total.Add(1)
+		for n, peak := s.open.Add(1), s.peak.Load(); n > peak && !s.peak.CompareAndSwap(peak, n); {
+			peak = s.peak.Load()
+		}
+		return countedSocket{conn, sync.OnceFunc(func() { s.open.Add(-1) })}, nil
+	}
+}
+
+// countedDB is a DB on one simulated node.
+type countedDB struct {
+	*sql.DB
+	sim     *simnode.Sim
+	sockets socketCounter
+}
+
+func openCounted(t *testing.T, change func(*driver.Config), params ...string) *countedDB {
+	db := &countedDB{sim: startOneNode(t)}
+	cfg := drivertest.Config(t, drivertest.WithParams(db.sim.DSN(), params...))
+	db.sockets.install(&cfg, db.sim)
+	if change != nil {
+		change(&cfg)
+	}
+	db.DB = closeLater(t, sql.OpenDB(driver.NewConnector(cfg)))
+	return db
+}
+
+// within returns a context that ends after d.
+func within(t *testing.T, d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// inParallel runs f on n goroutines, and waits for them.
+func inParallel(n int, f func()) {
+	var all sync.WaitGroup
+	for range n {
+		all.Go(f) // ends with f
+	}
+	all.Wait()
+}
+
+// repeat has n goroutines call f for a time.
+func repeat(t *testing.T, n int, d time.Duration, f func()) {
+	began := time.Now()
+	inParallel(n, func() {
+		for time.Since(began) < d && !t.Failed() {
+			f()
+		}
+	})
+}
+
+func execOK(t *testing.T, db *sql.DB, query string) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	_, err := db.ExecContext(ctx, query)
+	assert.NoError(t, err)
+}
+
+// holders keep a server connection in use until the function that they return is called.
+var holders = map[string]func(*testing.T, *sql.DB) func() error{
+	"rows": func(t *testing.T, db *sql.DB) func() error {
+		rows, err := db.Query("select generate_series(1, 100000)")
+		require.NoError(t, err)
+		return rows.Close
+	},
+	"transaction": func(t *testing.T, db *sql.DB) func() error {
+		tx, err := db.Begin()
+		require.NoError(t, err)
+		drivertest.BackendPID(t, tx)
+		return tx.Rollback
+	},
+}
+
+// holdConns keeps n server connections in use until release is called or the test ends.
+func holdConns(t *testing.T, db *sql.DB, n int, kind string) (release func()) {
+	var ends []func() error
+	release = sync.OnceFunc(func() {
+		for _, end := range ends {
+			assert.NoError(t, end())
+		}
+	})
+	t.Cleanup(release)
+	for range n {
+		ends = append(ends, holders[kind](t, db))
+	}
+	return release
+}
+
+func TestNestedCallsComplete(t *testing.T) {
+	for kind := range holders {
+		for name, maxOpen := range map[string]int{"no limit": 0, "50 handles": 50} {
+			t.Run(kind+", "+name, func(t *testing.T) {
+				virtualtime.Test(t, func(t *testing.T) {
+					db := openCounted(t, nil)
+					db.SetMaxOpenConns(maxOpen)
+					holdConns(t, db.DB, 16, kind)
+					began := time.Now()
+					inParallel(16, func() { execOK(t, db.DB, "select pg_sleep(0.01)") })
+					require.Less(t, time.Since(began), time.Second)
+					require.LessOrEqual(t, db.sockets.peak.Load(), int64(32+1))
+				})
+			})
+		}
+	}
+}
+
+func TestPingWorksWhileAllConnectionsAreHeld(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		db := openCounted(t, nil)
+		holdConns(t, db.DB, 16, "transaction")
+		require.NoError(t, db.PingContext(within(t, time.Second)))
+	})
+}
+
+func TestCallsWorkWhileWritesWaitForALock(t *testing.T) {
+	for _, writes := range []int{20, 100} {
+		virtualtime.Test(t, func(t *testing.T) {
+			db := openCounted(t, nil)
+			_, err := db.sim.Node(1).SetMaxConnections(200)
+			require.NoError(t, err)
+			execOK(t, db.DB, "create table t (n int); insert into t values (0)")
+			tx, err := db.Begin()
+			require.NoError(t, err)
+			_, err = tx.Exec("lock table t")
+			require.NoError(t, err)
+			var blocked sync.WaitGroup
+			defer blocked.Wait()
+			defer func() { require.NoError(t, tx.Commit()) }()
+			blocked.Go(func() { inParallel(writes, func() { execOK(t, db.DB, "insert into t values (1)") }) }) // ends after the commit
+			time.Sleep(3 * time.Second)
+			repeat(t, 1, 30*time.Second, func() {
+				_, err := db.ExecContext(within(t, 700*time.Millisecond), "select pg_sleep(0.1)")
+				assert.NoError(t, err)
+			})
+			require.LessOrEqual(t, db.sockets.peak.Load(), int64(writes+2+1), "a connection for each handle, and the prober's")
+		})
+	}
+}
+
+func TestCallsWorkWhileRunningCallsGetNoResponse(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		db := openCounted(t, nil)
+		ctx, cancel := context.WithCancel(t.Context())
+		var stuck sync.WaitGroup
+		defer stuck.Wait()
+		defer cancel()
+		stuck.Go(func() { inParallel(16, func() { _, _ = db.ExecContext(ctx, "select pg_sleep(3600)") }) }) // ends with ctx
+		time.Sleep(time.Minute)
+		require.EqualValues(t, 16+1, db.sockets.open.Load(), "nothing grows while no work waits")
+		_, err := db.ExecContext(within(t, time.Second), "select 1")
+		require.NoError(t, err)
+	})
+}
+
+func TestOverloadedServerGetsNoMoreConnections(t *testing.T) {
+	for _, statement := range []string{"select pg_sleep(0.1)", "select pg_sleep(0.4)"} {
+		virtualtime.Test(t, func(t *testing.T) {
+			db := openCounted(t, nil)
+			repeat(t, 1000, 10*time.Second, func() { execOK(t, db.DB, statement) })
+			require.EqualValues(t, 16+1, db.sockets.peak.Load())
+		})
+	}
+}
+
+func TestLimitThatIsSetStaysHard(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*driver.Config)
+		params []string
+		limit  int
+	}{
+		"the key":          {params: []string{"max_conns_per_node=16"}, limit: 16},
+		"pgxpool's key":    {params: []string{"pool_max_conns=16"}, limit: 16},
+		"another value":    {change: func(c *driver.Config) { c.Settings.MaxConnsPerNode = 4 }, limit: 4},
+		"the default, set": {change: func(c *driver.Config) { c.Settings.MaxConnsPerNodeSet = true }, limit: 16},
+		"a Config that wasn't parsed": {change: func(c *driver.Config) {
+			dsn := "postgres://postgres@" + c.Nodes[0].Name + "/postgres?sslmode=disable"
+			*c = driver.Config{DSNs: []string{dsn}, DialFunc: c.DialFunc, Settings: cluster.Settings{MaxConnsPerNode: 16}}
+		}, limit: 16},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				db := openCounted(t, c.change, c.params...)
+				holdConns(t, db.DB, c.limit, "transaction")
+				_, err := db.ExecContext(within(t, 10*time.Second), "select 1")
+				require.ErrorIs(t, err, context.DeadlineExceeded)
+				require.ErrorContains(t, err, "max_conns_per_node")
+				require.EqualValues(t, c.limit+1, db.sockets.peak.Load())
+			})
+		})
+	}
+}
+
+func TestLimitOfPgxInterfaceStaysHard(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := startOneNode(t)
+		cfg := drivertest.Config(t, sim.DSN())
+		cfg.DialFunc = sim.Dial
+		pool, err := cluster.Open(t.Context(), cfg)
+		require.NoError(t, err)
+		defer pool.Close()
+		for range 16 {
+			conn, err := pool.Acquire(t.Context())
+			require.NoError(t, err)
+			defer conn.Release()
+		}
+		_, err = pool.Exec(within(t, 10*time.Second), "select 1")
+		require.ErrorContains(t, err, "max_conns_per_node")
+	})
+}
+
+// nestedCall runs a statement beside a transaction, and returns how long both took.
+func nestedCall(t *testing.T, db *sql.DB) time.Duration {
+	began := time.Now()
+	tx, err := db.BeginTx(within(t, time.Minute), nil)
+	if !assert.NoError(t, err) {
+		return 0
+	}
+	_, err = tx.Exec("select pg_sleep(0.05)")
+	assert.NoError(t, err)
+	execOK(t, db, "select pg_sleep(0.05)")
+	assert.NoError(t, tx.Commit())
+	return time.Since(began)
+}
+
+func TestLimitStaysLargerWhileItIsNeeded(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		db := openCounted(t, nil)
+		db.SetMaxIdleConns(100)
+		repeat(t, 24, 5*time.Second, func() { nestedCall(t, db.DB) })
+		repeat(t, 24, time.Minute, func() { assert.Less(t, nestedCall(t, db.DB), 500*time.Millisecond) })
+		require.LessOrEqual(t, db.sockets.total.Load(), int64(2*24+1), "one login for each handle, and the prober's")
+	})
+}
+
+func TestLimitReturnsToItsDefaultUnderLoad(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		db := openCounted(t, nil)
+		release := holdConns(t, db.DB, 16, "transaction")
+		time.AfterFunc(2*time.Second, release)
+		var after atomic.Int64
+		time.AfterFunc(20*time.Second, func() { after.Store(db.sockets.open.Load()) })
+		repeat(t, 100, 21*time.Second, func() { execOK(t, db.DB, "select pg_sleep(0.2)") })
+		require.EqualValues(t, 32+1, db.sockets.peak.Load())
+		require.EqualValues(t, 16+1, after.Load())
+	})
+}
+
+func TestFullServerMakesWorkWaitWhileTheLimitGrows(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		db := openCounted(t, nil)
+		_, err := db.sim.Node(1).SetMaxConnections(20)
+		require.NoError(t, err)
+		inParallel(60, func() { execOK(t, db.DB, "select pg_sleep(3)") })
+	})
+}
+
+func TestPoolShrinksAfterABurst(t *testing.T) {
+	for name, c := range map[string]struct {
+		maxIdle int
+		params  []string
+		want    int64
+	}{
+		"two idle handles":      {maxIdle: 2, want: 2},
+		"one idle handle":       {maxIdle: 1, want: 1},
+		"as many as the burst":  {maxIdle: 16, want: 16},
+		"min_idle is set":       {maxIdle: 2, params: []string{"min_idle=5"}, want: 5},
+		"an idle time is given": {maxIdle: 2, params: []string{"pool_max_conn_idle_time=1h"}, want: 16},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				db := openCounted(t, nil, c.params...)
+				db.SetMaxIdleConns(c.maxIdle)
+				lightUse := func(d time.Duration) {
+					for range d / (200 * time.Millisecond) {
+						execOK(t, db.DB, "select 1")
+						time.Sleep(200 * time.Millisecond)
+					}
+				}
+				lightUse(time.Second)
+				inParallel(16, func() { execOK(t, db.DB, "select pg_sleep(0.1)") })
+				require.EqualValues(t, 16+1, db.sockets.open.Load())
+				lightUse(5 * time.Second)
+				require.Equal(t, c.want+1, db.sockets.open.Load())
+				logins := db.sockets.total.Load()
+				lightUse(time.Minute)
+				time.Sleep(10 * time.Minute)
+				require.Equal(t, logins, db.sockets.total.Load())
+			})
+		})
+	}
+}
+
+func TestCallWithoutDeadlineOutlastsAStall(t *testing.T) {
+	for _, begins := range []time.Duration{0, time.Second, 3 * time.Second, 6 * time.Second} {
+		t.Run(begins.String(), func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				db := openCounted(t, nil)
+				execOK(t, db.DB, "create table t (n int)")
+				time.Sleep(2 * time.Second)
+				db.sim.Node(1).Freeze()
+				time.AfterFunc(8*time.Second, db.sim.Node(1).Thaw)
+				defer time.Sleep(8 * time.Second)
+				time.Sleep(begins)
+				_, err := db.Exec("insert into t values (1)")
+				require.NoError(t, err)
+			})
+		})
+	}
+}
+
+func TestCallWithoutDeadlineGivesUp(t *testing.T) {
+	for name, c := range map[string]struct {
+		fault func(*simnode.Node) simnode.Undo
+		after time.Duration
+	}{
+		"a stall that lasts": {(*simnode.Node).Freeze, 30 * time.Second},
+		"a closed port":      {(*simnode.Node).Kill, time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				db := openCounted(t, nil)
+				execOK(t, db.DB, "select 1")
+				time.Sleep(time.Second)
+				c.fault(db.sim.Node(1))
+				time.Sleep(3 * time.Second)
+				began := time.Now()
+				_, err := db.Exec("select 1")
+				require.ErrorIs(t, err, driver.ErrNoNode)
+				require.InDelta(t, c.after, time.Since(began), float64(100*time.Millisecond))
+			})
+		})
+	}
+}
+
+// Such a handle keeps its connection between checkouts, unless others need it.
+func TestIdleHandlesBehindAWrapperLeaveAFullServerToOthers(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := startOneNode(t)
+		_, err := sim.Node(1).SetMaxConnections(5)
+		require.NoError(t, err)
+		cfg := drivertest.Config(t, sim.DSN())
+		cfg.DialFunc = sim.Dial
+		db := closeLater(t, sql.OpenDB(wrap(driver.NewConnector(cfg), forwardsAll&^forwardsValid)))
+		db.SetMaxIdleConns(50)
+		inParallel(8, func() { execOK(t, db, "select pg_sleep(0.1)") })
+	})
+}
