@@ -57,6 +57,45 @@ func received(w *Waiter) int {
 	}
 }
 
+func TestSetCapacity(t *testing.T) {
+	g := open(New(1, 1, nanos))
+	require.True(t, g.TryAcquire(0, reads))
+	first, second := g.Enqueue(reads, AnyNode, nanos()), g.Enqueue(reads, AnyNode, nanos())
+	g.SetCapacity(0, 2)
+	require.Equal(t, []int{0, -1}, []int{received(first), received(second)})
+	g.SetCapacity(0, 1)
+	g.Release(0, 0)
+	require.Equal(t, -1, received(second), "one slot is still in use")
+	g.Release(0, 0)
+	require.Equal(t, 0, received(second))
+}
+
+func TestSample(t *testing.T) {
+	g := New(3, 1, nanos)
+	for node, classes := range []Class{reads | writes, reads, reads} {
+		g.SetClasses(node, classes, false)
+		require.True(t, g.TryAcquire(node, reads))
+	}
+	var none balancer.Set
+	expect := func(waiting, stalled balancer.Set, why string) {
+		gotWaiting, gotStalled := g.Sample()
+		require.Equal(t, []balancer.Set{waiting, stalled}, []balancer.Set{gotWaiting, gotStalled}, why)
+	}
+	all := none.With(0).With(1).With(2)
+	expect(none, none, "no work waits")
+	for range 3 {
+		g.Enqueue(reads, AnyNode, nanos())
+	}
+	expect(all, all, "no slot was released")
+	g.Release(1, nanos())
+	expect(all, none, "one node serves the readers")
+	g.Enqueue(writes, AnyNode, nanos())
+	g.Release(1, nanos())
+	expect(all, none.With(0), "that doesn't help the writer")
+	g.Release(2, 0)
+	expect(none.With(0), none.With(0), "the last reader has left")
+}
+
 func TestFirstComeFirstServed(t *testing.T) {
 	g := open(New(2, 1, nanos))
 	require.True(t, g.TryAcquire(0, reads))

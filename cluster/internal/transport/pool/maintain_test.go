@@ -124,3 +124,39 @@ func TestWarmupDelay(t *testing.T) {
 		p.Release(lent, nanos())
 	})
 }
+
+func TestCloseSurplus(t *testing.T) {
+	var wanted atomic.Int64
+	change := func(c *Config[int]) {
+		c.MaxConns, c.MinIdleConns, c.WantedConns = 5, 2, func() int { return int(wanted.Load()) }
+	}
+	inBubble(t, &server{}, change, func(t *testing.T, p *Pool[int]) {
+		synctest.Wait()
+		var conns []*Conn[int]
+		for range 5 {
+			conns = append(conns, acquire(t, p))
+		}
+		for _, c := range conns {
+			time.Sleep(time.Second)
+			p.Release(c, nanos())
+		}
+		openAfter := func(keep int, idleTime time.Duration) int {
+			p.CloseSurplus(keep, idleTime)
+			synctest.Wait()
+			return p.Stat().Total
+		}
+		require.Equal(t, 4, openAfter(1, 4*time.Second), "the others were used recently")
+		p.AddMaxConns(-2)
+		require.Equal(t, 3, openAfter(5, 0), "MaxConns applies too")
+		require.Equal(t, 2, openAfter(1, 0), "MinIdleConns stay")
+		wanted.Store(1)
+		require.Equal(t, 1, openAfter(1, 0))
+		time.Sleep(time.Minute)
+		require.Equal(t, Stat{Total: 1, Idle: 1}, p.Stat(), "none is opened again")
+		c := acquire(t, p)
+		require.Same(t, conns[4], c, "the one that was used last has stayed")
+
+		require.False(t, p.Retire(c, true))
+		require.True(t, p.Retire(c, false))
+	})
+}
