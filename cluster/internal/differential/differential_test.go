@@ -16,9 +16,9 @@ import (
 )
 
 var (
-	seedsFlag = flag.Int("differential.seeds", 0, "run TestDifferential with the seeds from 1 to this number")
-	seedFlag  = flag.Uint64("differential.seed", 0, "run TestDifferential with this seed alone, and log its steps")
-	hangFlag  = flag.Duration("differential.hang", 2*time.Minute, "the real time after which a seed of TestDifferential counts as hung")
+	seedsFlag = flag.Int("differential.seeds", 0, "run the generated tests with the seeds from 1 to this number")
+	seedFlag  = flag.Uint64("differential.seed", 0, "run the generated tests with this seed alone, and log its steps")
+	hangFlag  = flag.Duration("differential.hang", 2*time.Minute, "the real time after which a seed counts as hung")
 )
 
 // maxReports is how many kinds of violations are shortened and printed in full.
@@ -28,15 +28,12 @@ const maxReports = 12
 // pgx completes, the driver must complete with the same result, at most one probe
 // interval later, unless pgx has used a standby or a superseded primary.
 func TestDifferential(t *testing.T) {
-	first, last := uint64(1), uint64(cmp.Or(*seedsFlag, longtest.Count(500, 40)))
-	if *seedFlag != 0 {
-		first, last = *seedFlag, *seedFlag
-	}
+	first, last := seedRange(longtest.Count(500, 40))
 	seedsByKind := map[string][]uint64{}
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			s := generate(seed)
-			defer time.AfterFunc(*hangFlag, func() { reportHang(s) }).Stop()
+			defer time.AfterFunc(*hangFlag, func() { reportHang(s.describeSteps(), s.replayCommand()) }).Stop()
 			log, found := compare(t, s)
 			if *seedFlag != 0 {
 				t.Logf("%v\n%s", s, strings.Join(log, "\n"))
@@ -59,17 +56,21 @@ func TestDifferential(t *testing.T) {
 
 // reportHang ends the process with the stacks of all goroutines. A goroutine that never
 // blocks, or waits for a mutex, stops the virtual clock and with it every deadline.
-func reportHang(s scenario) {
-	var steps []string
-	for _, step := range s.steps {
-		steps = append(steps, step.text)
-	}
+func reportHang(scenario, replayCommand string) {
 	debug.SetTraceback("all")
-	panic(fmt.Sprintf("the virtual clock stands still\nenvironment: %v\n%s\n%s", s, strings.Join(steps, "\n"), s.replayCommand()))
+	panic(fmt.Sprintf("the virtual clock stands still\nenvironment: %s\n%s", scenario, replayCommand))
+}
+
+func (s scenario) describeSteps() string {
+	lines := []string{s.String()}
+	for _, step := range s.steps {
+		lines = append(lines, step.text)
+	}
+	return strings.Join(lines, "\n")
 }
 
 func (s scenario) replayCommand() string {
-	return fmt.Sprint("replay: go test ./cluster/internal/differential -run TestDifferential -differential.seed ", s.seed)
+	return fmt.Sprint("replay: go test ./cluster/internal/differential -run 'TestDifferential$' -differential.seed ", s.seed)
 }
 
 // variablePattern matches the parts of an error that differ between similar cases.
@@ -117,7 +118,18 @@ func shorten(t *testing.T, f failure) failure {
 	}
 	try(func(s *scenario) { s.setup.dialer = plainDialer })
 	try(func(s *scenario) { s.setup.maxClients = 0 })
-	try(func(s *scenario) { s.databaseSQL = false })
+	for _, simplify := range simplifications() {
+		try(func(s *scenario) { simplify(&s.program) })
+	}
+	try(func(s *scenario) { s.databaseSQL, s.program = false, sqlProgram{} })
 	try(func(s *scenario) { s.noDeadline = false })
 	return f
+}
+
+// seedRange returns the seeds that the flags ask for, or else the first count.
+func seedRange(count int) (first, last uint64) {
+	if *seedFlag != 0 {
+		return *seedFlag, *seedFlag
+	}
+	return 1, uint64(cmp.Or(*seedsFlag, count))
 }

@@ -1,6 +1,6 @@
 // Package differential has only tests. They run the same work through plain pgx and
 // through the driver, and check that the driver completes whatever pgx completes. They
-// use only the public API, with default settings.
+// use only the public API, and set no key of the driver.
 //
 // TestDifferential does so for generated scenarios, in virtual time; open
 // differential_test.go first. scenario_test.go composes a scenario from the faults in

@@ -131,6 +131,8 @@ type environment struct {
 	commits map[int64]int
 	// servedBy says which kind of server has run the last statement of each operation.
 	servedBy map[int64]source
+	// ranOn describes the session of that statement.
+	ranOn map[int64]sessionFacts
 	// pingedForbidden is set if a forbidden server has answered a ping in this step.
 	pingedForbidden bool
 }
@@ -141,7 +143,7 @@ func newEnvironment(t *testing.T, s setup) *environment {
 	ctx, cancel := context.WithCancel(context.Background())
 	e := &environment{
 		t: t, setup: s, ctx: ctx, changed: make(chan struct{}), statements: map[string]*fakeStatement{},
-		rows: map[int64]int64{}, commits: map[int64]int{}, servedBy: map[int64]source{},
+		rows: map[int64]int64{}, commits: map[int64]int{}, servedBy: map[int64]source{}, ranOn: map[int64]sessionFacts{},
 	}
 	for i := range s.servers {
 		e.servers = append(e.servers, &fakeServer{number: i, running: true, standby: i > 0, system: 7000, timeline: 1, sessions: map[net.Conn]bool{}})
@@ -402,4 +404,10 @@ func (e *environment) primaryLoginTime() (longest time.Duration, possible bool) 
 		}
 	}
 	return longest, possible
+}
+
+// sessionOf describes the session that has run the last statement of an operation.
+func (e *environment) sessionOf(id int64) (s sessionFacts) {
+	e.locked(func() { s = e.ranOn[id] })
+	return s
 }

@@ -58,6 +58,7 @@ type fakeSession struct {
 	pid    uint32
 	// splitRead is set if a splitting proxy has opened the session for plain SELECTs.
 	splitRead bool
+	sessionFacts
 
 	prepared map[string]*fakeStatement
 	portal   portal
@@ -75,6 +76,12 @@ type fakeSession struct {
 	// sessionReadOnly is the session's default_transaction_read_only, and txReadOnly the
 	// access mode that the transaction has asked for. Each is "on", "off" or "".
 	sessionReadOnly, txReadOnly string
+}
+
+// sessionFacts is what the oracles check of the session that has run a statement.
+type sessionFacts struct {
+	// hasPath is set while setPathSQL is in effect.
+	hasPath bool
 }
 
 // portal is a statement with its arguments.

@@ -25,6 +25,7 @@ const (
 	slowReadSQL = "select count(*) from orders where id = $1 and note like '%slow%'"
 	failingSQL  = "select count(*) / 0 from orders where id = $1"
 
+	setPathSQL       = "set search_path = shop"
 	allowWritesSQL   = "set default_transaction_read_only = off"
 	resetReadOnlySQL = "reset default_transaction_read_only"
 )
@@ -90,7 +91,7 @@ func workloadStatement(sql string) *fakeStatement {
 		return nil
 	}
 	statement.run = func(s *fakeSession, args []int64) ([]any, string) {
-		s.env.servedBy[args[0]] = s.source()
+		s.env.servedBy[args[0]], s.env.ranOn[args[0]] = s.source(), s.sessionFacts
 		return run(s, args)
 	}
 	return statement
@@ -140,7 +141,7 @@ func profileStatement(sql string) *fakeStatement {
 	case timelineCheckPattern.MatchString(sql):
 		return timelineCheck(timelineCheckPattern.FindStringSubmatch(sql))
 	case sql == "reset all":
-		return command("RESET", func(s *fakeSession) { s.sessionReadOnly = "" })
+		return command("RESET", func(s *fakeSession) { s.sessionReadOnly, s.hasPath = "", false })
 	case slices.Contains(strings.Split(profile.Reset, "; "), sql):
 		return command("RESET", func(*fakeSession) {})
 	default:
@@ -235,6 +236,8 @@ func sessionStatement(sql string) *fakeStatement {
 		return command("COMMIT", (*fakeSession).commit)
 	case sql == "rollback":
 		return command("ROLLBACK", (*fakeSession).rollback)
+	case sql == setPathSQL:
+		return command("SET", func(s *fakeSession) { s.hasPath = true })
 	case sql == allowWritesSQL:
 		return command("SET", func(s *fakeSession) { s.sessionReadOnly = "off" })
 	case sql == resetReadOnlySQL:

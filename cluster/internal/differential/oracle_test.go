@@ -138,7 +138,7 @@ func (c *comparison) runOps(kinds []opKind) *violation {
 	switch loginTime, possible := c.driverEnv.primaryLoginTime(); {
 	case c.driverEnv.losesReplies: // chance decides which pool runs out of connections first
 		r.lockedOut = !possible || loginTime > 0 || c.mentions("53400")
-	case !c.warm:
+	case !c.warm, c.scenario.program.closesConns():
 		r.loginTime, r.lockedOut = loginTime, !possible
 	}
 	c.refereeEnv.locked(func() { c.refereeEnv.pingedForbidden = false })
@@ -156,6 +156,9 @@ func (c *comparison) runOps(kinds []opKind) *violation {
 	c.log[len(c.log)-1] += fmt.Sprintf("  [pgx: %s; anywriter: %s]", summarize(r.referee), summarize(r.driver))
 	c.remember(r)
 	if found := c.checkStandbyReads(r); found != nil {
+		return found
+	}
+	if found := c.checkWrapperSetting(r); found != nil {
 		return found
 	}
 	return r.checkCompletion()
@@ -304,6 +307,16 @@ func (c *comparison) checkStandbyReads(r *round) *violation {
 	for i, got := range r.driver {
 		if got.err == nil && got.source == fromStandby {
 			return &violation{"a standby has answered a read", r.ops[i], got}
+		}
+	}
+	return nil
+}
+
+// checkWrapperSetting checks that a wrapper's setting holds on every connection and server.
+func (c *comparison) checkWrapperSetting(r *round) *violation {
+	for i, got := range r.driver {
+		if got.source != "" && c.driverEnv.sessionOf(r.ops[i].id).hasPath != c.scenario.program.setsPath {
+			return &violation{"a statement has run without the wrapper's setting", r.ops[i], got}
 		}
 	}
 	return nil

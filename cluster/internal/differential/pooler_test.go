@@ -187,8 +187,15 @@ func (c *poolerClient) forward(request []message) error {
 	if err := server.prepare(parsed, used); err != nil {
 		return err
 	}
+	// Only commands that end their transaction come before a Flush, so a Sync does the same on the server.
+	flushes := request[len(request)-1][0] == 'H'
+	if flushes {
+		request[len(request)-1] = encode(&pgproto3.Sync{})
+	}
 	response, err := server.roundTrip(request...)
-	if err == nil {
+	if err == nil && flushes { // the client keeps the server
+		response = response[:len(response)-1]
+	} else if err == nil {
 		c.status = response[len(response)-1].body()[0]
 		c.releaseServer()
 	}

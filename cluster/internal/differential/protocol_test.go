@@ -24,7 +24,7 @@ func readMessage(r io.Reader) (message, error) {
 	return m, err
 }
 
-// readRequest reads a client's messages up to a Query or a Sync. Terminate gives io.EOF.
+// readRequest reads a client's messages up to a Query, a Sync or a Flush. Terminate gives io.EOF.
 func readRequest(r io.Reader) ([]message, error) {
 	var request []message
 	for {
@@ -34,7 +34,7 @@ func readRequest(r io.Reader) ([]message, error) {
 		}
 		request = append(request, m)
 		switch m[0] {
-		case 'Q', 'S':
+		case 'Q', 'S', 'H':
 			return request, nil
 		case 'X':
 			return nil, io.EOF

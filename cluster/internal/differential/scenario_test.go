@@ -13,6 +13,7 @@ type scenario struct {
 	setup setup
 	// databaseSQL is set if the program uses database/sql instead of pgx's interface.
 	databaseSQL bool
+	program     sqlProgram
 	// sessionAttrs is the target_session_attrs with which pgx finds the primary in a list.
 	sessionAttrs string
 	// noDeadline is set if the program's contexts have no deadline.
@@ -23,7 +24,7 @@ type scenario struct {
 func (s scenario) String() string {
 	text := s.setup.String()
 	if s.databaseSQL {
-		text += "; database/sql"
+		text += "; " + s.program.String()
 	}
 	if s.noDeadline {
 		text += "; contexts without a deadline"
@@ -51,6 +52,13 @@ func generate(seed uint64) scenario {
 	s := scenario{
 		seed: seed, setup: generateSetup(random), databaseSQL: random.IntN(3) == 0,
 		sessionAttrs: pick(random, "read-write", "primary"), noDeadline: random.IntN(4) == 0,
+	}
+	if own := rand.New(rand.NewPCG(seed, 1)); s.databaseSQL && own.IntN(2) == 0 {
+		s.program = generateProgram(own)
+		s.program.setsPath = s.program.setsPath && !s.setup.front.splits() // the standby wouldn't get the setting
+		if s.program.wrapper == hidesBoth {                                // it looks like one long sql.Conn, which can't replace a lost session
+			s.program.wrapper = hidesValidator
+		}
 	}
 	faults := make([]fault, 1+random.IntN(3))
 	for i := range faults {

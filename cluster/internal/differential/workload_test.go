@@ -176,6 +176,11 @@ func sqlRunner(q sqlQuerier) runner {
 		if err != nil {
 			return 0, err
 		}
+		if db, ok := q.(*sql.DB); ok && db.Stats().MaxOpenConnections != 0 {
+			// RowsAffected would wait for the mutex of a handle that a waiter has got by now, which
+			// stops the virtual clock. checkCommits counts the row.
+			return 1, nil
+		}
 		return result.RowsAffected()
 	}
 }
@@ -223,7 +228,7 @@ func openRefereeClient(t *testing.T, env *environment, s scenario) client {
 	require.NoError(t, err)
 	config.ConnConfig.DialFunc, config.ConnConfig.LookupFunc = env.dial, lookupNothing
 	if s.databaseSQL {
-		return newSQLClient(t, stdlib.OpenDB(*config.ConnConfig, stdlib.OptionBeforeConnect(env.beforeConnect)))
+		return newSQLClient(t, s.program.open(stdlib.GetConnector(*config.ConnConfig, stdlib.OptionBeforeConnect(env.beforeConnect))))
 	}
 	config.MaxConns, config.BeforeConnect = 4, env.beforeConnect
 	p, err := pgxpool.NewWithConfig(context.Background(), config)
@@ -240,7 +245,14 @@ func openDriverClient(t *testing.T, env *environment, s scenario) (client, error
 	}
 	config.DialFunc, config.BeforeConnect, config.Seed = env.dial, env.beforeConnect, s.seed
 	if s.databaseSQL {
-		return newSQLClient(t, sql.OpenDB(driver.NewConnector(config))), nil
+		connector := driver.NewConnector(config)
+		db := s.program.open(connector)
+		t.Cleanup(func() {
+			opened, err := connector.Cluster()
+			require.NoError(t, errors.Join(err, db.Close()))
+			opened.Close() // db.Close doesn't wait for work in the background
+		})
+		return sqlClient{db}, nil
 	}
 	p, err := cluster.NewWithConfig(context.Background(), config)
 	if err != nil {
