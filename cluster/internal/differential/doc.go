@@ -7,5 +7,8 @@
 // changes_test.go and the operations in workload_test.go, environment_test.go builds its
 // fake servers and poolers, and oracle_test.go compares the two pools.
 //
+// TestDifferentialLoad, in loadoracle_test.go, has no faults. It takes the programs of
+// sqlprogram_test.go through the phases of load_test.go, and also compares sessions and logins.
+//
 // The other tests each cover one situation, most of them on real servers.
 package differential

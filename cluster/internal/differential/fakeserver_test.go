@@ -32,6 +32,7 @@ type fakeServer struct {
 	readOnlyDefault bool
 	// sessions has the connection of each session.
 	sessions map[net.Conn]bool
+	usage    usage
 }
 
 // endSessions ends all sessions, as pg_terminate_backend does.
@@ -80,6 +81,7 @@ type fakeSession struct {
 
 // sessionFacts is what the oracles check of the session that has run a statement.
 type sessionFacts struct {
+	loggedInAt time.Time
 	// hasPath is set while setPathSQL is in effect.
 	hasPath bool
 }
@@ -99,7 +101,10 @@ func (e *environment) serveSession(server *fakeServer, conn net.Conn, splitRead 
 	if !s.login(conn) {
 		return
 	}
-	defer e.locked(func() { delete(server.sessions, conn) })
+	defer e.locked(func() {
+		delete(server.sessions, conn)
+		server.usage.record(len(server.sessions))
+	})
 	for reader := bufio.NewReader(conn); ; {
 		request, err := readRequest(reader)
 		if err != nil {
@@ -135,8 +140,10 @@ func (s *fakeSession) login(conn net.Conn) bool {
 		return false
 	}
 	e.lastPID++
-	s.pid = e.lastPID
+	s.pid, s.loggedInAt = e.lastPID, time.Now()
 	s.server.sessions[conn] = true
+	s.server.usage.logins++
+	s.server.usage.record(len(s.server.sessions))
 	_ = sendLoginOK(conn, s.pid, map[string]string{ // after an error the first read fails
 		"in_hot_standby": onOff(s.server.standby), "default_transaction_read_only": onOff(s.server.readOnlyDefault),
 	})

@@ -24,6 +24,8 @@ const (
 	readSQL     = "select count(*) from orders where id <> $1 and id = $2"
 	slowReadSQL = "select count(*) from orders where id = $1 and note like '%slow%'"
 	failingSQL  = "select count(*) / 0 from orders where id = $1"
+	// timedReadSQL takes $2 microseconds.
+	timedReadSQL = "select count(*) from orders where id = $1 and total > $2"
 
 	setPathSQL       = "set search_path = shop"
 	allowWritesSQL   = "set default_transaction_read_only = off"
@@ -83,6 +85,11 @@ func workloadStatement(sql string) *fakeStatement {
 	case slowReadSQL:
 		run = func(s *fakeSession, _ []int64) ([]any, string) {
 			s.busyFor += slowReadTime
+			return []any{int64(0)}, ""
+		}
+	case timedReadSQL:
+		run = func(s *fakeSession, args []int64) ([]any, string) {
+			s.busyFor += time.Duration(args[1]) * time.Microsecond
 			return []any{int64(0)}, ""
 		}
 	case failingSQL:

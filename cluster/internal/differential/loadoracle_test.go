@@ -1,0 +1,264 @@
+package differential_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
+)
+
+const (
+	// defaultPoolSize is the default of max_conns_per_node.
+	defaultPoolSize = 16
+	// ownConns is what the driver opens to a node for itself: the prober's connection, and min_idle.
+	ownConns = 1 + 2
+	// growthDelay is how long nested work may wait for a larger pool. Each step takes about half
+	// a second, and 40 goroutines need three, or four if the pool has just tried to shrink.
+	growthDelay = 3 * time.Second
+	// unprovenAge is how old a connection may be while the driver can't know the lifetime.
+	unprovenAge = 2 * time.Second
+	// After shrinkTime the driver has at most twice pgx's sessions, and after settleTime no more than pgx.
+	shrinkTime, settleTime = 10 * time.Second, time.Minute
+)
+
+// TestDifferentialLoad runs generated programs of database/sql through pgx and through the driver.
+// They set the four limits of sql.DB, may have a wrapper, and go through bursts, steady load,
+// nested queries and pauses. The driver must complete all calls, with no more sessions than pgx, at
+// most twice its logins, and no checkout on a connection that is older than the lifetime.
+func TestDifferentialLoad(t *testing.T) {
+	first, last := seedRange(longtest.Count(300, 20))
+	reported := map[string]bool{}
+	for seed := first; seed <= last; seed++ {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			s := generateLoad(seed)
+			defer time.AfterFunc(*hangFlag, func() { reportHang(fmt.Sprint(s, s.phases), s.replayCommand()) }).Stop()
+			run := compareLoad(t, s)
+			if *seedFlag != 0 {
+				t.Logf("%v\n%s", s, strings.Join(run.log, "\n"))
+			}
+			switch {
+			case run.rule == "":
+			case reported[run.rule]:
+				t.Errorf("%s: %s\n%v\n%s", run.rule, run.detail, s, s.replayCommand())
+			default:
+				reported[run.rule] = true
+				run = shortenLoad(t, run)
+				t.Errorf("%s: %s\n%v\nphases, shortened:\n%s\n%s", run.rule, run.detail, run.scenario, strings.Join(run.log, "\n"), s.replayCommand())
+			}
+		})
+	}
+}
+
+// shortenLoad removes the phases and the settings that a failure doesn't need.
+func shortenLoad(t *testing.T, failed *loadComparison) *loadComparison {
+	try := func(simplify func(*loadScenario)) {
+		s := failed.scenario
+		simplify(&s)
+		if run := compareLoad(t, s); run.rule == failed.rule {
+			failed = run
+		}
+	}
+	for i := len(failed.scenario.phases) - 1; i >= 0; i-- {
+		try(func(s *loadScenario) { s.phases = slices.Concat(s.phases[:i], s.phases[i+1:]) })
+	}
+	for _, simplify := range simplifications() {
+		try(func(s *loadScenario) { simplify(&s.program) })
+	}
+	try(func(s *loadScenario) { s.servers = 1 })
+	return failed
+}
+
+// loadComparison takes pgx and the driver through a loadScenario, each in its own environment.
+// Every phase begins at the same instant in both.
+type loadComparison struct {
+	scenario        loadScenario
+	referee, driver *loadClient
+	start           time.Time
+	// nested is set once a phase has had a reason to exceed the default size of a pool.
+	nested bool
+	// log has a line for each phase so far.
+	log []string
+	// rule is the first broken promise, in the same words for similar cases, or "". detail has its figures.
+	rule, detail string
+}
+
+func compareLoad(t *testing.T, s loadScenario) *loadComparison {
+	c := &loadComparison{scenario: s}
+	virtualtime.Test(t, func(t *testing.T) {
+		base := scenario{seed: s.seed, databaseSQL: true, program: s.program, sessionAttrs: "read-write"}
+		base.setup = setup{servers: s.servers, targets: []target{0, 1}[:s.servers], front: noPooler, dialer: plainDialer}
+		c.referee, c.driver = &loadClient{env: newEnvironment(t, base.setup)}, &loadClient{env: newEnvironment(t, base.setup)}
+		c.referee.db = openRefereeClient(t, c.referee.env, base).(sqlClient).db
+		driver, err := openDriverClient(t, c.driver.env, base)
+		require.NoError(t, err)
+		c.driver.db, c.start = driver.(sqlClient).db, time.Now()
+		for i := 0; i < len(s.phases) && c.rule == ""; i++ {
+			c.runPhase(t, s.phases[i])
+		}
+	})
+	return c
+}
+
+func (c *loadComparison) fail(rule, format string, args ...any) {
+	if c.rule == "" {
+		c.rule, c.detail = rule, fmt.Sprintf(format, args...)
+	}
+}
+
+func (c *loadComparison) runPhase(t *testing.T, p phase) {
+	began := time.Now()
+	var got []loadCall
+	var driver sync.WaitGroup
+	driver.Go(func() { got = c.driver.run(p) }) // ends with the phase
+	want := c.referee.run(p)
+	driver.Wait()
+	for _, call := range want {
+		require.NoError(t, call.err, "pgx must complete every phase: %v", p)
+	}
+	c.nested = c.nested || p.holds != ""
+	referee, own := c.referee.env.primaryUsage(), c.driver.env.primaryUsage()
+	c.log = append(c.log, fmt.Sprintf("%8.3fs  %v  [pgx: %s; anywriter: %s]",
+		began.Sub(c.start).Seconds(), p, referee.describe(began, want), own.describe(began, got)))
+	c.checkCalls(got)
+	c.checkDuration(p, want, got)
+	c.checkSessions(began, referee, own)
+	c.checkLogins(referee, own)
+}
+
+func slowest(calls []loadCall) (longest time.Duration) {
+	for _, call := range calls {
+		longest = max(longest, call.took)
+	}
+	return longest
+}
+
+func mean(calls []loadCall) (sum time.Duration) {
+	for _, call := range calls {
+		sum += call.took
+	}
+	return sum / time.Duration(len(calls))
+}
+
+// maxAge returns how old the connection of a call may be, by the rule in guarantees.md.
+func maxAge(program sqlProgram, call loadCall) time.Duration {
+	age := program.lifetime
+	handlesMayNotLast := program.maxIdle < 0 || program.wrapper == hidesValidator || program.wrapper == hidesBoth
+	if !call.afterExpiry || handlesMayNotLast {
+		age = max(age, unprovenAge)
+	}
+	if program.wrapper == hidesBoth { // a handle keeps its connection from one checkout to the next
+		age += program.lifetime
+	}
+	if program.setsPath { // database/sql counts from the end of the wrapper's Connect, with pgx too
+		age += 10 * roundTripTime
+	}
+	return age
+}
+
+// checkCalls checks the result of each call, and the session on which it has begun.
+func (c *loadComparison) checkCalls(got []loadCall) {
+	program := c.scenario.program
+	for _, call := range got {
+		session := c.driver.env.sessionOf(call.id)
+		switch age := call.began.Sub(session.loggedInAt); {
+		case call.err != nil:
+			c.fail("the driver fails where pgx succeeds", "%v after %v", call.err, call.took)
+		case program.lifetime != 0 && age > maxAge(program, call):
+			c.fail("a checkout has begun on a connection that is older than the lifetime", "at %v it was %v old", call.began.Sub(c.start), age)
+		case session.hasPath != program.setsPath:
+			c.fail("a statement has run without the wrapper's setting", "at %v", call.began.Sub(c.start))
+		}
+	}
+}
+
+// checkDuration compares the slowest calls of a phase. While goroutines wait for a handle it compares
+// the means, because database/sql serves them in random order.
+func (c *loadComparison) checkDuration(p phase, want, got []loadCall) {
+	measure := slowest
+	if limit := c.scenario.program.maxOpen; limit != 0 && p.goroutines > limit {
+		measure = mean
+	}
+	turns := (p.goroutines + defaultPoolSize - 1) / defaultPoolSize // the goroutines share the connections
+	allowed := time.Duration(turns)*measure(want) + allowedDelay
+	if p.holds != "" && 2*p.goroutines > defaultPoolSize {
+		allowed += growthDelay
+	}
+	if took := measure(got); took > allowed {
+		c.fail("the driver is much later than pgx", "calls took %v, and may take %v", took, allowed)
+	}
+}
+
+// checkSessions compares the numbers of sessions since began, at each login and each second.
+func (c *loadComparison) checkSessions(began time.Time, referee, own usage) {
+	for at := began; !at.After(time.Now()); at = at.Add(time.Second) {
+		end := at.Add(time.Second)
+		sessions := own.peak(at, end)
+		recent, earlier := referee.peak(at.Add(-shrinkTime), end), referee.peak(at.Add(-settleTime), end)
+		switch {
+		case !c.nested && sessions > defaultPoolSize+1:
+			c.fail("short statements have enlarged the pool", "%d sessions at %v", sessions, at.Sub(c.start))
+		case sessions > earlier+ownConns:
+			c.fail("the driver has more sessions than pgx", "%d at %v; pgx has had at most %d for %v", sessions, at.Sub(c.start), earlier, settleTime)
+		case sessions > 2*recent+ownConns:
+			c.fail("the pool doesn't shrink", "%d sessions at %v; pgx has had at most %d for %v", sessions, at.Sub(c.start), recent, shrinkTime)
+		}
+	}
+}
+
+// checkLogins compares the logins so far. The driver's own connections have the lifetime too.
+func (c *loadComparison) checkLogins(referee, own usage) {
+	generations := 1
+	if lifetime := c.scenario.program.lifetime; lifetime != 0 {
+		generations += int(time.Since(c.start) / lifetime)
+	}
+	if allowed := 2*referee.logins + ownConns*generations; own.logins > allowed {
+		c.fail("the driver logs in more than twice as often as pgx", "%d logins, and pgx %d; %d are allowed", own.logins, referee.logins, allowed)
+	}
+}
+
+// usage is the history of a server's sessions.
+type usage struct {
+	logins int
+	// counts has the number of sessions after each login and each end of a session, in order.
+	counts []sessionCount
+}
+
+type sessionCount struct {
+	at       time.Time
+	sessions int
+}
+
+func (u *usage) record(sessions int) { u.counts = append(u.counts, sessionCount{time.Now(), sessions}) }
+
+// peak returns the highest number of sessions between two times.
+func (u usage) peak(from, to time.Time) (peak int) {
+	for _, count := range u.counts {
+		switch {
+		case count.at.After(to):
+			return peak
+		case count.at.Before(from):
+			peak = count.sessions
+		default:
+			peak = max(peak, count.sessions)
+		}
+	}
+	return peak
+}
+
+func (u usage) describe(began time.Time, calls []loadCall) string {
+	now := time.Now()
+	return fmt.Sprintf("%d calls, slowest %v, up to %d sessions, now %d, %d logins so far",
+		len(calls), slowest(calls).Round(100*time.Microsecond), u.peak(began, now), u.peak(now.Add(1), now.Add(1)), u.logins)
+}
+
+func (e *environment) primaryUsage() (u usage) {
+	e.locked(func() { u = e.primary.usage })
+	return u
+}
