@@ -30,10 +30,14 @@ type lifetime struct {
 
 // afterProof returns the lifetime after a checkout of a handle with an age.
 func (l lifetime) afterProof(age time.Duration) lifetime {
-	if age > l.below {
+	switch {
+	case age <= l.below:
+		return l
+	case l.certain && age < defaultMinAge: // an idle time may have hidden a lifetime that is short too
+		return lifetime{atLeast: age, below: defaultMinAge, firstExpiry: l.firstExpiry, certain: true}
+	default:
 		return lifetime{}
 	}
-	return l
 }
 
 // afterClose returns the lifetime after a handle was closed. It follows a possible expiry at once,
@@ -43,7 +47,7 @@ func (l lifetime) afterClose(c closing, now int64) lifetime {
 	switch {
 	case cause == other, cause == surplus:
 		return l
-	case cause == hiddenExpiry:
+	case cause == hiddenExpiry, cause == expiryOrSurplus && l.certain && !fits:
 		l.confirmed = l.confirmed && fits
 		return l
 	case !fits:

@@ -107,10 +107,21 @@ func TestMaxAge(t *testing.T) {
 		}, 2 * time.Second},
 		"a short lifetime lowers the bound": {func(s *script) { s.expire(500 * ms) }, 490 * ms},
 		"but not to nothing":                {func(s *script) { s.expire(20 * ms) }, 100 * ms},
-		"until a handle outlives it": {func(s *script) {
+		"it rises with the proofs": {func(s *script) {
 			s.expire(500 * ms)
 			s.useAfter(600*ms, s.idleHandle())
+		}, 600 * ms},
+		"until a handle outlives the default": {func(s *script) {
+			s.expire(500 * ms)
+			s.expire(time.Minute)
 		}, 2 * time.Second},
+		"a surplus handle doesn't replace it": {func(s *script) {
+			s.expire(500 * ms)
+			kept, surplus := s.idleHandle(), s.idleHandle()
+			s.useAfter(10*ms, surplus)
+			s.close(surplus)
+			s.useAfter(100*ms, kept)
+		}, 490 * ms},
 		"a pool without idle places doesn't": {func(s *script) {
 			h := s.Open(s.now)
 			s.wait(20 * ms)
