@@ -116,7 +116,8 @@ func BenchmarkPool(b *testing.B) {
 	b.Log("\n" + strings.Join(lines, "\n"))
 }
 
-// No operation allocates more often than through pgxpool.
+// No operation allocates more often than through pgxpool, except for a transaction. Its BEGIN shares
+// a flush with the first statement, and that takes a new pgconn.Batch.
 func TestPoolAllocations(t *testing.T) {
 	if longtest.Race {
 		t.Skip("the race detector allocates")
@@ -124,6 +125,9 @@ func TestPoolAllocations(t *testing.T) {
 	ours, theirs := instantPools(t)
 	for i, op := range ours {
 		got, want := allocations(t, gang{1, op.run}), allocations(t, gang{1, theirs[i].run})
+		if op.name == "transaction of one statement" {
+			want++
+		}
 		require.LessOrEqual(t, math.Floor(got), math.Floor(want), op.name)
 	}
 }

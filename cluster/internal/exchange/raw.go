@@ -6,20 +6,19 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
-// Configure wraps the tracer and the frontend of one connection's configuration. beforeCommit is
-// then called with the context of each call that the application makes on the *pgx.Conn itself,
-// unless that call stays inside an open transaction. If beforeCommit fails, the call is cancelled.
+// Configure wraps the tracer of one connection's configuration. beforeCommit is then called with
+// the context of each call that the application makes on the *pgx.Conn itself, unless that call
+// stays inside an open transaction. If beforeCommit fails, the call is cancelled.
 //
 // No tracer sees the calls of a *pgconn.PgConn.
 func Configure(config *pgx.ConnConfig, beforeCommit func(context.Context) error) {
 	prepared.TrackNames(config)
-	config.Tracer = &rawTracer{Forwarder: trace.NewForwarder(config.Tracer), beforeCommit: beforeCommit, bundle: bundle.New(&config.Config)}
+	config.Tracer = &rawTracer{Forwarder: trace.NewForwarder(config.Tracer), beforeCommit: beforeCommit}
 }
 
 // rawTracer follows the application's own calls on one connection. It belongs to the
@@ -27,8 +26,6 @@ func Configure(config *pgx.ConnConfig, beforeCommit func(context.Context) error)
 type rawTracer struct {
 	trace.Forwarder
 	beforeCommit func(context.Context) error
-	// bundle is kept for Attach, which finds the tracer in the connection's configuration.
-	bundle *bundle.Bundle
 	// conn is the connection, and doesn't change after Attach. The application may open other
 	// connections with a copy of the configuration, whose calls must not use the fields below.
 	conn  *pgx.Conn

@@ -17,12 +17,10 @@ func (x *Exchange) Fields() []pgconn.FieldDescription {
 	switch {
 	case x.simple != nil:
 		return x.simple.FieldDescriptions()
-	case x.rr == nil:
-		return nil
-	case x.bundle != nil:
-		return x.bundle.Fields()
-	default:
+	case x.rr != nil:
 		return x.rr.FieldDescriptions()
+	default:
+		return nil
 	}
 }
 
@@ -34,12 +32,12 @@ func (x *Exchange) NextRow() bool {
 	if x.rr == nil || !x.rr.NextRow() {
 		return false
 	}
-	if values, fields := len(x.rr.Values()), len(x.Fields()); values != fields {
+	if values, fields := len(x.rr.Values()), len(x.rr.FieldDescriptions()); values != fields {
 		x.rowErr = fmt.Errorf("the server has sent a row of %d values for %d columns", values, fields)
 		return false
 	}
 	if !x.formatsChecked {
-		x.formatsChecked = x.readable(x.Fields())
+		x.formatsChecked = x.readable(x.rr.FieldDescriptions())
 		if !x.formatsChecked {
 			x.rowErr = ErrResultTypeChanged
 			return false

@@ -70,10 +70,9 @@ func Attach(conn *topology.Conn, f *commitfence.Fence) *ServerConn {
 	stmts := prepared.NewCache(config.StatementCacheCapacity)
 	raw := conn.Pgx.Config().Tracer.(*rawTracer)
 	raw.conn, raw.names = conn.Pgx, prepared.NamesOf(conn.Pgx)
-	raw.bundle.Attach(conn.PG)
 	return &ServerConn{
 		Conn: conn, Stmts: stmts, Preparer: prepared.New(conn.PG, stmts), Causal: causal.NewServer(conn),
-		fence: f, tracer: trace.New(config.Tracer), bundle: raw.bundle,
+		fence: f, tracer: trace.New(config.Tracer), bundle: bundle.New(conn.PG),
 		raw: raw,
 	}
 }

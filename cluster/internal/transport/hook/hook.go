@@ -23,7 +23,7 @@ type Hooks struct {
 	Before func(context.Context, *pgx.ConnConfig) error
 	// After prepares an opened connection.
 	After func(context.Context, *pgx.Conn) error
-	// WrapTracer may replace the Tracer and BuildFrontend of a connection's configuration, after Before.
+	// WrapTracer may replace the Tracer of a connection's configuration, after Before.
 	WrapTracer func(*pgx.ConnConfig)
 	// Timeout bounds one call of a hook; zero means ten seconds.
 	Timeout time.Duration

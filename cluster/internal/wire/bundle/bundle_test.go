@@ -3,7 +3,6 @@ package bundle_test
 import (
 	"context"
 	"net"
-	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -36,7 +35,7 @@ func connect(t *testing.T, script ...answers) (*pgconn.PgConn, *bundle.Bundle, <
 	require.NoError(t, err)
 	config.DialFunc = func(context.Context, string, string) (net.Conn, error) { return client, nil }
 	config.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
-	b := bundle.New(config)
+	var b *bundle.Bundle
 	fatal := config.OnPgError
 	config.OnPgError = func(pc *pgconn.PgConn, said *pgconn.PgError) bool {
 		b.Refused(said)
@@ -44,7 +43,7 @@ func connect(t *testing.T, script ...answers) (*pgconn.PgConn, *bundle.Bundle, <
 	}
 	conn, err := pgconn.ConnectConfig(t.Context(), config)
 	require.NoError(t, err)
-	b.Attach(conn)
+	b = bundle.New(conn)
 	t.Cleanup(func() {
 		client.Close()
 		<-done
@@ -74,9 +73,6 @@ func serve(b *pgproto3.Backend, script []answers, heard chan<- []string) {
 			}
 			if bind, ok := m.(*pgproto3.Bind); ok && bind.PreparedStatement != "" {
 				texts = append(texts, bind.PreparedStatement+" "+string(bind.Parameters[0]))
-			}
-			if _, ok := m.(*pgproto3.Describe); ok && (strings.HasPrefix(texts[len(texts)-1], "begin") || strings.HasPrefix(texts[len(texts)-1], "seven")) {
-				texts = append(texts, "a needless Describe")
 			}
 			if _, ok := m.(*pgproto3.Sync); ok {
 				break
@@ -154,7 +150,7 @@ func TestBundles(t *testing.T) {
 			require.Equal(t, "BEGIN", tag.String())
 			rr, err := b.Next()
 			require.NoError(t, err)
-			require.Equal(t, "v", b.Fields()[0].Name)
+			require.Equal(t, "v", rr.FieldDescriptions()[0].Name)
 			require.True(t, rr.NextRow())
 			require.Equal(t, "7", string(rr.Values()[0]))
 			_, err = rr.Close()

@@ -2,6 +2,5 @@
 // order.
 //
 // It owns the commands until they are sent, and the server's first error. It never decides
-// which commands share a flush, what an error means, or what is retried. Open bundle.go first;
-// stream.go says how a bundle passes through pgconn.
+// which commands share a flush, what an error means, or what is retried. Open bundle.go.
 package bundle
