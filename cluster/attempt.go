@@ -513,7 +513,7 @@ func (s *Session) newFailure(ctx context.Context, o *operation, err error) *fail
 // read-only: by its options, by a statement of the session, or by the connection's settings.
 func (s *Session) mayBeReadOnlyByChoice(o *operation) bool {
 	byOptions := s.tx.active() && (s.tx.readOnly() || s.accessModeSet)
-	byStatement := s.bound || s.dirty || o.Info.ControlsTx || s.setup.setsReadOnly
+	byStatement := s.bound || s.dirty || o.Info.ControlsTx || s.setup.commands.SetsReadOnly()
 	return byOptions || byStatement || s.cluster.config.readsOnly() || o.Conn.Node.Role().ClientReadOnly
 }
 

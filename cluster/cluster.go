@@ -181,7 +181,8 @@ func (c *Cluster) NewSession() *Session { return &Session{cluster: c} }
 // and a second at most. If every node refuses the client it fails at once.
 //
 // Unless the application has set acquire_timeout, Ping waits as long as other operations
-// do for a server that is slow to start, for a free connection, and for a busy node.
+// do for a server that is slow to start, for a free connection, and for a busy node. Without
+// a deadline it also waits for a silent node.
 func (c *Cluster) Ping(ctx context.Context) error { return c.ping(ctx, nil) }
 
 // ping is Ping for a checkout of a handle, which may be nil.

@@ -25,9 +25,10 @@ func (driverAPI) CheckDialable(config Config) error { return dsn.CheckDialable(c
 func (driverAPI) KeepIdle(c *Cluster, keep bool) { c.topology.KeepIdle(keep) }
 
 // OpenHandle returns the session of a new connection of database/sql. The server connections follow
-// such handles in number and in age. The caller must pass it to CloseHandle, once.
-func (driverAPI) OpenHandle(c *Cluster) *Session {
-	return &Session{cluster: c, handle: c.topology.Follower().Open()}
+// such handles in number and in age. The caller must pass it to CloseHandle, once. forWaiter is that
+// of Follower.Open.
+func (driverAPI) OpenHandle(c *Cluster, forWaiter func() bool) *Session {
+	return &Session{cluster: c, handle: c.topology.Follower().Open(forWaiter)}
 }
 
 // CheckOut calls Follower.CheckOut for the handle of a session.

@@ -19,15 +19,12 @@ import (
 // handleSetup has the settings that outlast a session's Release. The zero value has none.
 type handleSetup struct {
 	commands *exchange.Setup
-	// setsReadOnly is set if the settings may change whether transactions are read-only.
-	setsReadOnly bool
 	// refused is set once a server has refused the commands, for example because a role is gone.
 	refused bool
 }
 
 func (h *handleSetup) add(command exchange.Setting) {
-	h.commands = h.commands.With(command)
-	h.setsReadOnly = h.setsReadOnly || hasWords(command.Text(), "only")
+	h.commands = h.commands.With(command, hasWords(command.Text(), "only"))
 }
 
 // sessionUse is what ties a session to its connection at some time.
@@ -136,7 +133,7 @@ func (s *Session) releaseSetupSession(ctx context.Context) {
 
 // maySetAccessMode reports whether a statement or the handle's settings may have changed whether
 // transactions are read-only.
-func (s *Session) maySetAccessMode() bool { return s.accessModeSet || s.setup.setsReadOnly }
+func (s *Session) maySetAccessMode() bool { return s.accessModeSet || s.setup.commands.SetsReadOnly() }
 
 // settingWarnings records which mistakes with settings a cluster has reported. The messages show
 // nothing of the statement, whose values may be secret.

@@ -20,12 +20,14 @@ import (
 func TestProgramsShareTheSessionsOfAPooler(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
+	const short = 20 * time.Millisecond
 	for _, c := range []struct {
 		programs, handles int
 		// stagger is the time between the starts of two programs.
-		stagger time.Duration
-	}{{5, 1, 0}, {5, 1, time.Second}, {3, 2, time.Second}} {
-		t.Run(fmt.Sprintf("%d programs with %d handles, %v apart", c.programs, c.handles, c.stagger), func(t *testing.T) {
+		stagger   time.Duration
+		statement time.Duration
+	}{{5, 1, 0, short}, {5, 1, time.Second, short}, {3, 2, time.Second, short}, {5, 1, time.Second, 4 * time.Second}} {
+		t.Run(fmt.Sprintf("%d programs with %d handles, %v apart, statements of %v", c.programs, c.handles, c.stagger, c.statement), func(t *testing.T) {
 			t.Parallel()
 			b := startBouncerOf(t, "session", c.programs*c.handles)
 			end := time.Now().Add(time.Duration(c.programs)*c.stagger + 4*time.Second)
@@ -39,8 +41,8 @@ func TestProgramsShareTheSessionsOfAPooler(t *testing.T) {
 				for range c.handles {
 					running.Go(func() { // ends at end
 						for time.Now().Before(end) {
-							ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-							_, err := db.ExecContext(ctx, "select pg_sleep(0.02)")
+							ctx, cancel := context.WithTimeout(t.Context(), c.statement+3*time.Second)
+							_, err := db.ExecContext(ctx, "select pg_sleep($1)", c.statement.Seconds())
 							cancel()
 							if !assert.NoError(t, err) {
 								return

@@ -3,12 +3,14 @@ package driver_test
 import (
 	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -215,6 +217,7 @@ func TestLimitThatIsSetStaysHard(t *testing.T) {
 		"the key":          {params: []string{"max_conns_per_node=16"}, limit: 16},
 		"pgxpool's key":    {params: []string{"pool_max_conns=16"}, limit: 16},
 		"another value":    {change: func(c *driver.Config) { c.Settings.MaxConnsPerNode = 4 }, limit: 4},
+		"the key, lowered": {params: []string{"max_conns_per_node=50"}, change: func(c *driver.Config) { c.Settings.MaxConnsPerNode = 16 }, limit: 16},
 		"the default, set": {change: func(c *driver.Config) { c.Settings.MaxConnsPerNodeSet = true }, limit: 16},
 		"a Config that wasn't parsed": {change: func(c *driver.Config) {
 			dsn := "postgres://postgres@" + c.Nodes[0].Name + "/postgres?sslmode=disable"
@@ -334,44 +337,134 @@ func TestPoolShrinksAfterABurst(t *testing.T) {
 	}
 }
 
+var callsWithoutDeadline = map[string]func(*sql.DB) error{
+	"Ping": (*sql.DB).Ping,
+	"Exec": func(db *sql.DB) error {
+		_, err := db.Exec("insert into t values (1)")
+		return err
+	},
+}
+
+// callDuring makes a call some time after a fault has begun, and returns how long it took.
+func callDuring(t *testing.T, fault func(*simnode.Node) simnode.Undo, lasts, after time.Duration, call func(*sql.DB) error) (took time.Duration, err error) {
+	virtualtime.Test(t, func(t *testing.T) {
+		db := openCounted(t, nil)
+		execOK(t, db.DB, "create table t (n int)")
+		time.Sleep(2 * time.Second)
+		defer time.AfterFunc(lasts, fault(db.sim.Node(1))).Stop()
+		time.Sleep(after)
+		began := time.Now()
+		err = call(db.DB)
+		took = time.Since(began)
+	})
+	return took, err
+}
+
 func TestCallWithoutDeadlineOutlastsAStall(t *testing.T) {
-	for _, begins := range []time.Duration{0, time.Second, 3 * time.Second, 6 * time.Second} {
-		t.Run(begins.String(), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
-				db := openCounted(t, nil)
-				execOK(t, db.DB, "create table t (n int)")
-				time.Sleep(2 * time.Second)
-				db.sim.Node(1).Freeze()
-				time.AfterFunc(8*time.Second, db.sim.Node(1).Thaw)
-				defer time.Sleep(8 * time.Second)
-				time.Sleep(begins)
-				_, err := db.Exec("insert into t values (1)")
-				require.NoError(t, err)
-			})
-		})
+	for name, call := range callsWithoutDeadline {
+		for _, after := range []time.Duration{0, time.Second, 3 * time.Second, 6 * time.Second} {
+			_, err := callDuring(t, (*simnode.Node).Freeze, 8*time.Second, after, call)
+			assert.NoError(t, err, "%s after %v", name, after)
+		}
 	}
 }
 
 func TestCallWithoutDeadlineGivesUp(t *testing.T) {
-	for name, c := range map[string]struct {
-		fault func(*simnode.Node) simnode.Undo
-		after time.Duration
-	}{
-		"a stall that lasts": {(*simnode.Node).Freeze, 30 * time.Second},
-		"a closed port":      {(*simnode.Node).Kill, time.Second},
-	} {
-		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
-				db := openCounted(t, nil)
-				execOK(t, db.DB, "select 1")
-				time.Sleep(time.Second)
-				c.fault(db.sim.Node(1))
-				time.Sleep(3 * time.Second)
-				began := time.Now()
-				_, err := db.Exec("select 1")
-				require.ErrorIs(t, err, driver.ErrNoNode)
-				require.InDelta(t, c.after, time.Since(began), float64(100*time.Millisecond))
+	for name, call := range callsWithoutDeadline {
+		for _, after := range []time.Duration{0, 3 * time.Second} {
+			took, err := callDuring(t, (*simnode.Node).Freeze, time.Minute, after, call)
+			assert.ErrorIs(t, err, driver.ErrNoNode)
+			assert.Equal(t, 30*time.Second, took.Round(time.Second), "%s after %v of a stall", name, after)
+		}
+		took, err := callDuring(t, (*simnode.Node).Kill, time.Minute, 3*time.Second, call)
+		assert.ErrorIs(t, err, driver.ErrNoNode)
+		assert.Equal(t, time.Second, took.Round(100*time.Millisecond), "%s on a closed port", name)
+	}
+}
+
+// Each connection belongs to a transaction that needs another one. With pgx some of them fail at once.
+func TestNestedCallsOnAFullServerGiveUp(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		db := openCounted(t, nil)
+		_, err := db.sim.Node(1).SetMaxConnections(20)
+		require.NoError(t, err)
+		release := holdConns(t, db.DB, 19, "transaction")
+		defer time.AfterFunc(5*time.Minute, release).Stop()
+		began := time.Now()
+		inParallel(3, func() {
+			tx, err := db.Begin()
+			assert.NoError(t, err)
+			defer tx.Rollback()
+			if _, err = tx.Exec("select 1"); err == nil { // one may get the prober's connection
+				_, err = db.Exec("select 1")
+			}
+			if err != nil {
+				assert.ErrorContains(t, err, "53300")
+			}
+		})
+		require.Less(t, time.Since(began), 3*time.Minute)
+	})
+}
+
+// A handle that goes straight to a waiting caller needs no idle place.
+func TestNoHandleIsTurnedAwayWhileCallersWait(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		db := openCounted(t, nil)
+		var connects atomic.Int64
+		cfg := drivertest.Config(t, db.sim.DSN())
+		cfg.DialFunc = db.sim.Dial
+		wrapped := openWithSetup(t, driver.NewConnector(cfg), func(context.Context, sqldriver.Conn) error {
+			connects.Add(1)
+			return nil
+		})
+		defer drivertest.ClusterOf(t, wrapped).Close()
+		wrapped.SetMaxOpenConns(10)
+		wrapped.SetMaxIdleConns(1)
+		repeat(t, 1, time.Second, func() { execOK(t, wrapped, "select pg_sleep(0.1)") })
+		inParallel(5, func() { execOK(t, wrapped, "select pg_sleep(0.01)") })
+		connects.Store(0)
+		repeat(t, 40, time.Second, func() { execOK(t, wrapped, "select pg_sleep(0.02)") })
+		require.LessOrEqual(t, connects.Load(), int64(2*10))
+	})
+}
+
+func TestCallsOfPgxInterfaceKeepTheirConnections(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		db := openCounted(t, nil)
+		execOK(t, db.DB, "select 1")
+		pool := drivertest.ClusterOf(t, db.DB)
+		for range 5 {
+			inParallel(16, func() {
+				_, err := pool.Exec(t.Context(), "select pg_sleep(0.1)")
+				assert.NoError(t, err)
 			})
+			time.Sleep(5 * time.Second)
+		}
+		require.EqualValues(t, 16+1, db.sockets.total.Load())
+		time.Sleep(2 * time.Minute)
+		require.EqualValues(t, 1+1, db.sockets.open.Load(), "the calls have ended")
+	})
+}
+
+// An operation waits for one login only briefly, and then looks for a node again.
+func TestSlowLoginIsNotBegunTwice(t *testing.T) {
+	for _, login := range []time.Duration{150 * time.Millisecond, 400 * time.Millisecond, 1200 * time.Millisecond} {
+		virtualtime.Test(t, func(t *testing.T) {
+			var logins atomic.Int64
+			db := openCounted(t, func(cfg *driver.Config) {
+				cfg.BeforeConnect = func(context.Context, *pgx.ConnConfig) error {
+					logins.Add(1)
+					return nil
+				}
+				dial := cfg.DialFunc
+				cfg.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+					time.Sleep(login)
+					return dial(ctx, network, address)
+				}
+			})
+			db.SetConnMaxLifetime(5 * time.Second)
+			repeat(t, 1, 40*time.Second, func() { execOK(t, db.DB, "select pg_sleep(0.1)") })
+			assert.LessOrEqual(t, logins.Load(), int64(2*8), "the pool's and the prober's, with logins of %v", login)
 		})
 	}
 }

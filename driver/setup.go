@@ -3,31 +3,12 @@ package driver
 import (
 	"database/sql/driver"
 	"fmt"
-	"runtime"
-	"strings"
 )
 
 // A wrapper of Driver.Open or Connector.Connect may run SET on a new handle before database/sql gets
 // it. Such settings must last as long as the handle, but those of its first user must not. Nothing
 // tells a driver when database/sql takes a handle over, so the call stack decides. It is read only
 // in a handle's first checkout, after a statement that has changed the session.
-
-// calledInConnect reports whether the caller runs inside a Connect that database/sql has called. Only
-// the innermost function of database/sql counts, because a Connect may use another DB. In doubt, as
-// on another goroutine or after a renaming in database/sql, the result is false.
-func calledInConnect() bool {
-	var pcs [128]uintptr
-	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs[:])])
-	for more := true; more; {
-		var frame runtime.Frame
-		frame, more = frames.Next()
-		name, ok := strings.CutPrefix(frame.Function, "database/sql.")
-		if ok && !strings.HasSuffix(name, ".Connect") { // that is its connector for Driver.Open
-			return name == "(*DB).conn" || name == "(*DB).openNewConnection"
-		}
-	}
-	return false
-}
 
 // calledByWrapper is calledInConnect for a handle. Once a user has had the handle, it stays false.
 func (c *conn) calledByWrapper() bool {

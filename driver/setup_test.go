@@ -556,3 +556,23 @@ func TestWrapperSettingsCostNothingUnderSteadyLoad(t *testing.T) {
 		require.Equal(t, before, after)
 	})
 }
+
+func TestPingKeepsTheSettingsOfAWrapper(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := startOneNode(t)
+		var hooks atomic.Int64
+		connector, _ := newConnector(t, sim.DSN(), func(c *driver.Config) {
+			c.DialFunc = sim.Dial
+			c.AfterConnect = func(context.Context, *pgx.Conn) error {
+				hooks.Add(1)
+				return nil
+			}
+		})
+		db := openWithSetup(t, connector, byExec("set search_path = app"))
+		for range 5 {
+			require.Equal(t, "app", valueOf(t, db, showPath))
+			require.NoError(t, db.Ping())
+		}
+		require.EqualValues(t, 1, hooks.Load(), "the connection wasn't reset")
+	})
+}

@@ -44,8 +44,9 @@ func poolKeys() []Key {
 			func(s *Settings) *string { return &s.ReadFrom }),
 		durationKey("max_lag", 0, 0, 24*time.Hour,
 			func(s *Settings) *time.Duration { return &s.MaxLag }),
-		afterSet(intKey("max_conns_per_node", DefaultMaxConnsPerNode, 1, 10000,
-			func(s *Settings) *int { return &s.MaxConnsPerNode }), markMaxConnsSet),
+		withSetFlag(intKey("max_conns_per_node", DefaultMaxConnsPerNode, 1, 10000,
+			func(s *Settings) *int { return &s.MaxConnsPerNode }),
+			func(s *Settings) *bool { return &s.MaxConnsPerNodeSet }),
 		// Two warm connections take the first operations after a failover while
 		// more are dialed.
 		afterSet(intKey("min_idle", 2, 0, 10000,
@@ -195,9 +196,6 @@ func durationKey(name string, def, low, high time.Duration, field func(*Settings
 		valid: func(s *Settings) bool { return *field(s) >= low && *field(s) <= high },
 	}
 }
-
-// markMaxConnsSet marks a limit as set if its value doesn't show that.
-func markMaxConnsSet(s *Settings) { s.MaxConnsPerNodeSet = s.MaxConnsPerNode == DefaultMaxConnsPerNode }
 
 // withSetFlag makes a key also record that it was set.
 func withSetFlag(k Key, field func(*Settings) *bool) Key {

@@ -16,7 +16,8 @@ func pgxpoolKeys() []Key {
 	// probe_interval, would delay failovers.
 	unused := func(*Settings) *time.Duration { return new(time.Duration) }
 	return []Key{
-		afterSet(intKey("pool_max_conns", 0, 1, 10000, func(s *Settings) *int { return &s.MaxConnsPerNode }), markMaxConnsSet),
+		withSetFlag(intKey("pool_max_conns", 0, 1, 10000, func(s *Settings) *int { return &s.MaxConnsPerNode }),
+			func(s *Settings) *bool { return &s.MaxConnsPerNodeSet }),
 		intKey("pool_min_conns", 0, 0, 10000, func(s *Settings) *int { return &s.MinIdle }),
 		intKey("pool_min_idle_conns", 0, 0, 10000, func(s *Settings) *int { return &s.MinIdle }),
 		limitKey("pool_max_conn_lifetime", forever, func(s *Settings) *time.Duration { return &s.MaxConnLifetime }),

@@ -7,7 +7,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
@@ -510,35 +509,19 @@ func (x *Exchange) checkTimelineAhead(ctx context.Context) error {
 	if !x.Conn.timelineCheck.Due() {
 		return nil
 	}
-	commands, frontend := x.timelineCommands(), x.Conn.PG.Frontend()
-	for _, sql := range commands {
-		frontend.SendParse(&pgproto3.Parse{Query: sql})
-		frontend.SendBind(&pgproto3.Bind{})
-		frontend.SendExecute(&pgproto3.Execute{})
+	var commands []Setting
+	for _, sql := range x.timelineCommands() {
+		commands = append(commands, Setting{SQL: sql})
 	}
-	frontend.Send(&pgproto3.Flush{})
-	err := frontend.Flush()
-	for left := len(commands); left > 0 && err == nil; {
-		var msg pgproto3.BackendMessage
-		msg, err = x.Conn.PG.ReceiveMessage(ctx)
-		switch msg := msg.(type) {
-		case *pgproto3.CommandComplete:
-			left--
-		case *pgproto3.ErrorResponse:
-			err = pgconn.ErrorResponseToPgError(msg)
-		}
-	}
+	err := x.Conn.runUnsynced(ctx, commands)
 	return x.endTimelineCheck(x.Conn.timelineCheck, err, true)
 }
 
 // releasePoolerSession is called after a statement has failed. If it was never sent, a pooler
 // still holds the session of checkTimelineAhead.
 func (x *Exchange) releasePoolerSession(ctx context.Context) {
-	if !x.Conn.timelineCheck.Due() || x.Result.sentFrom.Flushed() {
-		return
-	}
-	if _, err := x.Conn.execSimple(ctx, ";"); err != nil {
-		x.Conn.Destroy()
+	if x.Conn.timelineCheck.Due() && !x.Result.sentFrom.Flushed() {
+		x.Conn.endUnsynced(ctx)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/anywriter/anywriter/cluster/internal/causal"
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
@@ -158,6 +159,37 @@ func (sc *ServerConn) execSimple(ctx context.Context, sql string) (tag pgconn.Co
 		tag, _ = results.ResultReader().Close() // repeats the error, if any
 	}
 	return tag, results.Close()
+}
+
+// runUnsynced runs commands that end with Flush instead of Sync, so a pooler keeps their session for
+// the next flush. If the caller then sends nothing, it must call endUnsynced.
+func (sc *ServerConn) runUnsynced(ctx context.Context, commands []Setting) error {
+	frontend := sc.PG.Frontend()
+	for _, command := range commands {
+		frontend.SendParse(&pgproto3.Parse{Query: command.SQL})
+		frontend.SendBind(&pgproto3.Bind{Parameters: command.Args})
+		frontend.SendExecute(&pgproto3.Execute{})
+	}
+	frontend.Send(&pgproto3.Flush{})
+	err := frontend.Flush()
+	for left := len(commands); left > 0 && err == nil; {
+		var msg pgproto3.BackendMessage
+		msg, err = sc.PG.ReceiveMessage(ctx)
+		switch msg := msg.(type) {
+		case *pgproto3.CommandComplete:
+			left--
+		case *pgproto3.ErrorResponse:
+			err = pgconn.ErrorResponseToPgError(msg)
+		}
+	}
+	return err
+}
+
+// endUnsynced frees the pooler's session of runUnsynced, or else closes the connection.
+func (sc *ServerConn) endUnsynced(ctx context.Context) {
+	if _, err := sc.execSimple(ctx, ";"); err != nil {
+		sc.Destroy()
+	}
 }
 
 // Rollback sends ROLLBACK by itself.

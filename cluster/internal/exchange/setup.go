@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/anywriter/anywriter/cluster/internal/wire/syncrep"
 	"github.com/anywriter/anywriter/internal/stmtclass"
@@ -17,7 +16,8 @@ import (
 type Setup struct {
 	commands []Setting
 	// key is equal for setups with the same commands. It has their values, so it must not be shown.
-	key string
+	key          string
+	setsReadOnly bool
 }
 
 // Setting is a command for which stmtclass.IsSetting is true, with its arguments in text format.
@@ -26,9 +26,10 @@ type Setting struct {
 	Args [][]byte
 }
 
-// With returns a setup that has one more command.
-func (s *Setup) With(command Setting) *Setup {
-	next := &Setup{key: fmt.Sprintf("%s%q%#v", s.Key(), command.SQL, command.Args)}
+// With returns a setup that has one more command. setsReadOnly says whether the command may change
+// whether transactions are read-only.
+func (s *Setup) With(command Setting, setsReadOnly bool) *Setup {
+	next := &Setup{key: fmt.Sprintf("%s%q%#v", s.Key(), command.SQL, command.Args), setsReadOnly: setsReadOnly || s.SetsReadOnly()}
 	if s != nil {
 		next.commands = slices.Clone(s.commands)
 	}
@@ -43,6 +44,9 @@ func (s *Setup) Key() string {
 	}
 	return s.key
 }
+
+// SetsReadOnly reports whether the settings may change whether transactions are read-only. s may be nil.
+func (s *Setup) SetsReadOnly() bool { return s != nil && s.setsReadOnly }
 
 // Text returns the command followed by its arguments, for a search for names and values.
 func (c Setting) Text() string { return fmt.Sprintf("%s %s", c.SQL, c.Args) }
@@ -63,7 +67,7 @@ func (sc *ServerConn) ApplySetup(ctx context.Context, s *Setup) error {
 
 // RecordSetup records that the commands of a setup have run on the connection.
 func (sc *ServerConn) RecordSetup(s *Setup) {
-	sc.Setup = s.key
+	sc.Setup, sc.SetupSetsReadOnly = s.key, s.setsReadOnly
 	for _, command := range s.commands {
 		x := Exchange{Conn: sc, Request: Request{SQL: command.Text(), Info: stmtclass.Info{Configures: true}}}
 		x.noteForcedRestart()
@@ -95,26 +99,7 @@ func (sc *ServerConn) RepeatSetup(ctx context.Context, s *Setup) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	commands := slices.Concat([]Setting{{SQL: "begin"}}, s.commands, []Setting{{SQL: "commit"}})
-	frontend := sc.PG.Frontend()
-	for _, command := range commands {
-		frontend.SendParse(&pgproto3.Parse{Query: command.SQL})
-		frontend.SendBind(&pgproto3.Bind{Parameters: command.Args})
-		frontend.SendExecute(&pgproto3.Execute{})
-	}
-	frontend.Send(&pgproto3.Flush{})
-	err := frontend.Flush()
-	for left := len(commands); left > 0 && err == nil; {
-		var msg pgproto3.BackendMessage
-		msg, err = sc.PG.ReceiveMessage(ctx)
-		switch msg := msg.(type) {
-		case *pgproto3.CommandComplete:
-			left--
-		case *pgproto3.ErrorResponse:
-			err = pgconn.ErrorResponseToPgError(msg)
-		}
-	}
-	if err != nil {
+	if err := sc.runUnsynced(ctx, slices.Concat([]Setting{{SQL: "begin"}}, s.commands, []Setting{{SQL: "commit"}})); err != nil {
 		sc.Destroy()
 		return err
 	}
@@ -124,10 +109,7 @@ func (sc *ServerConn) RepeatSetup(ctx context.Context, s *Setup) error {
 
 // ReleaseSetupSession frees the pooler's session if nothing has been sent since RepeatSetup.
 func (sc *ServerConn) ReleaseSetupSession(ctx context.Context) {
-	if sc.setupRepeatedAt.Flushed() || sc.PG.IsClosed() {
-		return
-	}
-	if _, err := sc.execSimple(ctx, ";"); err != nil {
-		sc.Destroy()
+	if !sc.setupRepeatedAt.Flushed() && !sc.PG.IsClosed() {
+		sc.endUnsynced(ctx)
 	}
 }

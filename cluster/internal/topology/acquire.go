@@ -42,6 +42,9 @@ type Request struct {
 	// Work, if not nil, describes the operation where that makes a difference. It is an interface
 	// because a closure would be allocated.
 	Work Work
+
+	// waitingSince, if not 0, is when the operation began to wait for a silent node.
+	waitingSince int64
 }
 
 // Movable says whether an operation may be repeated on another node.
@@ -138,6 +141,7 @@ func (t *Topology) acquire(ctx context.Context, r *Request, choice *Choice) (Lea
 		s.draw.Trace = &choice.trace
 	}
 	s.beginRound(s.beganAt)
+	s.beganAt = cmp.Or(s.waitingSince, s.beganAt)
 	defer s.leaveQueue()
 	i, err := s.run(ctx)
 	t.idle.requestWake() // in case this goroutine was stalled for long enough

@@ -34,6 +34,8 @@ type Conn struct {
 	// Setup identifies the settings that a user has left on the connection for later requests
 	// with the same Request.Setup, or is "".
 	Setup string
+	// SetupSetsReadOnly is set if those settings may change whether transactions are read-only.
+	SetupSetsReadOnly bool
 
 	connectedAt time.Time
 	// openedAt is connectedAt by the topology's clock.

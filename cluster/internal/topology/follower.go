@@ -20,6 +20,8 @@ type Follower struct {
 	active atomic.Bool
 	// maxAge and expectedAge are the last handles.AgeLimits of set, and demand its last Demand.
 	maxAge, expectedAge, demand atomic.Int64
+	// otherCaller is set by NoteOtherCaller, and cleared by closeSurplus.
+	otherCaller atomic.Bool
 	// waitCh signals that an operation has joined the queue.
 	waitCh chan struct{}
 	// sampling is set while adjustLimits takes samples, and needs no signal.
@@ -32,8 +34,19 @@ type Follower struct {
 // Follower returns the topology's Follower.
 func (t *Topology) Follower() *Follower { return &t.follower }
 
-// Open returns a new handle. The caller must pass it to Close.
-func (f *Follower) Open() *Handle {
+// Open returns a new handle. The caller must pass it to Close. forWaiter reports whether
+// database/sql opens it for a caller that waits, and is called only if that matters.
+func (f *Follower) Open(forWaiter func() bool) *Handle {
+	h := f.open()
+	if f.set.Crowded() && forWaiter() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.set.CallersWait()
+	}
+	return h
+}
+
+func (f *Follower) open() *Handle {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	h := f.set.Open(f.topology.clock.Nanos())
@@ -137,11 +150,18 @@ func (f *Follower) tooOldForProber(n *Node, connectedAt time.Time) bool {
 	return limits.SawExpiry && time.Duration(lastCheckout-openedAt) > limits.Max
 }
 
-// wantedConns returns how many connections a node's pool keeps for the handles, or 0 without handles.
-func (f *Follower) wantedConns() int { return int(f.demand.Load()) }
+// NoteOtherCaller records a call of pgx's interface, which needs a connection but has no handle.
+func (f *Follower) NoteOtherCaller() {
+	if f.active.Load() && !f.otherCaller.Load() {
+		f.otherCaller.Store(true)
+	}
+}
+
+// otherCallerTime is how long after a call of pgx's interface the pools don't shrink to the handles.
+const otherCallerTime = time.Minute
 
 // surplusIdleTime is how long a connection beyond the handles' demand must be unused before it is
-// closed. Hedged reads and the callers of pgx's interface use connections without a handle.
+// closed. A hedged read needs a second connection for one handle.
 const surplusIdleTime = 2 * time.Second
 
 // closeSurplus shrinks the pools to the handles' demand, until the topology is closed.
@@ -149,14 +169,18 @@ func (f *Follower) closeSurplus() {
 	t := f.topology
 	ticker := time.NewTicker(handles.DemandInterval)
 	defer ticker.Stop()
-	for t.await(ticker.C) {
+	for pausedUntil := time.Now(); t.await(ticker.C); {
 		f.mu.Lock()
 		f.set.UpdateDemand()
 		f.publishLocked()
 		f.mu.Unlock()
-		if t.settings.MaxConnIdleTime == 0 { // otherwise the application has said when to close them
+		if f.otherCaller.Load() {
+			f.otherCaller.Store(false)
+			pausedUntil = time.Now().Add(otherCallerTime)
+		}
+		if t.settings.MaxConnIdleTime == 0 && time.Now().After(pausedUntil) { // that key says when to close them
 			for _, n := range t.all() {
-				n.pool.CloseSurplus(f.wantedConns(), surplusIdleTime)
+				n.pool.CloseSurplus(int(f.demand.Load()), surplusIdleTime)
 			}
 		}
 		t.AwaitUse(t.Context())

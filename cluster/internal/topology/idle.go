@@ -153,7 +153,7 @@ func (t *Topology) wantedConns() int {
 	if t.idle.keepWarm {
 		return 0
 	}
-	return t.follower.wantedConns()
+	return int(t.follower.demand.Load())
 }
 
 // wantsNoIdleConns reports whether the pools should open no idle connections. After a sleep they

@@ -524,8 +524,12 @@ func (n *Node) describe() string {
 	if err := n.pool.limiter.WaitTimeoutErr(t.clock.Nanos()); err != nil {
 		add(true, err.Error())
 	}
-	limit := n.slots()
-	add(max(n.pool.Stat().Acquired, t.admission.InUse(n.index)) >= limit, n.describeLimit(limit))
+	if failure := n.pool.lastFailure.Load(); failure != nil && n.pool.limiter.ServerFull() && r.State.Serving() {
+		add(true, "it accepts no further connection: "+pgerr.Text(failure))
+	} else {
+		limit := n.slots()
+		add(max(n.pool.Stat().Acquired, t.admission.InUse(n.index)) >= limit, n.describeLimit(limit))
+	}
 	return text
 }
 

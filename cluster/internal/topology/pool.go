@@ -60,7 +60,7 @@ func (p *connPool) start(dial DialFunc) {
 		Constructor: p.connect, Destructor: (*Conn).close, Limiter: p.limiter, Now: t.clock.Nanos, ShouldShrink: t.wantsNoIdleConns,
 		MaxConns: t.settings.MaxConnsPerNode, MinIdleConns: min(t.settings.MinIdle, t.settings.MaxConnsPerNode), WarmupDelay: warmupDelay,
 		MaxConnLifetime: lifetime, MaxConnLifetimeJitter: jitter, MaxConnIdleTime: cmp.Or(t.settings.MaxConnIdleTime, defaultConnIdleTime),
-		WantedConns: t.wantedConns,
+		WantedConns: t.wantedConns, OpenTime: p.renewal.expectedLoginTime,
 	})
 	p.Start()
 }
@@ -142,12 +142,21 @@ type connRequest struct {
 	waitForBusy bool
 	// mustPing is set if the connection must have answered since beganAt.
 	mustPing bool
-	// idleOnly forbids a dial.
-	idleOnly bool
+	// idleOnly forbids a dial. waitBriefly lets such a request wait for retryInterval.
+	idleOnly, waitBriefly bool
+	// mustDial asks for a new connection, in place of one that has just been closed.
+	mustDial bool
 	// trial is set for a trial's request.
 	trial bool
 	// setup is Request.Setup.
 	setup string
+	// onlyProbes is set if the caller runs nothing but a probe.
+	onlyProbes bool
+}
+
+// acceptsSetup reports whether the caller may use a connection with the settings that it has.
+func (r *connRequest) acceptsSetup(c *Conn) bool {
+	return c.Setup == "" || c.Setup == r.setup || r.onlyProbes && !c.SetupSetsReadOnly
 }
 
 // errNoIdleConn is the error of a request with idleOnly.
@@ -159,7 +168,7 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 	clock := &p.node.topology.clock
 	for readyAt = r.beganAt; ; readyAt = clock.Nanos() {
 		conn = nil
-		if ctx.Err() == nil {
+		if ctx.Err() == nil && !r.mustDial {
 			conn = p.TryAcquire(r.beganAt)
 		}
 		if conn == nil {
@@ -189,8 +198,10 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 			alive = p.pingIdle(ctx, c)
 			readyAt = clock.Nanos()
 		}
-		if alive && c.Setup != "" && c.Setup != r.setup {
+		r.mustDial = false
+		if alive && !r.acceptsSetup(c) {
 			alive = c.removeSetup(ctx)
+			r.mustDial = !alive // the other idle connections would fail in the same way
 			readyAt = clock.Nanos()
 		}
 		if alive {
@@ -219,6 +230,11 @@ func (p *connPool) release(conn *pool.Conn[*Conn], now int64) {
 // await gets a connection that the pool has to open or to wait for, within poolWait. While no dial is
 // allowed, it fails at once, unless the caller waits for a connection in use.
 func (p *connPool) await(ctx context.Context, r connRequest) (*pool.Conn[*Conn], error) {
+	if r.waitBriefly {
+		if conn := p.awaitOpen(ctx, r, retryInterval); conn != nil {
+			return conn, nil
+		}
+	}
 	if r.idleOnly {
 		return nil, errNoIdleConn
 	}
@@ -230,9 +246,7 @@ func (p *connPool) await(ctx context.Context, r connRequest) (*pool.Conn[*Conn],
 	limit := min(wait, t.settings.AcquireTimeout/4)
 	wait, err := p.dialWait(r, limit)
 	if err != nil && r.waitForBusy || p.node.prober.sharing.Load() {
-		ctx, cancel := context.WithTimeout(ctx, limit)
-		defer cancel()
-		if conn := p.AcquireOpen(ctx, r.beganAt); conn != nil {
+		if conn := p.awaitOpen(ctx, r, limit); conn != nil {
 			return conn, nil
 		}
 	}
@@ -246,11 +260,23 @@ func (p *connPool) await(ctx context.Context, r connRequest) (*pool.Conn[*Conn],
 	waiting := context.WithValue(ctx, waiterKey{}, waiter{deadline: deadline, lastResort: r.waitForBusy, trial: r.trial})
 	waiting, cancel := context.WithTimeout(dials.IgnoreBlock(waiting), wait)
 	defer cancel()
-	conn, err := p.Acquire(waiting, r.beganAt, r.waitForBusy)
+	var conn *pool.Conn[*Conn]
+	if r.mustDial {
+		conn, err = p.AcquireNew(waiting)
+	} else {
+		conn, err = p.Acquire(waiting, r.beganAt, r.waitForBusy)
+	}
 	if err != nil && ctx.Err() == nil && dialEvent(err) == health.EventProbeTimeout {
 		p.limiter.RecordWaitTimeout(t.clock.Nanos())
 	}
 	return conn, err
+}
+
+// awaitOpen waits for a connection in use, and returns nil if none is released in time.
+func (p *connPool) awaitOpen(ctx context.Context, r connRequest, limit time.Duration) *pool.Conn[*Conn] {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return p.AcquireOpen(ctx, r.beganAt)
 }
 
 // dialWait returns how long a caller may wait for a new connection, at most limit. It returns an

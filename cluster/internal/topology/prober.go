@@ -126,11 +126,9 @@ func (p *prober) runSteps(ctx context.Context, onOpenConn *bool) (err error) {
 			f.Conn = p.connAfter(err)
 		case nodestate.ProbeOnPool:
 			f.Pool = nodestate.PoolSilent
-			p.sharing.Store(f.OneSession)
-			if p.poolAnswers(ctx) {
+			if p.poolAnswers(ctx, f.OneSession) {
 				f.Pool = nodestate.PoolAnswered
 			}
-			p.sharing.Store(false)
 		case nodestate.LogIn:
 			f.Login, err = p.probeNewConn(ctx)
 			f.Pool = nodestate.PoolNotAsked
@@ -150,6 +148,7 @@ func (p *prober) runSteps(ctx context.Context, onOpenConn *bool) (err error) {
 func (p *prober) updateFacts(f *nodestate.ProbeFacts, s *nodestate.State) {
 	n := p.node
 	f.OneSession = n.behindPooler() && n.topology.wantedConns() == 1 && n.pool.openConns() > 0
+	f.PoolBusy = f.OneSession && n.pool.Stat().Acquired > 0
 	switch f.Conn {
 	case nodestate.ConnOpen:
 		f.ConnAge, f.ConnLifetime = time.Since(p.connectedAt), n.configuredLifetime()
@@ -223,7 +222,7 @@ func (p *prober) verifyServer(ctx context.Context, c *serverConn) error {
 	if !isWrongServer(err) {
 		return err
 	}
-	if p.poolAnswers(ctx) && n.state().IsPrimary() {
+	if p.poolAnswers(ctx, false) && n.state().IsPrimary() {
 		return errPoolHasPrimary
 	}
 	return nil
@@ -289,10 +288,13 @@ func loginFailure(err error) nodestate.LoginResult {
 }
 
 // poolAnswers reports whether the server answers a probe on an idle connection of the pool, or has
-// sent anything on a busy one since the last probe.
-func (p *prober) poolAnswers(ctx context.Context) bool {
+// sent anything on a busy one since the last probe. If the prober shares the pool's only
+// connection, it waits for a short statement, or a busy program would never be probed.
+func (p *prober) poolAnswers(ctx context.Context, shares bool) bool {
 	n := p.node
-	if _, err := n.probeOnPool(ctx, connRequest{idleOnly: true}, onPoolConn); !errors.Is(err, errNoIdleConn) {
+	p.sharing.Store(shares)
+	defer p.sharing.Store(false)
+	if _, err := n.probeOnPool(ctx, connRequest{idleOnly: true, waitBriefly: shares}, onPoolConn); !errors.Is(err, errNoIdleConn) {
 		return err == nil
 	}
 	lastRead := n.topology.clock.At(n.pulse.Base()) + int64(n.pool.sockets.LastRead())

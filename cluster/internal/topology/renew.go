@@ -37,6 +37,16 @@ func (s *renewalState) recordLogin(took time.Duration, err error, now int64) {
 	s.loginTime.Store(int64(took))
 }
 
+func (s *renewalState) inTrouble(now int64) bool {
+	at := s.troubleAt.Load()
+	return at != 0 && now-at < int64(loginTroubleWindow)
+}
+
+// expectedLoginTime returns how long the next login may take without being late.
+func (s *renewalState) expectedLoginTime() time.Duration {
+	return 2 * time.Duration(s.loginTime.Load())
+}
+
 // renew takes a connection that is too old for a checkout. It returns the connection to use, or nil
 // if the caller has to get another one.
 //
@@ -45,7 +55,7 @@ func (s *renewalState) recordLogin(took time.Duration, err error, now int64) {
 func (p *connPool) renew(ctx context.Context, old *pool.Conn[*Conn], sawExpiry bool) *pool.Conn[*Conn] {
 	clock, s := &p.node.topology.clock, &p.renewal
 	mayKeep := !sawExpiry && !p.node.state().Diverted.Found() // an address that has moved gives no connection until they are gone
-	if at := s.troubleAt.Load(); mayKeep && at != 0 && clock.Since(at) < loginTroubleWindow {
+	if mayKeep && (s.inTrouble(clock.Nanos()) || p.limiter.StallErr(clock.Nanos()) != nil) {
 		return old
 	}
 	retired := p.Retire(old, mayKeep)
@@ -55,7 +65,7 @@ func (p *connPool) renew(ctx context.Context, old *pool.Conn[*Conn], sawExpiry b
 		}
 		return nil
 	}
-	waiting, cancel := context.WithTimeout(dials.IgnoreBlock(ctx), poolWait+2*time.Duration(s.loginTime.Load()))
+	waiting, cancel := context.WithTimeout(dials.IgnoreBlock(ctx), poolWait+s.expectedLoginTime())
 	defer cancel()
 	replacement, err := p.Acquire(waiting, clock.Nanos(), false)
 	switch {

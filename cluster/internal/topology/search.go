@@ -106,6 +106,7 @@ func (s *search) leaseFrom(ctx context.Context, n *Node) error {
 		return errBreakerOpen
 	}
 	r := connRequest{beganAt: s.pickedAt, waitForBusy: s.waiter != nil, mustPing: lastResort || s.MustPing, handle: s.Handle, setup: s.Setup}
+	r.onlyProbes = s.isPing()
 	if n == s.Renew.Node {
 		r.notBefore = s.Renew.Since
 	}
@@ -352,6 +353,11 @@ func (s *search) homeTimeLeft() time.Duration {
 		timeout = min(timeout, settings.AcquireTimeout/2)
 	}
 	return timeout - s.elapsed()
+}
+
+func (s *search) isPing() bool {
+	_, ok := s.Work.(pingWork)
+	return ok
 }
 
 func (s *search) elapsed() time.Duration { return s.topology.clock.Since(s.beganAt) }
@@ -616,9 +622,11 @@ func (s *search) timeLeft(ctx context.Context) (left time.Duration, limited bool
 	_, hasDeadline := ctx.Deadline()
 	f := waitFacts{
 		elapsed: time.Duration(now - s.beganAt), timeout: t.settings.AcquireTimeout, timeoutSet: t.settings.AcquireLimited(),
-		hasDeadline: hasDeadline, ping: s.Work == (pingWork{}), everWorked: t.worked.Load(), hasNode: s.hasWorkingNode(now),
+		hasDeadline: hasDeadline, ping: s.isPing(), everWorked: t.worked.Load(), hasNode: s.hasWorkingNode(now),
 	}
-	if !f.hasNode {
+	if f.hasNode {
+		f.deadlocked = f.elapsed >= serverFullTimeout && s.deadlocked(now)
+	} else {
 		f.serverFull, f.loginTimeout, f.trialInterval = s.serverFull(), s.loginTimeout(hasDeadline), t.trialInterval()
 		f.reconfiguration, f.stalled = s.reconfiguration(), s.stalled()
 	}
@@ -662,6 +670,14 @@ func (s *search) serverFull() bool {
 	return slices.ContainsFunc(s.suitable(), func(n *Node) bool {
 		state := n.state()
 		return state.LastError != nil && isSaturated(state.LastError) && !state.Health.State.Serving()
+	})
+}
+
+// deadlocked reports whether every available node is full, and has released no connection for
+// serverFullTimeout. The holders of the connections may all be waiting for another one.
+func (s *search) deadlocked(now int64) bool {
+	return !s.anyAvailable(func(n *Node) bool {
+		return !n.pool.limiter.ServerFull() || now-s.topology.admission.ReleasedAt(n.index) < int64(serverFullTimeout)
 	})
 }
 
@@ -785,9 +801,13 @@ func (s *search) unavailable(ctx context.Context) error {
 // low never ends.
 const serverFullTimeout = time.Minute
 
-// stallTimeout is how long an operation without a deadline waits for a server that has worked and is
-// now silent. pgx would wait for ever. A pause of a virtual machine or a disk takes some seconds.
-const stallTimeout = 30 * time.Second
+const (
+	// stallTimeout is how long an operation without a deadline waits for a server that has worked and
+	// is now silent. pgx would wait for ever. A pause of a virtual machine or a disk takes some seconds.
+	stallTimeout = 30 * time.Second
+	// stallDetectionTime is how much of that may pass before the only node counts as silent.
+	stallDetectionTime = 3 * time.Second
+)
 
 // waitLimit decides when a search gives up. An acquire_timeout that the application has set limits
 // all of it. The default limits only the time without an available node, and only if the context
@@ -817,9 +837,11 @@ type waitFacts struct {
 	ping bool
 	// everWorked is set once any node has been able to take work.
 	everWorked bool
-	// hasNode is set if a suitable node can be picked and accepts connections. The remaining facts
-	// are needed only without such a node.
-	hasNode bool
+	// hasNode is set if a suitable node can be picked and accepts connections. deadlocked is set
+	// if all such nodes are full, and have long released no connection.
+	hasNode, deadlocked bool
+
+	// The remaining facts are needed only without such a node.
 
 	// serverFull is set if a suitable node refuses even the prober for lack of room.
 	serverFull bool
@@ -852,13 +874,13 @@ func (l waitLimit) next(f waitFacts) (_ waitLimit, left time.Duration, limited b
 	l.hadNode, l.extended = f.hasNode, !f.hasNode
 	switch {
 	case f.hasNode:
-		return l, 0, false
+		return l, 0, f.deadlocked
 	case f.serverFull: // its logins aren't slow, so a pending one extends nothing
 		return l, serverFullTimeout - waited, true
 	case f.reconfiguration > 0 && !f.ping:
 		return l, f.reconfiguration - waited, true
-	case f.stalled && f.everWorked && !f.ping && login <= stallTimeout-waited:
-		return l, stallTimeout - waited, true
+	case f.stalled && f.everWorked && !f.hasDeadline && login <= stallTimeout-waited:
+		return l, stallTimeout - min(f.elapsed, waited+stallDetectionTime), true
 	}
 	// A node that has just recovered may not be available yet, so it gets the default time.
 	l.extended, left = false, f.timeout-min(waited, f.elapsed-l.extendedUntil)

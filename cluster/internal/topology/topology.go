@@ -277,6 +277,9 @@ func (t *Topology) Ping(ctx context.Context, r Request) error {
 			if err == nil {
 				return nil
 			}
+			if _, hasDeadline := ctx.Deadline(); !limited && !hasDeadline && l.Node.state().Stalled() && t.clock.Since(began) < stallTimeout {
+				r.waitingSince, deadline = began, time.Now().Add(t.settings.AcquireTimeout) // the next acquire waits for it
+			}
 			if old && broken { // a new connection may work, and the old ones run out
 				pause = 0
 			}

@@ -143,7 +143,7 @@ func (n *Node) trial(hookCtx context.Context, mayDial bool) {
 // goes on to the next connection if an old one turns out to be broken.
 func (n *Node) probeOnPool(ctx context.Context, r connRequest, mode probeMode) (connectedAt time.Time, err error) {
 	t := n.topology
-	for r.beganAt = t.clock.Nanos(); ; {
+	for r.beganAt, r.onlyProbes = t.clock.Nanos(), true; ; {
 		seq := t.sequence.Load()
 		conn, _, err := n.pool.acquire(ctx, r)
 		if err != nil {

@@ -45,9 +45,10 @@ type slots struct {
 	classes     Class // classes has the classes of waiters that the node takes.
 	released    bool  // released is set if a used slot was released, while there were waiters, since the last Sample.
 	slowStart   bool
+	releasedAt  int64 // releasedAt is when released was last set.
 	slowStartAt int64 // slowStartAt is when the last slow start began.
 	burst       int64 // burst is the number of slots that may be in use at slowStartAt.
-	_           [64 - 8 - 8 - 8 - 8]byte
+	_           [64 - 8 - 8 - 8 - 8 - 8]byte
 }
 
 // New returns a Controller for nodes with capacity slots each, which take no waiters yet. now
@@ -93,7 +94,9 @@ func (c *Controller) Release(node int, since int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := &c.nodes[node]
-	s.released = s.released || since != 0
+	if since != 0 {
+		s.released, s.releasedAt = true, c.now()
+	}
 	if s.slowStart && since != 0 && since < s.slowStartAt {
 		s.burst = max(s.burst-1, slowStartBurst) // a slot from before the slow start makes no room
 	}
@@ -166,6 +169,13 @@ func (c *Controller) SetCapacity(node, capacity int) {
 	defer c.mu.Unlock()
 	c.nodes[node].capacity.Store(int64(capacity))
 	c.dispatchLocked(node)
+}
+
+// ReleasedAt returns when a used slot of a node was last released while there were waiters, or 0.
+func (c *Controller) ReleasedAt(node int) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.nodes[node].releasedAt
 }
 
 // Sample returns the nodes for which there is a waiter. stalled has those with a waiter none of whose

@@ -6,7 +6,7 @@ const (
 	// SampleInterval is the time between two calls of Limit.Next.
 	SampleInterval = 50 * time.Millisecond
 	// stallTime is how long work must wait, while no connection is released, before the limit doubles.
-	// With 16 connections an overloaded server leaves such a gap only if a statement takes seconds.
+	// An overloaded server leaves such a gap only if its statements take longer than that.
 	stallTime = 500 * time.Millisecond
 	// trialTime is how long half of a raised limit must suffice before the other half is closed. It
 	// is also the time until the first trial, which doubles after each failed one up to maxHoldTime.

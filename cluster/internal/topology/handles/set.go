@@ -51,6 +51,14 @@ func (s *Set) Open(now int64) *Handle {
 	return h
 }
 
+// CallersWait records that callers wait for a handle, as they do at the limit of SetMaxOpenConns. A
+// handle that returns then goes straight to one of them, and takes no idle place. The next surplus
+// close shows that the wait is over.
+func (s *Set) CallersWait() {
+	s.places = idlePlaces{}
+	s.updateCrowded()
+}
+
 // Len returns the number of open handles.
 func (s *Set) Len() int { return s.open.Len() }
 

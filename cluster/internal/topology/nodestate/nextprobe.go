@@ -18,9 +18,6 @@ const (
 	// forbiddenConnLifetime is how often the prober of a lagging replica, or of another cluster's
 	// server, reconnects. The address may also lead to a better server, and has no other work.
 	forbiddenConnLifetime = 2 * time.Second
-	// extraSessionTime is how long the prober keeps a connection that it has opened despite
-	// ProbeFacts.OneSession. Otherwise each slow statement would cause a login.
-	extraSessionTime = 2 * time.Second
 )
 
 // ProbeStep is what the prober does next.
@@ -121,6 +118,8 @@ type ProbeFacts struct {
 	Pool PoolAnswer
 	// PoolHasConns is set if the pool has connections, idle or in use.
 	PoolHasConns bool
+	// PoolBusy is set if a connection of the pool is in use.
+	PoolBusy bool
 	// OneSession is set if the pool has a connection to a pooler, and the application has only one
 	// handle. In session mode, a connection of the prober's would take another program's session.
 	OneSession bool
@@ -129,16 +128,18 @@ type ProbeFacts struct {
 // NextProbe returns the next step of a probe. If maxBackoff isn't 0, the prober's next login must
 // wait: twice as long as the last one did, but at most for maxBackoff.
 func NextProbe(s *State, f ProbeFacts) (step ProbeStep, maxBackoff time.Duration) {
-	shares := f.OneSession && !s.NeedsTrial() && (f.Conn == NoConn || f.Conn == ConnOpen && f.ConnAge > extraSessionTime)
+	shares := f.OneSession && !s.NeedsTrial()
 	switch {
 	case f.Login != NoLogin:
 		return afterLogin(f)
-	case shares && f.Pool == PoolNotAsked:
-		return ProbeOnPool, 0
-	case shares && f.Pool == PoolAnswered && f.Conn == NoConn:
-		return Pass, 0
-	case shares && f.Pool == PoolAnswered:
+	case shares && f.Conn == ConnOpen:
 		return Disconnect, 0
+	case shares && f.Conn == NoConn && f.Pool == PoolNotAsked:
+		return ProbeOnPool, 0
+	case shares && f.Conn == NoConn && f.Pool == PoolAnswered:
+		return Pass, 0
+	case shares && f.Conn == NoConn && f.PoolBusy:
+		return CheckAlive, 0
 	case f.Conn == ConnOpen && (f.ConnStale || f.ConnAge > proberConnLifetime(s, f.ConnLifetime)):
 		return Disconnect, 0
 	case f.Conn == ConnOpen:

@@ -42,9 +42,9 @@ func TestNextProbe(t *testing.T) {
 
 		{"a single session is shared with the pool", nil, ProbeFacts{OneSession: true}, ProbeOnPool, 0},
 		{"its answer is the result", nil, ProbeFacts{OneSession: true, Pool: PoolAnswered}, Pass, 0},
-		{"a slow statement on it needs a second session", nil, ProbeFacts{OneSession: true, Pool: PoolSilent}, LogIn, 0},
-		{"which is kept for a while", nil, ProbeFacts{OneSession: true, Conn: ConnOpen, ConnLifetime: time.Hour}, ProbeOnOwnConn, 0},
-		{"and then given up", nil, ProbeFacts{OneSession: true, Conn: ConnOpen, ConnAge: time.Minute, Pool: PoolAnswered}, Disconnect, 0},
+		{"a slow statement on it needs a liveness check", nil, ProbeFacts{OneSession: true, Pool: PoolSilent, PoolBusy: true}, CheckAlive, 0},
+		{"a failed probe on it needs a login", nil, ProbeFacts{OneSession: true, Pool: PoolSilent}, LogIn, 0},
+		{"a second session is given up", nil, ProbeFacts{OneSession: true, Conn: ConnOpen, ConnLifetime: time.Hour}, Disconnect, 0},
 		{"a standby's prober keeps its own", []Event{standby}, ProbeFacts{OneSession: true}, LogIn, 0},
 
 		{"a denied node rests", []Event{denied}, ProbeFacts{Backoff: LoginDenied, PoolHasConns: true}, Skip, 0},

@@ -3,6 +3,7 @@ package pool
 import (
 	"context"
 	"errors"
+	"slices"
 )
 
 var errGoexit = errors.New("opening a connection has ended its goroutine (runtime.Goexit)")
@@ -12,10 +13,14 @@ var errGoexit = errors.New("opening a connection has ended its goroutine (runtim
 func (p *Pool[T]) constructAsync(ctx context.Context) (*Conn[T], error) {
 	var c *Conn[T]
 	err := errGoexit
-	done := make(chan struct{}) // unbuffered, so exactly one side gets the connection
+	done := make(chan struct{})                        // unbuffered, so exactly one side gets the connection
+	due := p.config.Now() + int64(p.config.OpenTime()) // guarded by p.mu, and 0 once Constructor has ended
 
 	p.wg.Go(func() { // ends with Constructor, which Close cancels
 		defer func() {
+			p.mu.Lock()
+			due, p.unclaimed = 0, slices.DeleteFunc(p.unclaimed, func(d *int64) bool { return d == &due })
+			p.mu.Unlock()
 			select {
 			case done <- struct{}{}:
 			case <-ctx.Done():
@@ -30,8 +35,23 @@ func (p *Pool[T]) constructAsync(ctx context.Context) (*Conn[T], error) {
 	case <-done:
 		return c, err
 	case <-ctx.Done():
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if due != 0 {
+			p.unclaimed = append(p.unclaimed, &due)
+		}
 		return nil, ctx.Err()
 	}
+}
+
+// unclaimedLocked returns how many connections without a caller are being opened, and aren't overdue.
+func (p *Pool[T]) unclaimedLocked(now int64) (n int) {
+	for _, due := range p.unclaimed {
+		if now < *due {
+			n++
+		}
+	}
+	return n
 }
 
 // construct opens a connection in a reserved slot, and acquires it or makes it idle.

@@ -16,8 +16,8 @@ import (
 // ErrClosed is the error of a pool after Close.
 var ErrClosed = errors.New("the pool is closed")
 
-// Config configures a Pool. Limiter, MinIdleConns, WantedConns, ShouldShrink, WarmupDelay
-// and MaxConnLifetimeJitter are optional.
+// Config configures a Pool. Limiter, MinIdleConns, WantedConns, ShouldShrink, OpenTime,
+// WarmupDelay and MaxConnLifetimeJitter are optional.
 type Config[T any] struct {
 	// Constructor opens a connection, on its own goroutine. Its context has the values of the
 	// caller's, but ends only with the pool: a late connection serves the next caller.
@@ -35,6 +35,9 @@ type Config[T any] struct {
 	// ShouldShrink reports whether idle connections are unwanted at the moment. The pool then
 	// ignores MinIdleConns and closes unused connections soon. It must not block.
 	ShouldShrink func() bool
+	// OpenTime returns how long Constructor may be expected to take. For that long, a caller waits
+	// for a connection whose own caller has left, and opens no other. It must not block.
+	OpenTime func() time.Duration
 	// WarmupDelay is the time from Start until the pool opens connections for MinIdleConns.
 	WarmupDelay time.Duration
 	// MaxConnLifetime, plus up to MaxConnLifetimeJitter, is the age at which a connection is
@@ -87,6 +90,7 @@ type Pool[T any] struct {
 	total         int        // total counts conns, and the connections being opened or closed.
 	constructing  int        // constructing counts the connections being opened.
 	abandoned     int        // abandoned counts the connections that await a pooler session without a caller.
+	unclaimed     []*int64   // unclaimed has the times by which the connections are due that are being opened without a caller.
 	counts        counts
 	warmupPending bool      // warmupPending is set until WarmupDelay has passed.
 	waiters       list.List // waiters holds *waiter[T], oldest first.
@@ -99,6 +103,9 @@ func New[T any](config Config[T]) *Pool[T] {
 	}
 	if config.ShouldShrink == nil {
 		config.ShouldShrink = func() bool { return false }
+	}
+	if config.OpenTime == nil {
+		config.OpenTime = func() time.Duration { return 0 }
 	}
 	if config.WantedConns == nil {
 		config.WantedConns = func() int { return 0 }
