@@ -463,7 +463,10 @@ func TestSlowLoginIsNotBegunTwice(t *testing.T) {
 				}
 			})
 			db.SetConnMaxLifetime(5 * time.Second)
-			repeat(t, 1, 40*time.Second, func() { execOK(t, db.DB, "select pg_sleep(0.1)") })
+			work := func() { execOK(t, db.DB, "select pg_sleep(0.1)") }
+			repeat(t, 1, 4*time.Second, work)
+			logins.Store(0) // the first ones include that for min_idle
+			repeat(t, 1, 40*time.Second, work)
 			assert.LessOrEqual(t, logins.Load(), int64(2*8), "the pool's and the prober's, with logins of %v", login)
 		})
 	}
