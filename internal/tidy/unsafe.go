@@ -17,8 +17,8 @@ const systemCalls = "cluster/internal/transport/socket/direct_*.go"
 var reflectBypasses = []string{"NewAt", "SliceAt", "UnsafeAddr", "UnsafePointer", "SetPointer"}
 
 // Unsafe finds code that bypasses the type system in the client, and in the packages of the module
-// that the client imports: imports of unsafe or C, and calls of reflectBypasses. The directive
-// go:linkname needs an import of unsafe too.
+// that the client imports: imports of unsafe or C, and calls of reflectBypasses. The
+// directive go:linkname needs an import of unsafe too.
 func Unsafe(files []*File) []Finding {
 	const advice = "the client uses unsafe only for the system calls in " + systemCalls
 	linked := linkedByClient(files)
