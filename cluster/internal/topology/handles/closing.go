@@ -11,6 +11,8 @@ type closing struct {
 	provenByOthers time.Duration
 	// othersIdle is how many handles may be idle, for atReturn. places is the number of idle places, or 0.
 	othersIdle, places int
+	// returnsHidden is set if a wrapper hides which handles are idle. places may be too high then.
+	returnsHidden bool
 }
 
 // moment says when a handle is closed.
@@ -55,7 +57,7 @@ func (c closing) cause() cause {
 		return other
 	case c.when == inUse || c.when == atReturn && placesTaken:
 		return hiddenExpiry
-	case c.when == atReturn && c.places == 0 && c.othersIdle > 0:
+	case c.when == atReturn && c.othersIdle > 0 && (c.places == 0 || c.returnsHidden):
 		return expiryOrSurplus
 	default:
 		return expiry

@@ -151,7 +151,7 @@ func (s *Set) Close(h *Handle, returnsHidden bool, now int64) {
 	if s.oldest == h {
 		s.oldest = nil
 	}
-	c := closing{age: time.Duration(now - h.openedAt), proven: h.provenAge(), places: s.places.count}
+	c := closing{age: time.Duration(now - h.openedAt), proven: h.provenAge(), places: s.places.count, returnsHidden: returnsHidden}
 	s.lifetime = s.lifetime.afterProof(c.proven)
 	if c.age >= s.proven { // s.proven may be its own proof, or have grown beyond its age
 		s.refresh()
