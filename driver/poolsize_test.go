@@ -310,7 +310,7 @@ func TestPoolShrinksAfterABurst(t *testing.T) {
 		"two idle handles":      {maxIdle: 2, want: 2},
 		"one idle handle":       {maxIdle: 1, want: 1},
 		"as many as the burst":  {maxIdle: 16, want: 16},
-		"min_idle is set":       {maxIdle: 2, params: []string{"min_idle=5"}, want: 5},
+		"min_idle is set":       {maxIdle: 2, params: []string{"min_idle=5"}, want: 2 + 5},
 		"an idle time is given": {maxIdle: 2, params: []string{"pool_max_conn_idle_time=1h"}, want: 16},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -233,7 +233,7 @@ func TestParseSettings(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, Settings{
 		Discover: "auto", DiscoverInterval: 5 * time.Second,
-		Balancer: "round_robin", BalancerSet: true, MaxWriters: 2, MaxLag: 3 * time.Second, FenceResolveTimeoutSet: true, ReadFrom: "any", Weights: []int{7}, Zone: "x", Zones: []string{"x"}, MaxConnsPerNode: 5, MinIdle: 0, AcquireTimeout: 2 * time.Second, AcquireTimeoutSet: true,
+		Balancer: "round_robin", BalancerSet: true, MaxWriters: 2, MaxLag: 3 * time.Second, FenceResolveTimeoutSet: true, ReadFrom: "any", Weights: []int{7}, Zone: "x", Zones: []string{"x"}, MaxConnsPerNode: 5, MaxConnsPerNodeSet: true, MinIdle: 0, AcquireTimeout: 2 * time.Second, AcquireTimeoutSet: true,
 		ProbeInterval: 100 * time.Millisecond, DialTimeout: time.Minute, DialTimeoutSet: true, RetryMaxAttempts: 3,
 		RetryBase: time.Millisecond, RetryCap: 500 * time.Millisecond, KeyQueue: 9, ConflictAffinity: "on", Hedge: "p95", Prepare: "lazy", SessionReset: ResetStrict, Engine: "mesh",
 		CommitFence: "table", FenceTable: "a.b", FenceOwner: "ops", FenceResolveTimeout: 500 * time.Millisecond,

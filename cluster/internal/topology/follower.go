@@ -179,8 +179,12 @@ func (f *Follower) closeSurplus() {
 			pausedUntil = time.Now().Add(otherCallerTime)
 		}
 		if t.settings.MaxConnIdleTime == 0 && time.Now().After(pausedUntil) { // that key says when to close them
+			keep := int(f.demand.Load())
+			if t.idle.keepWarm { // those are idle while the handles use theirs
+				keep += t.settings.MinIdle
+			}
 			for _, n := range t.all() {
-				n.pool.CloseSurplus(int(f.demand.Load()), surplusIdleTime)
+				n.pool.CloseSurplus(keep, surplusIdleTime)
 			}
 		}
 		t.AwaitUse(t.Context())
