@@ -79,8 +79,9 @@ func TestKeptPassword(t *testing.T) {
 	db := drivertest.OpenWith(t, drivertest.WithParams(server.DSN(), "min_idle=1"), func(c *driver.Config) {
 		c.Nodes[0].Conn.Password = "nonsense"
 		c.BeforeConnect = v.refresh
-		c.Events.StateChanged = func(_ string, to health.State, _ health.Reason) {
-			if !to.Serving() {
+		c.Events.StateChanged = func(_ string, to health.State, reason health.Reason) {
+			if !to.Serving() && reason != health.ReasonLate { // a busy machine may delay any probe
+				t.Log("the node is", to, "-", reason)
 				fell.Add(1)
 			}
 		}

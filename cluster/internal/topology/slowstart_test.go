@@ -142,6 +142,9 @@ func TestSlowStartInDoubt(t *testing.T) {
 			time.Sleep(400 * time.Millisecond)
 			thaw := n.Freeze()
 			time.Sleep(300 * time.Millisecond)
+			for i := 0; i < 20 && b.doubts() == 0; i++ { // the next probe may have begun only just now
+				time.Sleep(10 * time.Millisecond)
+			}
 			thaw()
 			time.Sleep(2 * time.Second)
 			assert.Positive(t, b.doubts(), "the silence was noticed")
