@@ -40,6 +40,9 @@ type Runner struct {
 	Timeout time.Duration
 	// DSQL says that the clusters of each Source have simnode.Config.DSQL.
 	DSQL bool
+	// AwaitsService, if not nil, is called many times a second while a service doesn't listen yet, in the
+	// goroutine that waits for it.
+	AwaitsService func()
 
 	ports    []*port // port 0 serves Visit, and port n serves copy n
 	stubs    []*stub.Server

@@ -55,9 +55,8 @@ type backgroundGate struct {
 	inFlight int                       // the number of requests that have no response yet
 	changed  chan struct{}             // gets a value when a session becomes idle or held; has room for one
 	// shapes has the statements that the process has sent, and lastNew is when one was last added.
-	shapes      map[uint32]bool
-	lastNew     time.Time
-	lastArrival time.Time
+	shapes  map[uint32]bool
+	lastNew time.Time
 }
 
 // pooledSession is a session of the service that is in a statement or a transaction.
@@ -83,7 +82,7 @@ func newBackgroundGate(known *profile.Profile, r *Runner) *backgroundGate {
 	}
 	return &backgroundGate{
 		mode: modeBooting, origins: known.Origins, classify: r.classify, disown: disown, sessions: map[uint32]*pooledSession{}, shapes: map[uint32]bool{},
-		changed: make(chan struct{}, 1), lastArrival: time.Now(),
+		changed: make(chan struct{}, 1),
 	}
 }
 
@@ -136,7 +135,7 @@ func (g *backgroundGate) admit(pid uint32, sql string, text record.Text) (releas
 		s = &pooledSession{}
 		g.sessions[pid] = s
 	}
-	if g.lastArrival = time.Now(); !g.shapes[text.Shape] {
+	if !g.shapes[text.Shape] {
 		g.shapes[text.Shape], g.lastNew = true, time.Now()
 	}
 	if s.assigned || driverQuery.MatchString(sql) {
@@ -230,11 +229,11 @@ func (g *backgroundGate) held() (inRun []record.Text, total int) {
 	return inRun, total
 }
 
-// times returns when the last statement has arrived, and the last one of a new shape.
-func (g *backgroundGate) times() (last, lastNew time.Time) {
+// sinceNewShape returns the time since the last statement of a new shape has arrived.
+func (g *backgroundGate) sinceNewShape() time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.lastArrival, g.lastNew
+	return time.Since(g.lastNew)
 }
 
 // drainTimeout is how long a reset waits for a background transaction. A longer one probably holds

@@ -124,25 +124,31 @@ func startService(ctx context.Context, r *Runner, s *supervisor, source Source) 
 			close(p.exited)
 		})
 	})
-	return p, p.waitUntilListening(ctx, s.httpPort, r.Timeout)
+	return p, p.waitUntilListening(ctx, r, s.httpPort)
 }
 
-// waitUntilListening waits for as long as the service sends statements, as it does for migrations.
-func (p *serviceProcess) waitUntilListening(ctx context.Context, httpPort string, timeout time.Duration) error {
+// timeoutsPerStart bounds the start of a service, in units of Runner.Timeout. By default that is two
+// minutes, in which a large application loads or compiles its code, and one timeout for a busy machine.
+const timeoutsPerStart = 13
+
+// waitUntilListening returns when the service listens or has ended, or when its time for a start is over.
+func (p *serviceProcess) waitUntilListening(ctx context.Context, r *Runner, httpPort string) error {
 	for {
 		for _, host := range loopbackHosts() {
-			if address := net.JoinHostPort(host, httpPort); isListening(address, timeout) {
+			if address := net.JoinHostPort(host, httpPort); isListening(address, r.Timeout) {
 				p.url = "http://" + address
 				return nil
 			}
 		}
-		last, _ := p.gate.times()
-		if time.Since(last) > timeout || time.Since(p.started) > timeoutsPerRun*timeout {
+		if time.Since(p.started) > timeoutsPerStart*r.Timeout {
 			err := fmt.Errorf("%w on its port %s: it was stopped after %v", ErrNeverListens, httpPort, time.Since(p.started).Round(time.Second))
 			if p.stopService(); p.stopError() != nil {
 				err = fmt.Errorf("%w (%w)", err, p.stopError())
 			}
 			return err
+		}
+		if r.AwaitsService != nil {
+			r.AwaitsService()
 		}
 		if err := p.sleep(ctx, tick); err != nil {
 			return err
@@ -192,8 +198,7 @@ func (p *serviceProcess) settle(ctx context.Context, quiet, limit time.Duration)
 		if err := p.sleep(ctx, wait); err != nil {
 			return err
 		}
-		_, lastNew := p.gate.times()
-		wait = quiet/2 - time.Since(lastNew)
+		wait = quiet/2 - p.gate.sinceNewShape()
 	}
 	p.gate.setMode(modeIdle)
 	return p.sleep(ctx, quiet/2)

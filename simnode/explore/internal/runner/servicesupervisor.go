@@ -42,19 +42,28 @@ func (s *supervisor) prepare(ctx context.Context, r *Runner, source ServiceSourc
 	}
 	p, err := startService(ctx, r, s, source)
 	if err != nil {
-		return err
+		return startError{err}
+	}
+	if err := s.awaitReady(ctx, p, source.Snapshot() == nil, r.Timeout); err != nil {
+		return errors.Join(startError{err}, p.stop())
 	}
 	s.process = p
-	if err := s.awaitReady(ctx, source.Snapshot() == nil, r.Timeout); err != nil {
-		return err
-	}
 	return p.reset(ctx, source, r.Timeout)
 }
 
+// ErrServiceStart matches the error of a service that has ended before it was ready, or has never listened.
+// The Runner stays usable, and tries another start in its next run.
+var ErrServiceStart = errors.New("the service doesn't start")
+
+// startError is an error that matches ErrServiceStart, and keeps its text.
+type startError struct{ error }
+
+func (e startError) Unwrap() []error { return []error{e.error, ErrServiceStart} }
+
 // awaitReady waits until a process that listens has migrated its database and settled. The first
 // process shows what that takes, so that later ones needn't be waited for any longer.
-func (s *supervisor) awaitReady(ctx context.Context, isFirst bool, timeout time.Duration) error {
-	p, goal, limit := s.process, s.profile.Boot(), timeoutsPerRun*timeout
+func (s *supervisor) awaitReady(ctx context.Context, p *serviceProcess, isFirst bool, timeout time.Duration) error {
+	goal, limit := s.profile.Boot(), timeoutsPerStart*timeout
 	defer p.endStartup()
 	listening, _ := p.startup.state()
 	if goal != (profile.Boot{}) || s.profile.StartsSlowly {

@@ -1,0 +1,60 @@
+package explore_test
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode/explore"
+	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
+)
+
+// With the default timeout of 10 s, the pause of this service is one of 110 s.
+func TestServiceMayStartSlowly(t *testing.T) {
+	t.Parallel()
+	const timeout = 100 * time.Millisecond
+	errListening := errors.New("the service listens")
+	cfg := serviceConfig(0, new(atomic.Int32), chargeAndCount)
+	serve := cfg.Service
+	cfg.Timeout, cfg.Service = timeout, func(ctx context.Context, c explore.Copy) error {
+		select {
+		case <-time.After(11 * timeout):
+			return serve(ctx, c)
+		case <-ctx.Done():
+			return explore.Abort(errors.New("stopped during its start"))
+		}
+	}
+	cfg.Programs = []explore.Program{func(context.Context, explore.Copy) (string, error) { return "", explore.Abort(errListening) }}
+	_, err := explore.Run(t.Context(), cfg)
+	require.ErrorIs(t, err, errListening)
+}
+
+func TestServiceThatExitsIsReportedAtOnce(t *testing.T) {
+	service := func(context.Context, explore.Copy) error { return errors.New("a server is already running") }
+	_, err := explore.Run(t.Context(), explore.Config{Service: service, Programs: []explore.Program{post}, Timeout: time.Hour})
+	require.ErrorIs(t, err, runner.ErrServiceStart)
+	require.ErrorContains(t, err, "a server is already running")
+}
+
+func TestSearchGoesOnIfASecondServiceCannotStart(t *testing.T) {
+	t.Parallel()
+	var pidFile atomic.Bool
+	cfg := serviceConfig(1, new(atomic.Int32), chargeAndCount)
+	serve := cfg.Service
+	cfg.Jobs, cfg.Budget.Runs, cfg.Service = 2, 20, func(ctx context.Context, c explore.Copy) error {
+		if pidFile.Swap(true) {
+			return errors.New("a server is already running")
+		}
+		defer pidFile.Store(false)
+		return serve(ctx, c)
+	}
+	r, err := explore.Run(t.Context(), cfg)
+	require.NoError(t, err)
+	require.Nil(t, r.Finding, r)
+	require.Len(t, r.Notes, 1)
+	require.Contains(t, r.Notes[0], "a server is already running")
+}
