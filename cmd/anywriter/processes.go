@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/child"
 	"github.com/anywriter/anywriter/internal/dsn"
@@ -21,6 +22,8 @@ const (
 	serviceBytesPerSecond = 4 << 20
 	// setupLimitBytes is more than a verbose migration prints, and still ends a command such as yes.
 	setupLimitBytes = 1 << 30
+	// serviceStopGrace lets an idle server remove its PID file. Explore waits 2 s for the end of a service.
+	serviceStopGrace = time.Second
 )
 
 // processes runs the user's commands: those of --setup, and the copies and the service of an exploration.
@@ -33,6 +36,8 @@ type processes struct {
 
 	family   child.Family
 	printing atomic.Bool // a copy was still printing when it was stopped
+	// stopsSlowly is set once the service has outlasted serviceStopGrace. Later restarts don't wait for it.
+	stopsSlowly atomic.Bool
 }
 
 // runCopy is an explore.Program.
@@ -85,8 +90,13 @@ func (p *processes) runService(ctx context.Context, c explore.Copy) error {
 	command := shellCommand("the service", p.serviceLine, append(p.environment(c.URL, c.StubURL), "PORT="+address.Port(), "SERVICE_URL="+c.ServiceURL))
 	command.Limit, command.Console = child.Limit{Bytes: child.ResultLimitBytes, BytesPerSecond: serviceBytesPerSecond}, p.console
 	command.NeverExits = true
+	if !p.stopsSlowly.Load() {
+		command.StopGrace = serviceStopGrace
+	}
 	_, err = p.family.Capture(ctx, command)
-	switch failure := redactedFailure(err, c.URL); {
+	failure := redactedFailure(err, c.URL)
+	p.stopsSlowly.CompareAndSwap(false, failure != nil && failure.Killed)
+	switch {
 	case failure == nil:
 		return explore.Abort(err)
 	case failure.Stopped && failure.Stderr == "":

@@ -126,7 +126,7 @@ func TestExploreSaysWhyAServiceIsUnusable(t *testing.T) {
 	} {
 		timeout := "1m"
 		if strings.Contains(want, "never listens") {
-			timeout = "1s"
+			timeout = "100ms"
 		}
 		w := newWorkplace(t, map[string]string{"serve.sh": descendants + script})
 		status, r := w.explore("--timeout " + timeout + " --serve 'sh serve.sh' -- true")

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"syscall"
 	"time"
 
 	"golang.org/x/term"
@@ -41,6 +42,9 @@ type Command struct {
 	CombineOutput bool
 	// NeverExits makes exit status 0 a Failure too.
 	NeverExits bool
+	// StopGrace, if not 0, is how long the program has between SIGTERM and SIGKILL after the end of the
+	// context, so that it can remove a PID file or a lock. Windows has no such signal.
+	StopGrace time.Duration
 	// Console, if not nil, attaches the program's standard streams. Limit and CombineOutput don't apply then.
 	Console *Console
 }
@@ -52,13 +56,20 @@ func (f *Family) Capture(ctx context.Context, c Command) (string, error) {
 	defer stop(nil)
 	cmd := c.command(ctx)
 	g := &group{cmd: cmd}
-	cmd.Env, cmd.Cancel = c.Env, func() error { return g.signal(os.Kill) }
+	cmd.Env = c.Env
 	stdout, stderr, err := c.connect(cmd, func(err error) { stop(fmt.Errorf("%s %w", c.Name, err)) })
 	if err != nil {
 		return "", fmt.Errorf("%s %w: %w", c.Name, ErrStart, err)
 	}
 	defer stdout.close()
 	defer stderr.close()
+	killed := false // cmd.Wait returns after cmd.Cancel
+	cmd.Cancel = func() error {
+		if c.StopGrace > 0 && !errors.Is(context.Cause(ctx), ErrFlood) && g.signal(syscall.SIGTERM) == nil {
+			killed = !await(c.StopGrace, stdout, stderr) // the pipes outlast a shell that ends before its command
+		}
+		return g.signal(os.Kill)
+	}
 
 	runtime.LockOSThread() // on Linux the program dies with the thread that has started it
 	defer runtime.UnlockOSThread()
@@ -89,7 +100,7 @@ func (f *Family) Capture(ctx context.Context, c Command) (string, error) {
 		return stdout.text(), nil
 	case stopped:
 		return stdout.text(), &Failure{
-			Status: state.String(), Stderr: tail(stderr.text()), Stopped: true,
+			Status: state.String(), Stderr: tail(stderr.text()), Stopped: true, Killed: killed,
 			Printing: stdout.printing() || stderr.printing(), Flooding: stderr.printing() && len(stderr.kept) > 1<<20,
 		}
 	default:

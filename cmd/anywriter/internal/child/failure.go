@@ -29,6 +29,8 @@ type Failure struct {
 	NotRunnable bool
 	// Stopped is set if the context has ended the program, which is never a crash.
 	Stopped bool
+	// Killed is set if a stopped program has outlasted Command.StopGrace.
+	Killed bool
 	// Printing is set if a stopped program had been printing to the last.
 	Printing bool
 	// Flooding is set if a stopped program had also printed more than any log of a start, 1 MiB.

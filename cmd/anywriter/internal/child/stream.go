@@ -92,14 +92,15 @@ func (s *stream) text() string { return string(s.kept) }
 // printing reports whether the time since the last write is shorter than that of the writes.
 func (s *stream) printing() bool { return len(s.kept) > 0 && time.Since(s.last) < s.last.Sub(s.first) }
 
-// await waits for the end of the streams, for limit at most.
-func await(limit time.Duration, streams ...*stream) {
+// await waits for the end of the streams, for limit at most. It reports whether they have ended.
+func await(limit time.Duration, streams ...*stream) bool {
 	timeout := time.After(limit)
 	for _, s := range streams {
 		select {
 		case <-s.done:
 		case <-timeout:
-			return
+			return false
 		}
 	}
+	return true
 }
