@@ -3,7 +3,6 @@ package explore
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 
@@ -14,8 +13,6 @@ import (
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
-	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
-	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/hook"
@@ -141,58 +138,6 @@ func (d served) Rows() record.Delta { return d.initial() }
 
 func (d served) Snapshot() *runner.Snapshot { return d.snapshot }
 
-// load makes the database that runs begin with, and lists its sequences.
-func (e *exploration) load(empty database) (sequences []sequence, err error) {
-	e.database, err = empty.derive(e.ctx, func(sim *simnode.Sim) error {
-		if e.Init != nil {
-			initialize := func(ctx context.Context, env runner.Env) (string, error) { return "", e.Init(ctx, env.URL) }
-			if err := e.runner.Visit(e.ctx, sim, initialize); err != nil {
-				return err
-			}
-		}
-		if e.Service != nil { // the service may migrate the database when it starts
-			return nil
-		}
-		return e.listSequences(sim, &sequences)
-	})
-	if err != nil || e.Service == nil {
-		return sequences, err
-	}
-	e.unserved = e.database
-	return e.serve()
-}
-
-func (e *exploration) listSequences(sim *simnode.Sim, sequences *[]sequence) error {
-	return e.runner.Maintain(e.ctx, sim, func(ctx context.Context, url string) (err error) {
-		*sequences, err = sequencesOf(ctx, url)
-		return err
-	})
-}
-
-// serve starts the service. Runs begin with the database as that leaves it.
-func (e *exploration) serve() (sequences []sequence, err error) {
-	err = e.service.Inspect(e.ctx, e.runner, served{database: e.unserved}, func(sim *simnode.Sim) error { return e.listSequences(sim, &sequences) })
-	if errors.Is(err, runner.ErrNeverListens) {
-		err = fmt.Errorf("%w. It must listen on %s; %s gives it more time", err, e.option("the port of Copy.ServiceURL", "$PORT"), e.option("Timeout", "--timeout"))
-	}
-	if err != nil {
-		return nil, err
-	}
-	snapshot, err := e.service.Snapshot(e.ctx)
-	e.database = newServed(e.unserved, snapshot)
-	return sequences, err
-}
-
-// serveSlowly is serve for a service that may have been listening before it had migrated its database.
-func (e *exploration) serveSlowly() ([]sequence, error) {
-	e.profile = profile.New()
-	e.profile.StartsSlowly = true
-	if err := e.service.StartOver(e.profile); err != nil {
-		return nil, err
-	}
-	return e.serve()
-}
-
 // A retry shifts serial ids, and ids travel: into foreign keys, JSON, texts and results. So each
 // sequence is moved to a range of its own, in which an id is known by its value anywhere. A sequence
 // stays where it is if the clean run notices the move, as a program does that expects id 1.
@@ -259,76 +204,6 @@ func movesOf(sequences []sequence, clean *record.Run) (moves []move) {
 		}
 	}
 	return moves
-}
-
-// moved returns the database with some sequences moved.
-func (e *exploration) moved(d database, moves []move) (database, error) {
-	if s, ok := d.(served); ok {
-		next := map[string]int64{}
-		for _, m := range moves {
-			next[m.sequence] = m.First
-		}
-		s.snapshot = s.snapshot.WithNextValues(next)
-		return s, nil
-	}
-	return d.derive(e.ctx, func(sim *simnode.Sim) error {
-		return e.runner.Maintain(e.ctx, sim, func(ctx context.Context, url string) error {
-			conn, err := pgx.Connect(ctx, url)
-			if err != nil {
-				return err
-			}
-			for _, m := range moves {
-				_, failed := conn.Exec(ctx, "select setval($1::text::regclass, $2, false)", m.sequence, m.First)
-				err = errors.Join(err, failed)
-			}
-			return errors.Join(err, conn.Close(ctx))
-		})
-	})
-}
-
-// moveSequences moves each sequence whose move the clean run doesn't notice.
-func (e *exploration) moveSequences(natural database, moves []move, clean *record.Run) (all bool, err error) {
-	if len(moves) == 0 {
-		return true, nil
-	}
-	d, err := e.moved(e.database, moves)
-	if err != nil {
-		return false, fmt.Errorf("moving the sequences: %w", err)
-	}
-	run, err := e.executeOn(d, clean.Plan)
-	if err != nil {
-		return false, err
-	}
-	ranges := slices.Clone(e.ranges)
-	for _, m := range moves {
-		ranges = append(ranges, m.Range)
-	}
-	back := movedBack(run, ranges)
-	sound := run.Hang == "" && run.Broken == clean.Broken && oracle.SameStatuses(run, clean)
-	same := func() bool { return sound && e.masks.Repeats(oracle.Outcome(back), oracle.Outcome(clean)).Size() == 0 }
-	if sound && !same() { // a time in whole seconds may have changed since the clean run
-		again, err := e.executeOn(natural, clean.Plan)
-		if err != nil {
-			return false, err
-		}
-		e.masks.Learn(clean, again)
-	}
-	if same() {
-		e.database, e.ranges = d, ranges
-		return true, nil
-	}
-	if len(moves) == 1 {
-		if sound && run.SameCourse(clean) { // the program computes something from an id, which a retry would change too
-			e.masks.Learn(back, clean)
-		}
-		return false, nil
-	}
-	first, err := e.moveSequences(natural, moves[:len(moves)/2], clean)
-	if err != nil {
-		return false, err
-	}
-	second, err := e.moveSequences(natural, moves[len(moves)/2:], clean)
-	return first && second, err
 }
 
 // movedBack returns the rows and results of a run as they would be if no sequence had been moved.

@@ -2,10 +2,8 @@ package explore
 
 import (
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/explore/internal/dedup"
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -15,12 +13,10 @@ import (
 
 // examiner judges runs, and turns suspects into findings.
 type examiner struct {
-	*exploration
+	*searcher
 	// waitForJobs, if not nil, returns when no run is in progress. It is called before the examiner
 	// makes runs of its own.
 	waitForJobs func()
-	// beyondBudget is what it has cost to confirm and shrink the findings.
-	beyondBudget Budget
 }
 
 // suspect is a run with its verdict. The verdict's Kind is "" if the run has no new anomaly.
@@ -37,7 +33,7 @@ func (x *examiner) examine(run *record.Run) error {
 			return err
 		}
 		x.claimRunner()
-		runs, began := x.report.Runs, time.Now()
+		runs, began := x.runs, time.Now()
 		x.phase = "confirming"
 		needsLag := x.onlyOnLaggingCluster(s)
 		if s, err = x.confirm(s); err != nil || s.Kind == "" {
@@ -65,8 +61,7 @@ func (x *examiner) examine(run *record.Run) error {
 			return err
 		}
 		x.addFinding(s)
-		x.beyondBudget.Runs += x.report.Runs - runs
-		x.beyondBudget.Time += time.Since(began)
+		x.budget.refund(x.runs-runs, time.Since(began))
 		if !x.canContinue() {
 			return nil
 		}
@@ -112,23 +107,6 @@ func (x *examiner) onlyOnLaggingCluster(s suspect) bool {
 	return !struck[0].Elsewhere || len(s.Difference.Extra)+len(s.Difference.Missing) == 0
 }
 
-func (x *examiner) addFinding(s suspect) {
-	if !x.reported.add(s) { // another job has been quicker
-		return
-	}
-	if !x.Once {
-		s.Verdict = x.suggestWorker(s.run, s.Verdict)
-	}
-	f := explain.Finding(s.run, s.Verdict, x.ranges)
-	if x.trial != nil {
-		f.ID = x.reported.id(s)
-		x.trial.noteFinding(f, s.run)
-	}
-	f.Replay, f.IgnoreOption = x.ReplayLine(f.Token), explain.IgnoreOption(f.Ignore, x.Processes)
-	x.report.Findings = append(x.report.Findings, f)
-	x.report.Finding = x.report.Findings[0]
-}
-
 // judge makes the references that the oracle asks for, and returns the first anomaly of a run that
 // hasn't been reported.
 func (x *examiner) judge(run *record.Run) (suspect, error) {
@@ -148,12 +126,12 @@ func (x *examiner) verdict(run *record.Run) (_ oracle.Verdict, needed *record.Pl
 	v, needed := x.oracle.JudgeExcept(run, func(v oracle.Verdict) bool {
 		isKnown := x.reported.contains(suspect{v, run})
 		x.sawCrash = x.sawCrash || isKnown && v.Kind == report.Crash
-		if isKnown && x.trial != nil {
-			x.trial.noteAnomaly(x.reported.id(suspect{v, run}), run)
+		if isKnown && x.EachRequest {
+			x.observer.noteAnomaly(x.reported.id(suspect{v, run}), run)
 		}
 		return isKnown
 	})
-	if x.trial != nil && x.trial.ignores(run, v) {
+	if x.observer.ignores(run, v) {
 		return oracle.Verdict{}, needed
 	}
 	return v, needed
@@ -357,7 +335,7 @@ func (x *examiner) tryToExhaustPool() error {
 	x.phase = "repeated faults"
 	for _, plan := range x.profile.Health.FailingPlans() {
 		for findings, n := len(x.report.Findings), 0; n < leakRepetitions && len(x.report.Findings) == findings && x.canContinue(); n++ {
-			if x.runsLeft(x.beyondBudget) <= 0 {
+			if x.budget.runsLeft() <= 0 {
 				x.report.End = report.OutOfBudget
 				return nil
 			}
@@ -376,31 +354,6 @@ func (x *examiner) tryToExhaustPool() error {
 	}
 	return nil
 }
-
-// findingSet is a dedup.Set that the jobs of a sweep share.
-type findingSet struct {
-	mu  sync.Mutex
-	set dedup.Set
-}
-
-func (f *findingSet) contains(s suspect) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.set.Contains(s.run, s.Verdict)
-}
-
-// add records an anomaly, and reports whether it is still new.
-func (f *findingSet) add(s suspect) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.set.Contains(s.run, s.Verdict) {
-		return false
-	}
-	f.set.Add(s.run, s.Verdict)
-	return true
-}
-
-func (f *findingSet) id(s suspect) string { return f.set.ID(s.run, s.Verdict) } // it reads no anomaly
 
 // doubts has the first suspect for each reason to withhold the verdict, with the names of all.
 type doubts []suspect

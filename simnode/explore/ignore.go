@@ -24,66 +24,43 @@ type ignoreList struct {
 	parents map[string]string
 }
 
-// applyIgnore passes the names in Config.Ignore to the masks.
-func (e *exploration) applyIgnore(clean *record.Run) (err error) {
-	if e.ignored == nil {
-		if e.ignored, err = e.resolveIgnore(clean); err != nil {
-			return err
-		}
-	}
-	e.masks.Parents = e.ignored.parents
-	e.masks.Ignore(e.ignored.names...)
-	for _, name := range e.ignored.unknown {
-		e.masks.IgnoreUnknown(name)
-	}
-	return nil
-}
-
 // resolveIgnore checks the names in Config.Ignore.
-func (e *exploration) resolveIgnore(clean *record.Run) (_ *ignoreList, err error) {
+func (b *testbed) resolveIgnore(clean *record.Run) (_ *ignoreList, err error) {
 	list := &ignoreList{names: []string{fence.DefaultTable}} // the driver writes there when it resolves a lost commit
-	if len(e.Ignore) == 0 {
+	if len(b.Ignore) == 0 {
 		return list, nil
 	}
-	known := e.ignorable(clean)
+	known := b.ignorable(clean)
 	// A program that defines tables may create one only after a fault. checkIgnoreMatched waits for that.
 	defines := slices.ContainsFunc(clean.Statements, func(st record.Statement) bool { return st.Defines() })
-	for _, given := range e.Ignore {
+	for _, given := range b.Ignore {
 		switch name, ok := known.resolve(given); {
 		case ok:
 			list.names = append(list.names, name)
 		case defines:
 			list.unknown = append(list.unknown, name)
 		default:
-			return nil, e.noMatchError(given, known)
+			return nil, b.noMatchError(given, known)
 		}
 	}
-	if list.parents, err = e.partitions(); err != nil {
+	if list.parents, err = b.partitions(); err != nil {
 		return nil, fmt.Errorf("listing the partitions: %w", err)
 	}
 	return list, nil
-}
-
-// checkIgnoreMatched returns an error for a name in Config.Ignore that has matched nothing in any run.
-func (e *exploration) checkIgnoreMatched() error {
-	if names := e.masks.Unmatched(); len(names) > 0 {
-		return e.noMatchError(names[0], e.ignorable(nil))
-	}
-	return nil
 }
 
 // catalog has the columns of each table. A stub is a table without columns.
 type catalog map[string][]string
 
 // ignorable returns what the database begins with, what the clean run creates, and the stubs.
-func (e *exploration) ignorable(clean *record.Run) catalog {
+func (b *testbed) ignorable(clean *record.Run) catalog {
 	known := catalog{}
-	for _, name := range slices.Sorted(maps.Keys(e.columns(clean, fromAnywhere))) {
+	for _, name := range slices.Sorted(maps.Keys(b.columns(clean, fromAnywhere))) {
 		dot := strings.LastIndexByte(name, '.')
 		known[name[:dot]] = append(known[name[:dot]], name[dot+1:])
 	}
 	// A line of the schema doesn't tell where a name with a blank ends, but rows do.
-	deltas := []record.Delta{e.database.Rows()}
+	deltas := []record.Delta{b.database.Rows()}
 	if clean != nil {
 		deltas = append(deltas, clean.Rows(len(clean.Commits)))
 		for _, c := range clean.Copies {
@@ -99,7 +76,7 @@ func (e *exploration) ignorable(clean *record.Run) catalog {
 			}
 		}
 	}
-	for _, s := range e.Stubs {
+	for _, s := range b.Stubs {
 		known[s.Name] = append(known[s.Name], "")
 	}
 	return known
@@ -127,27 +104,27 @@ func (c catalog) resolve(given string) (name string, ok bool) {
 	return given, given == record.SchemaTable
 }
 
-func (e *exploration) noMatchError(given string, known catalog) error {
+func (b *testbed) noMatchError(given string, known catalog) error {
 	what, candidates := "the tables", slices.Sorted(maps.Keys(known))
-	if len(e.Stubs) > 0 {
+	if len(b.Stubs) > 0 {
 		what = "the tables and stubs"
 	}
 	if dot := strings.LastIndexByte(given, '.'); dot > 0 && known[given[:dot]] != nil {
 		what, candidates = "the columns of "+given[:dot], known[given[:dot]]
 	}
 	return fmt.Errorf("%s names %q, which matches no table and no table.column; %s are: %s",
-		e.option("Ignore", "--ignore"), given, what, strings.Join(candidates, ", "))
+		b.option("Ignore", "--ignore"), given, what, strings.Join(candidates, ", "))
 }
 
 // partitions returns the parent of each partition that the database begins with.
-func (e *exploration) partitions() (parents map[string]string, err error) {
-	sim, closeSim, err := e.database.Start(e.ctx)
+func (b *testbed) partitions() (parents map[string]string, err error) {
+	sim, closeSim, err := b.database.Start(b.ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, closeSim()) }()
 	parents = map[string]string{}
-	return parents, e.runner.Maintain(e.ctx, sim, func(ctx context.Context, url string) error {
+	return parents, b.runner.Maintain(b.ctx, sim, func(ctx context.Context, url string) error {
 		conn, err := pgx.Connect(ctx, url)
 		if err != nil {
 			return err

@@ -6,16 +6,19 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
+	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
 // jobPool makes the runs of a search on Config.Jobs runners. While one runner makes the run that the
 // search waits for, the others make those that it will probably ask for next. A run counts only when
 // the search asks for it, so the search sees the same runs in the same order with any number of jobs.
 //
-// The exploration's own runner is one of the pool's. Call wait before using it outside the pool.
+// The executor's own runner is one of the pool's. Call wait before using it outside the pool.
 type jobPool struct {
-	e     *exploration
-	clean *record.Run
+	e *executor
+	// report gets a note if a runner is dropped.
+	report *report.Report
+	clean  *record.Run
 	// isOrdinary reports whether the existing references show that a run has no new anomaly.
 	isOrdinary func(*record.Run) bool
 
@@ -37,8 +40,8 @@ type job struct {
 }
 
 // newJobPool returns a pool that opens its runners in the first call of execute.
-func newJobPool(e *exploration, clean *record.Run, isOrdinary func(*record.Run) bool) *jobPool {
-	return &jobPool{e: e, clean: clean, isOrdinary: isOrdinary, idle: []*runner.Runner{e.runner}, jobs: map[string]*job{}, done: make(chan *job, e.Jobs)}
+func newJobPool(e *executor, r *report.Report, clean *record.Run, isOrdinary func(*record.Run) bool) *jobPool {
+	return &jobPool{e: e, report: r, clean: clean, isOrdinary: isOrdinary, idle: []*runner.Runner{e.runner}, jobs: map[string]*job{}, done: make(chan *job, e.Jobs)}
 }
 
 // lookahead is how many plans execute can use. Several for each job keep the others busy during a slow run.
@@ -115,7 +118,7 @@ func (p *jobPool) finish(j *job) {
 		return
 	}
 	if !p.dropped {
-		p.e.addNote("Fewer than %d jobs were used, because the clean run fails beside another run%s. Runs in parallel must not share ports or files.", p.e.Jobs, j.failure())
+		addNote(p.report, "Fewer than %d jobs were used, because the clean run fails beside another run%s. Runs in parallel must not share ports or files.", p.e.Jobs, j.failure())
 	}
 	p.dropped = true
 }

@@ -4,44 +4,32 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
-	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
-	"github.com/anywriter/anywriter/simnode/explore/internal/recorder"
-	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
 // sweep explores each request of a recording. It shares the budget among the trials, in passes of
 // growing depth. Each job makes one trial at a time, on a process of its own.
 type sweep struct {
-	*exploration
+	environment
 	*recording
+	// jobs has a testbed for each job. The first one has made the recording.
+	jobs   []*testbed
 	trials []*trial
 	// alone has the trial of each request that is explored under faults.
-	alone   map[*experiment.Request]*trial
-	runners []*runner.Runner
-	// deadline is when the budget ends, or zero.
-	deadline time.Time
-	runs     atomic.Int64
-	// lastUse has the columns of experiment.TimesOfLastUse.
-	lastUse []string
-	// fatal has, as its keys, each record.Fault that has ended the service.
-	fatal sync.Map
-	// neverReconnects is the value of Profile.NeverReconnects for the next search.
-	neverReconnects atomic.Bool
+	alone  map[*experiment.Request]*trial
+	damage damage
+	budget *budget
+	began  time.Time
+	report report.Report
 }
 
 // The default budget of a sweep. The shallow pass of a large API may take minutes.
@@ -63,52 +51,64 @@ var (
 )
 
 // exploreEachRequest records the client, and explores its requests.
-func (e *exploration) exploreEachRequest() (err error) {
-	s := &sweep{exploration: e, alone: map[*experiment.Request]*trial{}, runners: []*runner.Runner{e.runner}}
-	if s.recording, err = e.record(); err != nil {
-		return err
+func exploreEachRequest(b *testbed) (_ *report.Report, err error) {
+	s := &sweep{jobs: []*testbed{b}, alone: map[*experiment.Request]*trial{}, began: time.Now()}
+	if s.recording, err = b.record(); err != nil {
+		return nil, err
 	}
+	s.report = report.Report{Version: report.Version, Orders: 1, Client: s.client, Notes: slices.Clone(s.notes)}
 	results := &record.Run{}
 	for _, r := range s.requests {
 		results.Copies = append(results.Copies, record.Copy{Result: r.Response.Body})
 	}
-	if e.ignored, err = e.resolveIgnore(results); err != nil {
-		return err
+	if b.ignored, err = b.resolveIgnore(results); err != nil {
+		return nil, err
 	}
+	s.environment, s.budget = b.environment, newBudget(b.Budget, nil)
 	s.lastUse, s.reported.set.Logs = experiment.TimesOfLastUse(s.requests), experiment.Logs(s.requests)
 	if len(s.lastUse) > 0 {
-		e.ignored.names = append(e.ignored.names, s.lastUse...)
-		e.addNote("These times of last use aren't compared, because a GET or many routes refresh them: %s.", strings.Join(s.lastUse, ", "))
+		s.ignored.names = append(s.ignored.names, s.lastUse...)
+		s.addNote("These times of last use aren't compared, because a GET or many routes refresh them: %s.", strings.Join(s.lastUse, ", "))
 	}
-	if e.Replay != "" {
-		return s.replayExperiment()
+	if s.Replay != "" {
+		return &s.report, s.replayExperiment()
 	}
-	for _, x := range experiment.Choose(s.requests, e.Retry) {
-		t := newTrial(s, x)
-		s.trials = append(s.trials, t)
+	for _, x := range experiment.Choose(s.requests, s.Retry) {
+		t := s.addTrial(x)
 		if x.Kind == experiment.Alone {
 			s.alone[x.Instances[0][0]] = t
 		}
 	}
-	for len(s.runners) < min(e.Jobs, len(s.trials)) {
-		r := e.newRunner()
-		if err := r.Open(); err != nil {
-			return err
+	for len(s.jobs) < min(s.Jobs, len(s.trials)) {
+		job, failed := openTestbed(s.environment)
+		if failed != nil {
+			return nil, failed
 		}
-		defer func() { err = errors.Join(err, r.Close()) }()
-		s.runners = append(s.runners, r)
+		defer func() { err = errors.Join(err, job.runner.Close()) }()
+		s.jobs = append(s.jobs, job)
 	}
 	if err := s.makePasses(); err != nil {
-		return err
+		return nil, err
 	}
-	return s.conclude()
+	return &s.report, s.conclude()
 }
+
+func (s *sweep) addTrial(x experiment.Experiment) *trial {
+	t := &trial{
+		Experiment: x, recording: s.recording, damage: &s.damage, clientsRetry: s.Retry,
+		requests: x.Instances[0], profile: s.jobs[0].profile.ForOtherRequests(),
+	}
+	s.trials = append(s.trials, t)
+	return t
+}
+
+func (s *sweep) addNote(format string, args ...any) { addNote(&s.report, format, args...) }
 
 // makePasses makes a shallow pass over all trials, and then deeper ones.
 func (s *sweep) makePasses() error {
 	isDefault := s.Budget == Budget{}
-	if s.Budget.Time > 0 || isDefault {
-		s.deadline = time.Now().Add(cmp.Or(s.Budget.Time, defaultShallowTime))
+	if isDefault {
+		s.budget.limit.Time = defaultShallowTime
 	}
 	// Each stage waits for the one before, whose results it uses. Restarts are slow, so they come last.
 	for _, mayRestart := range []bool{false, true} {
@@ -123,7 +123,7 @@ func (s *sweep) makePasses() error {
 	}
 	s.report.ShallowSeconds = time.Since(s.began).Round(time.Millisecond).Seconds()
 	if isDefault {
-		s.deadline = time.Now().Add(defaultDeepTime)
+		s.budget.limit.Time = time.Since(s.budget.began) + defaultDeepTime
 	}
 	err := s.makeStage(shallowPass, func(t *trial) bool { return t.state == untried })
 	for i := 0; i < len(deeperPasses) && err == nil; i++ {
@@ -137,24 +137,24 @@ const progressInterval = 100 * time.Millisecond
 
 // makeStage gives the selected trials to the jobs, until the budget ends.
 func (s *sweep) makeStage(d depth, selects func(*trial) bool) error {
-	trials := slices.DeleteFunc(slices.Clone(s.trials), func(t *trial) bool { return !selects(t) || !t.inheritProfiles() })
+	trials := slices.DeleteFunc(slices.Clone(s.trials), func(t *trial) bool { return !selects(t) || !t.inheritProfiles(s.alone) })
 	var started atomic.Int64
-	ended := make(chan error, len(s.runners))
-	for _, r := range s.runners {
+	ended := make(chan error, len(s.jobs))
+	for _, job := range s.jobs {
 		go func() { // ends after the last trial; the loop below waits for it
 			var err error
-			for err == nil && s.hasBudget() {
+			for err == nil && s.budget.runsLeft() > 0 {
 				i := int(started.Add(1)) - 1
 				if i >= len(trials) {
 					break
 				}
-				err = trials[i].run(r, d)
+				err = trials[i].run(*job, d, s.budget)
 			}
 			ended <- err
 		}()
 	}
 	var first error
-	for jobs := len(s.runners); jobs > 0; {
+	for jobs := len(s.jobs); jobs > 0; {
 		select {
 		case err := <-ended:
 			first, jobs = cmp.Or(first, err), jobs-1
@@ -164,16 +164,11 @@ func (s *sweep) makeStage(d depth, selects func(*trial) bool) error {
 		case <-time.After(progressInterval):
 			if n := min(int(started.Load()), len(trials)); n > 0 {
 				t := trials[n-1]
-				s.showProgress(int(s.runs.Load()), fmt.Sprintf("%s, %v %d of %d: %s", d.name, t.Kind, n, len(trials), s.hide(t.Instances[0][0].Route)))
+				s.showProgress(int(s.budget.runs.Load()), fmt.Sprintf("%s, %v %d of %d: %s", d.name, t.Kind, n, len(trials), s.hide(t.Instances[0][0].Route)))
 			}
 		}
 	}
 	return first
-}
-
-// hasBudget reports whether another run may be made. It is safe for concurrent use.
-func (s *sweep) hasBudget() bool {
-	return (s.deadline.IsZero() || time.Now().Before(s.deadline)) && (s.Budget.Runs == 0 || s.runs.Load() < int64(s.Budget.Runs))
 }
 
 // replayExperiment makes the run of Config.Replay. It returns an error if the run has no verdict.
@@ -183,9 +178,9 @@ func (s *sweep) replayExperiment() error {
 	if err != nil {
 		return err
 	}
-	t := newTrial(s, x)
-	t.state, t.replay, s.trials = needsNewProcess, replay.Plan, []*trial{t}
-	if err := t.run(s.runner, shallowPass); err != nil {
+	t := s.addTrial(x)
+	t.state, t.replay = needsNewProcess, replay.Plan
+	if err := t.run(*s.jobs[0], shallowPass, s.budget); err != nil {
 		return err
 	}
 	if t.state == unusable || t.state == unneeded {
@@ -194,8 +189,9 @@ func (s *sweep) replayExperiment() error {
 	if len(t.problems) > 0 && len(t.findings) == 0 {
 		return errors.New(strings.Join(t.problems, "; "))
 	}
-	s.report.End, s.report.Runs = report.Replayed, int(s.runs.Load())
-	s.collectFindings()
+	s.report.End, s.report.Runs = report.Replayed, int(s.budget.runs.Load())
+	collectFindings(&s.report, s.trials, s.Baseline)
+	collectHarmless(&s.report, s.trials)
 	s.collectNotes()
 	for _, problem := range t.problems {
 		s.addNote("The replay has stopped early: %s.", problem)
@@ -214,11 +210,10 @@ func (s *sweep) conclude() error {
 		route.Requests++
 		route.NotExplored = appendNew(route.NotExplored, s.hide(request.Skipped()))
 	}
-	s.collectFindings()
-	r.Runs, r.Orders, r.End = int(s.runs.Load()), 0, report.Complete
+	r.Runs, r.Orders, r.End = int(s.budget.runs.Load()), 0, report.Complete
 	for _, t := range s.trials {
 		for _, name := range t.routes() {
-			t.addTo(routes[name], r.Findings)
+			t.addTo(routes[name])
 		}
 		r.Faults, r.Points, r.PointsTried, r.Orders = r.Faults+t.report.Faults, r.Points+t.report.Points, r.PointsTried+t.report.PointsTried, r.Orders+t.orders()
 		if t.isOpen() {
@@ -235,6 +230,8 @@ func (s *sweep) conclude() error {
 		path := func(route report.Route) string { return route.Route[strings.IndexByte(route.Route, ' ')+1:] }
 		return cmp.Or(strings.Compare(path(a), path(b)), strings.Compare(a.Route, b.Route))
 	})
+	collectFindings(r, s.trials, s.Baseline)
+	collectHarmless(r, s.trials)
 	if !slices.ContainsFunc(s.trials, (*trial).hasVerdict) {
 		return s.nothingExplored()
 	}
@@ -248,19 +245,6 @@ func appendNew(list []string, text string) []string {
 		return list
 	}
 	return append(list, text)
-}
-
-// collectFindings sorts the trials' findings into new and accepted ones.
-func (s *sweep) collectFindings() {
-	for _, t := range s.trials {
-		for _, f := range t.findings {
-			if slices.Contains(s.Baseline, f.ID) {
-				s.report.Accepted = append(s.report.Accepted, f)
-			} else {
-				s.report.Findings, s.report.Finding = append(s.report.Findings, f), cmp.Or(s.report.Finding, f)
-			}
-		}
-	}
 }
 
 // maxNotedRoutes is how many routes a note names.
@@ -310,43 +294,4 @@ func (s *sweep) nothingExplored() error {
 		lines = append(lines, "The service was stopped: "+s.hide(s.stopErr.Error()))
 	}
 	return fmt.Errorf("no recorded request could be explored.\n%s", strings.Join(lines, "\n"))
-}
-
-// recording is what one run of an API's client has shown. It is immutable.
-type recording struct {
-	requests []*experiment.Request
-	history  *runner.History
-	// start is the database that a new process of the service starts on.
-	start     database
-	sequences []sequence
-	// secrets has the tokens, cookies and passwords of all requests and responses.
-	secrets []string
-	// incomplete is set if some requests weren't recorded.
-	incomplete bool
-	// stopErr may have the end of the service's output.
-	stopErr error
-}
-
-// minVariableSecret is the length below which the value of a variable is more likely a setting.
-const minVariableSecret = 8
-
-// take keeps the requests of a recording, and their secrets.
-func (rec *recording) take(recorded recorder.Recording) {
-	secrets := map[string]bool{}
-	for _, variable := range os.Environ() { // the service inherits them, and may log them
-		if name, value, _ := strings.Cut(variable, "="); secret.IsParameter(name) && len(value) >= minVariableSecret && !filepath.IsAbs(value) {
-			secrets[value] = true
-		}
-	}
-	for _, x := range recorded.Exchanges {
-		for _, s := range append(x.Request.Secrets(), x.Response.Secrets()...) {
-			secrets[s] = true
-		}
-	}
-	rec.requests, rec.secrets, rec.incomplete = experiment.Classify(recorded.Exchanges), slices.Collect(maps.Keys(secrets)), recorded.Dropped > 0
-}
-
-// hide replaces the secrets in a text.
-func (rec *recording) hide(text string) string {
-	return explain.Hide(text, &record.Run{Secrets: append(secret.RandomWords(text), rec.secrets...)})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/anywriter/anywriter/internal/fence"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
@@ -15,33 +14,23 @@ import (
 )
 
 // asWorker returns the subject that runs the programs as workers, if Config.Worker is set.
-func (e *exploration) asWorker(s runner.Subject) runner.Subject {
-	if !e.Worker {
+func (b *testbed) asWorker(s runner.Subject) runner.Subject {
+	if !b.Worker {
 		return s
 	}
-	return &runner.Worker{Subject: s, Profile: e.workerProfile(), Once: e.Once}
+	return &runner.Worker{Subject: s, Profile: b.workerProfile, Once: b.Once}
 }
 
-// workerProfile returns the profile of the exploration's first Runner, or a new one.
-func (e *exploration) workerProfile() *runner.WorkerProfile {
-	if e.runner != nil {
-		if w, ok := e.runner.Subject.(*runner.Worker); ok {
-			return w.Profile
-		}
-	}
-	profile := &runner.WorkerProfile{Ignore: append(slices.Clone(e.Ignore), fence.DefaultTable)}
-	if e.Worker { // learning River takes a third of the default budget
-		profile.Learned = func(took time.Duration) { e.began = e.began.Add(took) }
-	}
-	return profile
+func (e *environment) newWorkerProfile() *runner.WorkerProfile {
+	return &runner.WorkerProfile{Ignore: append(slices.Clone(e.Ignore), fence.DefaultTable)}
 }
 
 // noteWorker tells what was inferred about the queue, since a wrong guess could hide a bug.
-func (e *exploration) noteWorker() {
-	if !e.Worker || e.Once {
+func (s *searcher) noteWorker() {
+	if !s.Worker || s.Once {
 		return
 	}
-	profile := e.workerProfile()
+	profile := s.workerProfile
 	model := profile.Model()
 	var tables []string
 	for _, table := range model.JobTables() {
@@ -64,46 +53,46 @@ func (e *exploration) noteWorker() {
 		note += " The queue didn't take back an expired job during a run, so Explore did that in its place. " +
 			"The verdict assumes that a timer of the queue does so later, as pg-boss and graphile-worker do by default."
 	}
-	e.addNote("%s", note)
+	s.addNote("%s", note)
 }
 
 // suggestWorker adds a hint to a finding that running the program again repairs. A worker that leaves
 // its job in the queue after a fault gives such a finding.
-func (e *exploration) suggestWorker(run *record.Run, v oracle.Verdict) oracle.Verdict {
+func (s *searcher) suggestWorker(run *record.Run, v oracle.Verdict) oracle.Verdict {
 	mayRepair := slices.Contains([]report.Kind{report.LostWrite, report.WrongAfterError, report.WrongRows, report.WrongResult, report.PartialResult}, v.Kind)
-	if e.Worker || e.Service != nil || !mayRepair || len(run.Struck()) == 0 || len(v.Difference.Extra)+len(v.Difference.Missing) == 0 {
+	if s.Worker || s.Service != nil || !mayRepair || len(run.Struck()) == 0 || len(v.Difference.Extra)+len(v.Difference.Missing) == 0 {
 		return v
 	}
 	// An error means that the program is no worker: its rows never stop changing, for example.
-	if repaired, err := e.isRepairedAsWorker(run.Again()); repaired && err == nil {
+	if repaired, err := s.isRepairedAsWorker(run.Again()); repaired && err == nil {
 		v.Hint = strings.TrimSpace(v.Hint + " Running the program again repairs the rows. If it is a worker whose job is delivered again, explore it with " +
-			e.option("Worker", "--worker") + ".")
+			s.option("Worker", "--worker") + ".")
 	}
 	return v
 }
 
 // isRepairedAsWorker reports whether a plan ends like the clean run if the programs are restarted.
-func (e *exploration) isRepairedAsWorker(plan record.Plan) (_ bool, err error) {
-	r := e.newRunner()
-	profile := e.workerProfile()
+func (s *searcher) isRepairedAsWorker(plan record.Plan) (_ bool, err error) {
+	r := s.newRunner()
+	profile := s.newWorkerProfile()
 	profile.MaxRestarts = hintRestarts
 	r.Subject, r.Invariant = &runner.Worker{Subject: r.Subject, Profile: profile}, nil
 	if err := r.Open(); err != nil {
 		return false, err
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
-	ctx, cancel := context.WithTimeout(e.ctx, 3*e.Timeout)
+	ctx, cancel := context.WithTimeout(s.ctx, 3*s.Timeout)
 	defer cancel()
-	clean, err := r.Run(ctx, e.database, record.Clean(len(e.Programs)))
+	clean, err := r.Run(ctx, s.database, record.Clean(len(s.Programs)))
 	if err != nil {
 		return false, err
 	}
-	faulted, err := r.Run(ctx, e.database, plan)
+	faulted, err := r.Run(ctx, s.database, plan)
 	if err != nil {
 		return false, err
 	}
 	isSound := clean.Recovery != nil && faulted.Recovery != nil && faulted.Hang == "" && len(faulted.Struck()) > 0
-	return isSound && e.masks.Compare(oracle.Outcome(faulted), oracle.Outcome(clean)).Size() == 0, nil
+	return isSound && s.masks.Compare(oracle.Outcome(faulted), oracle.Outcome(clean)).Size() == 0, nil
 }
 
 // hintRestarts keeps the hint cheap for a program that is no worker.

@@ -12,6 +12,8 @@ type Report struct {
 	Findings []*Finding `json:"findings,omitempty"`
 	// Accepted has the findings that are in the baseline, and therefore not in Findings.
 	Accepted []*Finding `json:"accepted,omitempty"`
+	// Harmless has the differences that are probably harmless.
+	Harmless []Harmless `json:"harmless,omitempty"`
 	// Routes has the coverage of each route, if each request of an API is explored. Client then says how
 	// the API's client has ended: "success", or the first line of its error. ShallowSeconds is the time from
 	// the start of the recording to the end of the shallow pass.

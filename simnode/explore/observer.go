@@ -1,0 +1,37 @@
+package explore
+
+import (
+	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// observer adds to a search what only its caller knows. A trial is the observer of its searches.
+type observer interface {
+	// annotate completes a run before anything else sees it.
+	annotate(*record.Run)
+	// checkStatus and checkResult return an error if a clean run isn't the expected one. checkResult is
+	// called once the masks know what varies.
+	checkStatus(clean *record.Run) error
+	checkResult(masks *mask.Masks, clean *record.Run) error
+	// skips reports whether a shallow search leaves a plan to a deeper one.
+	skips(record.Plan) bool
+	// ignores reports whether an anomaly isn't what the search looks for.
+	ignores(*record.Run, oracle.Verdict) bool
+	// noteAnomaly takes a run whose anomaly has been reported before.
+	noteAnomaly(id string, run *record.Run)
+	// noteFinding completes a new finding.
+	noteFinding(*report.Finding, *record.Run)
+}
+
+// noObserver is the observer of a search outside a sweep.
+type noObserver struct{}
+
+func (noObserver) annotate(*record.Run)                       {}
+func (noObserver) checkStatus(*record.Run) error              { return nil }
+func (noObserver) checkResult(*mask.Masks, *record.Run) error { return nil }
+func (noObserver) skips(record.Plan) bool                     { return false }
+func (noObserver) ignores(*record.Run, oracle.Verdict) bool   { return false }
+func (noObserver) noteAnomaly(string, *record.Run)            {}
+func (noObserver) noteFinding(*report.Finding, *record.Run)   {}

@@ -1,0 +1,133 @@
+package explore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
+	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
+	"github.com/anywriter/anywriter/simnode/explore/internal/recorder"
+	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
+)
+
+// recording is what one run of an API's client has shown. It is immutable.
+type recording struct {
+	requests []*experiment.Request
+	history  *runner.History
+	// start is the database that a new process of the service starts on.
+	start     database
+	sequences []sequence
+	secrets   secrets
+	// client is the value of Report.Client, and notes are for Report.Notes.
+	client string
+	notes  []string
+	// lastUse has the columns of experiment.TimesOfLastUse.
+	lastUse []string
+	// incomplete is set if some requests weren't recorded.
+	incomplete bool
+	// stopErr may have the end of the service's output.
+	stopErr error
+}
+
+// take keeps the requests of a recording, and their secrets.
+func (rec *recording) take(recorded recorder.Recording) {
+	rec.requests, rec.secrets, rec.incomplete = experiment.Classify(recorded.Exchanges), secretsOf(recorded.Exchanges), recorded.Dropped > 0
+}
+
+func (rec *recording) hide(text string) string { return rec.secrets.hide(text) }
+
+func (rec *recording) addNote(format string, args ...any) {
+	rec.notes = append(rec.notes, fmt.Sprintf(format, args...))
+}
+
+// record runs the client once against the running service.
+func (b *testbed) record() (_ *recording, err error) {
+	if len(b.database.Rows()) == 0 { // the client can't be repeated, so the service gets its time now
+		if _, err := b.serveSlowly(); err != nil {
+			return nil, err
+		}
+	}
+	rec, migrated := &recording{start: b.unserved}, simulated{dsql: b.DSQL}
+	journal := b.service.Record(b.ctx, b.runner, b.database, func(sim *simnode.Sim) (err error) {
+		if b.database.Simulated() && b.profile.Boot() == (profile.Boot{}) {
+			migrated.image, err = sim.Image(b.ctx)
+		}
+		return err
+	})
+	proxy, err := recorder.Start(recorder.Config{ServiceURL: journal.ServiceURL(), Begin: journal.Begin, MaxWait: b.Timeout / 4})
+	if err != nil {
+		return nil, err
+	}
+	b.showProgress(0, "recording")
+	clientErr := journal.Visit(func(ctx context.Context, env runner.Env) (string, error) {
+		env.Number, env.ServiceURL = 1, proxy.URL()
+		return b.Programs[0](ctx, copyOf(env))
+	})
+	recorded := proxy.Close()
+	if rec.history, err = journal.Close(); b.ctx.Err() != nil || err != nil {
+		return nil, cmp.Or(context.Cause(b.ctx), err)
+	}
+	if abort := (*runner.Abort)(nil); errors.As(clientErr, &abort) {
+		return nil, abort
+	}
+	rec.take(recorded)
+	rec.noteClient(recorded, clientErr)
+	if err := b.checkRecording(rec, clientErr); err != nil {
+		return nil, err
+	}
+	return rec, b.restartAfterRecording(rec, migrated)
+}
+
+func (rec *recording) noteClient(recorded recorder.Recording, clientErr error) {
+	rec.client = "success"
+	if clientErr != nil {
+		rec.client, _, _ = strings.Cut(rec.hide(clientErr.Error()), "\n")
+		rec.addNote("The client has failed, so it may have left requests out: %s.", rec.client)
+	}
+	if recorded.Dropped > 0 {
+		rec.addNote("Only the first %d requests were recorded, and %d more weren't. Explore the tests in parts.", recorder.MaxRequests, recorded.Dropped)
+	}
+}
+
+// checkRecording stops the service. It returns an error if the recording can't be of the service's database.
+func (b *testbed) checkRecording(rec *recording, clientErr error) error {
+	var connected bool
+	connected, rec.stopErr = b.service.StopAndDiagnose()
+	if text, _ := b.profile.Health.Exit(); text != "" {
+		rec.addNote("The service has died during the recording: %s", rec.hide(text))
+	}
+	switch {
+	case rec.history == nil:
+		return fmt.Errorf("the client has sent no request to %s, and has ended with %s", b.option("Copy.ServiceURL", "SERVICE_URL"),
+			rec.hide(strings.TrimSpace(cmp.Or(clientErr, errors.New("success")).Error())))
+	case !connected:
+		return fmt.Errorf("the service has never connected to the database. It must use %s", b.option("the URL that it is given", "DATABASE_URL"))
+	default:
+		return nil
+	}
+}
+
+// restartAfterRecording starts a process that remembers nothing of the recording. If it can, it starts
+// on the migrated database. That is quicker, and keeps a signing key that the first start has stored.
+func (b *testbed) restartAfterRecording(rec *recording, migrated simulated) error {
+	first, err := rec.history.At(0)
+	if err != nil {
+		return err
+	}
+	starts := []database{rec.start}
+	if migrated.image != nil {
+		starts, b.profile.StartsSlowly = []database{migrated, rec.start}, false
+	}
+	for _, rec.start = range starts {
+		b.database = newServed(rec.start, first)
+		err = b.service.Inspect(b.ctx, b.runner, b.database.(served), func(sim *simnode.Sim) error { return b.listSequences(sim, &rec.sequences) })
+		if err == nil {
+			return nil
+		}
+	}
+	return errors.New("the service doesn't start again after the recording: " + rec.hide(err.Error()))
+}

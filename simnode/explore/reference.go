@@ -1,0 +1,266 @@
+package explore
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
+	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// reference is what the runs without faults have shown. Other runs are compared with it. prepare must be
+// called first.
+type reference struct {
+	*executor
+	// ranges are those of the sequences that are moved in the testbed's database.
+	ranges []mask.Range
+	masks  *mask.Masks
+	oracle *oracle.Oracle
+}
+
+// prepare makes the clean run: without a fault, one copy after the other.
+func (r *reference) prepare(sequences []sequence) (clean *record.Run, err error) {
+	r.phase = "the clean run"
+	if clean, err = r.execute(record.Clean(len(r.Programs))); err != nil {
+		return nil, err
+	}
+	if err := r.observer.checkStatus(clean); err != nil {
+		return nil, err
+	}
+	if err := r.usable(clean); err != nil {
+		return nil, err
+	}
+	r.runner.Expect(clean)
+	r.masks = mask.New(r.database.Rows(), nil)
+	if err := r.applyIgnore(clean); err != nil {
+		return nil, err
+	}
+	counted := r.columns(clean, fromCounter)
+	r.masks.Unmoved = counted
+	r.oracle = &oracle.Oracle{Masks: r.masks, AllOrNothing: r.AllOrNothing, NoContention: r.NoContention, Responses: r.Service != nil}
+	if r.Worker {
+		r.oracle.Queue = r.workerProfile.Model()
+	}
+	r.oracle.Refer(clean)
+	if v, _ := r.oracle.Judge(clean); v.Kind != "" && v.Kind != report.Invariant && !v.ReusesKey { // it needs no masks
+		return clean, nil
+	}
+	if clean, err = r.refer(clean.Plan); err != nil {
+		return nil, err
+	}
+	if err := r.observer.checkResult(r.masks, clean); err != nil {
+		return nil, err
+	}
+	moves := movesOf(sequences, clean)
+	allMoved, err := r.moveSequences(r.database, moves, clean)
+	if err != nil {
+		return nil, err
+	}
+	if allMoved && len(moves) == len(sequences) {
+		for name := range r.columns(nil, fromSequence) {
+			delete(counted, name)
+		}
+	}
+	r.masks.Ranges = r.ranges
+	r.oracle.Forget()
+	if _, err := r.refer(clean.Plan); err != nil {
+		return nil, err
+	}
+	return r.refer(clean.Plan)
+}
+
+// usable says why nothing can be compared with a clean run. A copy may fail in it, as the second one
+// does that books the same seat, if it succeeds alone.
+func (r *reference) usable(clean *record.Run) error {
+	if clean.SelfLocked || clean.Panicked() || clean.Crashed() && len(clean.Statements) > 0 {
+		return nil
+	}
+	where := r.option("the URL that it is given", "DATABASE_URL")
+	for i, c := range clean.Copies {
+		name, run := "the program", clean
+		if len(clean.Copies) > 1 {
+			name = fmt.Sprintf("copy %d", i+1)
+		}
+		if c.Status == record.Failed && i > 0 && r.EachRequest { // it has succeeded alone
+			continue
+		}
+		if c.Status == record.Failed && i > 0 {
+			alone, err := r.execute(record.Plan{Serial: []int{i + 1}})
+			if err != nil {
+				return err
+			}
+			c, run = alone.Copies[i], alone
+			c.Error = explain.Hide(c.Error, alone)
+		}
+		c.Error = explain.Hide(c.Error, clean)
+		switch {
+		case c.Status == record.Stopped && !c.Connected:
+			return fmt.Errorf("%s never connects: it was stopped after %v. It must use %s; %s gives it more time", name, r.Timeout, where, r.option("Timeout", "--timeout"))
+		case c.Status == record.Stopped && !r.Worker && r.Service == nil:
+			return fmt.Errorf("%s never ends in the clean run, and was stopped: %s; %s gives it more time; if it is a worker that polls or listens, use %s",
+				name, clean.Hang, r.option("Timeout", "--timeout"), r.option("Worker", "--worker"))
+		case c.Status == record.Stopped:
+			return fmt.Errorf("%s never ends in the clean run, and was stopped: %s; %s gives it more time", name, clean.Hang, r.option("Timeout", "--timeout"))
+		case c.Status == record.Crashed:
+			return fmt.Errorf("the clean run fails: %s crashes before its first statement: %s", name, c.Error)
+		case c.Status == record.Failed && !c.Connected:
+			return fmt.Errorf("the clean run fails, and %s never connects to %s: %s", name, where, c.Error)
+		case c.Status == record.Failed:
+			return fmt.Errorf("%w: %s%s", errCleanRunFails, strings.TrimPrefix(name+": ", "the program: ")+c.Error, r.diagnose(run, i+1))
+		}
+	}
+	if !slices.ContainsFunc(clean.Copies, func(c record.Copy) bool { return c.Connected }) {
+		return fmt.Errorf("the program never connects, so there is nothing to explore: it must use %s", where)
+	}
+	return nil
+}
+
+// errCleanRunFails begins the error for a program that reports a failure by itself.
+var errCleanRunFails = errors.New("the clean run fails, without any fault")
+
+// errNotRepeatable begins the error for a program whose clean runs differ.
+var errNotRepeatable = errors.New("the clean run isn't repeatable")
+
+// refer makes a run that others are compared with. If its plan has run before, both must end alike.
+func (r *reference) refer(plan record.Plan) (*record.Run, error) {
+	run, err := r.execute(plan)
+	if err != nil {
+		return nil, err
+	}
+	before, d := r.oracle.Refer(run)
+	what := explain.Difference(d)
+	hide := func(text string) string { return explain.Hide(text, before, run) }
+	switch {
+	case before == nil, d.Size() == 0 && oracle.SameStatuses(before, run):
+		return run, nil
+	case !oracle.SameStatuses(before, run):
+		what = "it succeeds in one run and not in another" + reason(before) + reason(run)
+	case what != "":
+		what = "between two runs " + mask.MoveBack(hide(what), r.masks.Ranges) + "; " + r.option("Ignore", "--ignore") + " names tables and columns that may differ, as in " + explain.IgnoreOption(d.Names(), r.Processes)
+	default:
+		what = resultsDiffer(before.Copies[d.Results[0]-1].Result, run.Copies[d.Results[0]-1].Result, hide) + r.option("", "; logs belong on standard error")
+		what = mask.MoveBack(what, r.masks.Ranges)
+	}
+	return nil, fmt.Errorf("%w: %s. Each run must begin afresh, with nothing kept outside the database", errNotRepeatable, what)
+}
+
+// reason is why a copy hasn't succeeded in a run, in parentheses; "" if all have.
+func reason(run *record.Run) string {
+	for _, c := range run.Copies {
+		if why := cmp.Or(c.Error, run.Hang); why != "" {
+			return " (" + explain.Hide(why, run) + ")"
+		}
+	}
+	return ""
+}
+
+// resultsDiffer quotes the first lines in which two results differ.
+func resultsDiffer(a, b string, hide func(string) string) string {
+	first, second := strings.Split(strings.TrimSuffix(a, "\n"), "\n"), strings.Split(strings.TrimSuffix(b, "\n"), "\n")
+	if len(first) != len(second) {
+		return fmt.Sprintf("the result has %d lines in one run and %d in another", len(first), len(second))
+	}
+	i := 0
+	for i < len(first)-1 && first[i] == second[i] {
+		i++
+	}
+	return fmt.Sprintf("the result has %.100q in one run and %.100q in another", hide(first[i]), hide(second[i]))
+}
+
+// trendRuns is how many more clean runs a number gets to show that it has grown only by chance.
+const trendRuns = 4
+
+// repeatCleanRunWhile repeats the clean run a few times, unless columns returns nothing.
+func (r *reference) repeatCleanRunWhile(columns func() []string) (err error) {
+	for n := 0; n < trendRuns && err == nil && columns() != nil; n++ {
+		_, err = r.refer(record.Clean(len(r.Programs)))
+	}
+	return err
+}
+
+// unstableNumbers describes the amounts that can't be compared, without an article before the first
+// word. It returns "" if there are none.
+func (r *reference) unstableNumbers() string {
+	names := r.masks.Unstable()
+	if names == nil {
+		return ""
+	}
+	return fmt.Sprintf("numbers in %s differ between runs that should be equal, and not only by where they start, "+
+		"so a wrong amount wouldn't show. The cause may be a race between goroutines, threads or tasks of one copy, "+
+		"a random amount, or state that is kept between runs. If the numbers may differ, accept that with %s",
+		strings.Join(names, ", "), explain.IgnoreOption(names, r.Processes))
+}
+
+// moveSequences moves each sequence whose move the clean run doesn't notice.
+func (r *reference) moveSequences(natural database, moves []move, clean *record.Run) (all bool, err error) {
+	if len(moves) == 0 {
+		return true, nil
+	}
+	d, err := r.moved(r.database, moves)
+	if err != nil {
+		return false, fmt.Errorf("moving the sequences: %w", err)
+	}
+	run, err := r.executeOn(d, clean.Plan)
+	if err != nil {
+		return false, err
+	}
+	ranges := slices.Clone(r.ranges)
+	for _, m := range moves {
+		ranges = append(ranges, m.Range)
+	}
+	back := movedBack(run, ranges)
+	sound := run.Hang == "" && run.Broken == clean.Broken && oracle.SameStatuses(run, clean)
+	same := func() bool { return sound && r.masks.Repeats(oracle.Outcome(back), oracle.Outcome(clean)).Size() == 0 }
+	if sound && !same() { // a time in whole seconds may have changed since the clean run
+		again, err := r.executeOn(natural, clean.Plan)
+		if err != nil {
+			return false, err
+		}
+		r.masks.Learn(clean, again)
+	}
+	if same() {
+		r.database, r.ranges = d, ranges
+		return true, nil
+	}
+	if len(moves) == 1 {
+		if sound && run.SameCourse(clean) { // the program computes something from an id, which a retry would change too
+			r.masks.Learn(back, clean)
+		}
+		return false, nil
+	}
+	first, err := r.moveSequences(natural, moves[:len(moves)/2], clean)
+	if err != nil {
+		return false, err
+	}
+	second, err := r.moveSequences(natural, moves[len(moves)/2:], clean)
+	return first && second, err
+}
+
+// applyIgnore passes the names in Config.Ignore to the masks.
+func (r *reference) applyIgnore(clean *record.Run) (err error) {
+	if r.ignored == nil {
+		if r.ignored, err = r.resolveIgnore(clean); err != nil {
+			return err
+		}
+	}
+	r.masks.Parents = r.ignored.parents
+	r.masks.Ignore(r.ignored.names...)
+	for _, name := range r.ignored.unknown {
+		r.masks.IgnoreUnknown(name)
+	}
+	return nil
+}
+
+// checkIgnoreMatched returns an error for a name in Config.Ignore that has matched nothing in any run.
+func (r *reference) checkIgnoreMatched() error {
+	if names := r.masks.Unmatched(); len(names) > 0 {
+		return r.noMatchError(names[0], r.ignorable(nil))
+	}
+	return nil
+}

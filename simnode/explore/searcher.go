@@ -1,0 +1,331 @@
+package explore
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/search"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// searcher makes one search: the clean runs, then the plans that follow from them or a replay.
+type searcher struct {
+	reference
+	options search.Options
+	report  report.Report
+	doubts  doubts
+	// skipsLeakTest leaves tryToExhaustPool out.
+	skipsLeakTest bool
+	// keepsProcess ends the search with errNotRepeatable instead of restarting the service for each run.
+	keepsProcess bool
+	// sawCrash is set if a run has repeated a crash that is already reported.
+	sawCrash bool
+	// flakyRuns counts the suspects that didn't come again.
+	flakyRuns int
+	// staleNoted is set once a stale read that is no finding has its note.
+	staleNoted bool
+}
+
+func newSearcher(b *testbed, spent *budget, o observer, options search.Options) *searcher {
+	s := &searcher{reference: reference{executor: &executor{testbed: b, budget: spent, observer: o}}, options: options}
+	s.startOver()
+	return s
+}
+
+// startOver forgets the results so far, and gives the search its whole budget.
+func (s *searcher) startOver() {
+	s.ranges, s.report = nil, report.Report{Version: report.Version, Orders: 1}
+	s.budget.restart()
+}
+
+func (s *searcher) addNote(format string, args ...any) { addNote(&s.report, format, args...) }
+
+// explore makes the clean runs, and then the replay or the search.
+func (s *searcher) explore(sequences []sequence, replay record.Plan) error {
+	clean, err := s.prepare(sequences)
+	if err == nil {
+		err = s.checkServiceState()
+	}
+	if err != nil {
+		return err
+	}
+	if s.Replay != "" {
+		return s.replay(replay)
+	}
+	if err := s.search(clean); err != nil {
+		return err
+	}
+	if err := s.checkDoubts(); err != nil || s.report.Finding != nil {
+		return err
+	}
+	if endpoints := oracle.UncomparedCalls(clean); endpoints != nil {
+		s.addNote("Binary bodies, bodies above 1 MiB and JSON beyond 32 levels aren't compared, in %s.", strings.Join(endpoints, ", "))
+	}
+	return s.checkHiddenNumbers()
+}
+
+// search tries the plans that follow from the clean run.
+func (s *searcher) search(clean *record.Run) error {
+	plans := search.New(clean, s.options)
+	if first := s.profile.FirstRun(); first != nil {
+		plans.AddFaults(first, s.profile.OnlyInFirstRequest)
+	}
+	s.stalledRuns, s.flakyRuns, s.staleNoted, s.doubts = 0, 0, false, nil
+	err := s.tryPlans(plans, clean)
+	if err != nil && (s.report.Finding == nil || s.ctx.Err() != nil) {
+		return err
+	}
+	if err != nil { // the findings hold all the same
+		s.report.End = report.Incomplete
+		s.addNote("The search has stopped early: %v.", err)
+	}
+	coverage := plans.Coverage()
+	s.report.Points, s.report.PointsTried, s.report.Orders = coverage.Points, coverage.PointsTried, coverage.Orders
+	if s.report.Finding == nil && coverage.PointsTried == 0 && !s.options.OnlyOrders && !s.options.Shallow {
+		return s.noFaultTried(coverage)
+	}
+	s.noteWorker()
+	gaps := s.gaps(coverage)
+	s.report.Notes = append(s.report.Notes, gaps...)
+	if gaps != nil && s.report.End == report.Complete {
+		s.report.End = report.Incomplete
+	}
+	return nil
+}
+
+// tryPlans runs and examines plans until the search ends, and sets the report's End.
+func (s *searcher) tryPlans(plans *search.Search, clean *record.Run) (err error) {
+	x := &examiner{searcher: s}
+	if err := x.examine(clean); err != nil {
+		return err
+	}
+	if err := x.tryRequestsTogether(); err != nil {
+		return err
+	}
+	jobs := newJobPool(s.executor, &s.report, clean, x.isOrdinary)
+	defer func() { err = errors.Join(err, jobs.close()) }()
+	x.waitForJobs = jobs.wait
+	for x.canContinue() {
+		plan, ok := plans.Next()
+		if !ok {
+			s.report.End = report.Complete
+			if err := x.tryToExhaustPool(); err != nil || x.canContinue() {
+				return err
+			}
+			break
+		}
+		runsLeft := s.budget.runsLeft()
+		if runsLeft <= 0 {
+			s.report.End = report.OutOfBudget
+			return nil
+		}
+		if s.options.Shallow && s.observer.skips(plan) {
+			continue
+		}
+		s.phase = phaseOf(plan)
+		run, err := jobs.execute(plan, plans.Peek(min(runsLeft-1, jobs.lookahead())))
+		if err != nil {
+			return err
+		}
+		if len(plan.Faults) > 0 {
+			s.report.Faults++
+		}
+		plans.Saw(run)
+		if err := x.examine(run); err != nil {
+			return err
+		}
+	}
+	switch {
+	case !s.KeepGoing:
+		s.report.End = report.Found
+	case len(s.report.Findings) >= maxFindings:
+		s.report.End = report.Incomplete
+		s.addNote("The search has stopped after %d findings.", maxFindings)
+	default:
+		s.report.End = report.Incomplete
+		s.addNote("The search has stopped, because a run without any fault goes wrong. Other runs can't be compared with it.")
+	}
+	return nil
+}
+
+func phaseOf(plan record.Plan) string {
+	switch {
+	case len(plan.Faults) == 0:
+		return "orders"
+	case len(plan.Order) > 0:
+		return "faults with orders"
+	case len(plan.Faults) == 1:
+		return "single faults"
+	default:
+		return "pairs of faults"
+	}
+}
+
+var errBudgetTooSmall = errors.New("no fault was tried: the budget ran out")
+
+// noFaultTried returns the error of a search that has no verdict, because no fault has met a statement.
+func (s *searcher) noFaultTried(coverage search.Coverage) error {
+	switch {
+	case coverage.Points == 0:
+		return errors.New("no fault was tried: the program sends no statement that reads or writes data")
+	case s.report.End == report.OutOfBudget:
+		return fmt.Errorf("%w in the %d runs without faults, which come first and took %v; %s allows more",
+			errBudgetTooSmall, s.runs, time.Since(s.budget.began).Round(time.Millisecond), s.option("Budget", "--budget"))
+	default:
+		return errors.New("no fault was tried: none has reached its statement, because the program doesn't send the same statements in each run")
+	}
+}
+
+// gaps returns a note for each reason why a search that has no plan left still isn't complete.
+func (s *searcher) gaps(coverage search.Coverage) (notes []string) {
+	add := func(holds bool, format string, args ...any) {
+		if holds {
+			notes = append(notes, fmt.Sprintf(format, args...))
+		}
+	}
+	add(coverage.Unreached > 0, "%d faults didn't reach their statement, because the program doesn't send the same statements in each run.", coverage.Unreached)
+	add(coverage.Diverged > 0 && s.stalledRuns == 0, "%d runs didn't follow their planned order. Orders may be missing.", coverage.Diverged)
+	add(coverage.TooLong, "Orders weren't tried, because a run has too many statements.")
+	add(coverage.Parallel, "A copy sends statements on several connections at once. Their orders weren't tried.")
+	add(s.stalledRuns > 0, "In %d runs a copy was silent for so long that another went on. If it waited for a mutex or a pool in the program, "+
+		"that is expected. Otherwise, orders in which it comes first may be missing.", s.stalledRuns)
+	add(s.flakyRuns > 0, "%d runs looked wrong, but not when they were repeated. They don't count.", s.flakyRuns)
+	if s.KeepGoing && s.report.Finding != nil { // without a finding, there is no verdict
+		unstable := s.unstableNumbers()
+		add(unstable != "", "The %s", unstable)
+	}
+	add(s.Postgres != "" && s.Lag, "Reads from a lagging node weren't tried: they need the simulated storage.")
+	return notes
+}
+
+// replay makes the run of a token, and confirms its anomaly without shrinking it.
+func (s *searcher) replay(plan record.Plan) error {
+	run, err := s.executeReplay(plan)
+	if err != nil {
+		return err
+	}
+	defer s.noteWorker()
+	for x := (&examiner{searcher: s}); x.canContinue(); {
+		found, err := x.judge(run)
+		if err == nil && found.Kind != "" {
+			found, err = x.confirm(found)
+		}
+		if err != nil || found.Kind == "" {
+			return err
+		}
+		if found.Doubt.Reason != oracle.NoDoubt {
+			s.doubts.add(found)
+			return s.checkDoubts()
+		}
+		x.addFinding(found)
+		run = found.run
+	}
+	return nil
+}
+
+// runOnce makes only the run of a token, and without time limits, so that a debugger can stop it.
+func (s *searcher) runOnce(plan record.Plan) error {
+	s.runner.DisableTimeouts()
+	plan.Locate = !s.Processes
+	run, err := s.executeReplay(plan)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.Connected }) {
+		return fmt.Errorf("the program never connects to %s%s", s.option("the URL that it is given", "DATABASE_URL"), reason(run))
+	}
+	if v := oracle.JudgeAlone(run); v.Kind != "" {
+		(&examiner{searcher: s}).addFinding(suspect{v, run})
+		return nil
+	}
+	s.report.Steps, s.report.Copies = explain.Trace(run)
+	s.addNote("The rows and results weren't compared. Without %s they are.", s.option("Once", "--once"))
+	return nil
+}
+
+func (s *searcher) executeReplay(plan record.Plan) (*record.Run, error) {
+	s.phase, s.report.End = "the replay", report.Replayed
+	run, err := s.execute(plan)
+	if err == nil && len(run.Struck()) < len(plan.Faults) {
+		s.addNote("A fault of the replay didn't reach its statement: the program has changed. Explore it again.")
+	}
+	return run, err
+}
+
+// checkDoubts returns an error if a difference can't be judged. Beside a finding, that is only a note.
+func (s *searcher) checkDoubts() error {
+	var reasons []string
+	for _, d := range s.doubts {
+		reasons = append(reasons, explain.Doubt(d.run, d.Verdict, s.ranges, s.Processes))
+	}
+	if reasons != nil && s.report.Finding == nil {
+		return errors.New("no verdict: " + strings.Join(reasons, "\n"))
+	}
+	for _, reason := range reasons {
+		s.addNote("One difference has no verdict: %s", reason)
+	}
+	return nil
+}
+
+// checkHiddenNumbers returns an error if a search without a finding has no verdict, because numbers
+// that vary between clean runs could hide a wrong amount.
+func (s *searcher) checkHiddenNumbers() error {
+	if err := s.checkIgnoreMatched(); err != nil {
+		return err
+	}
+	if err := s.lookForRareRace(); err != nil {
+		return err
+	}
+	if err := s.repeatCleanRunWhile(s.masks.Unstable); err != nil {
+		return err
+	}
+	if reason := s.unstableNumbers(); reason != "" {
+		return errors.New("no verdict: the " + reason)
+	}
+	if names := s.masks.Uncompared(); len(names) > 0 {
+		s.addNote("Numbers that differ between clean runs aren't compared, in %s.", strings.Join(names, ", "))
+	}
+	return nil
+}
+
+// The bounds of lookForRareRace. With the first four, 28 clean runs show a race that one run in ten
+// has in 95 % of the searches.
+const (
+	extraCleanRuns = 24
+	extraCleanTime = 5 * time.Second
+)
+
+// lookForRareRace repeats the clean run if a copy may race with itself. The goroutines of one copy
+// aren't put in order, so only repetition shows such a race.
+func (s *searcher) lookForRareRace() error {
+	plan := record.Clean(len(s.Programs))
+	mayRace := s.oracle.Unordered() || repeatsUpdate(s.oracle.Reference(plan))
+	if s.options.Shallow || s.options.OnlyOrders || s.flakyRuns == 0 && (!mayRace || s.report.End == report.OutOfBudget) {
+		return nil
+	}
+	s.phase = "repeating the clean run"
+	deadline := time.Now().Add(extraCleanTime)
+	for range extraCleanRuns {
+		if len(s.masks.Unstable()) > 0 || time.Now().After(deadline) {
+			break
+		}
+		if _, err := s.refer(plan); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// repeatsUpdate reports whether a copy sends one UPDATE several times, as goroutines do that run the
+// same code, even if they haven't overlapped so far.
+func repeatsUpdate(run *record.Run) bool {
+	return run != nil && slices.ContainsFunc(run.Statements, func(st record.Statement) bool {
+		return st.At.Nth > 1 && strings.HasPrefix(st.Tag, "UPDATE")
+	})
+}
