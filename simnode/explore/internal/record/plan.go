@@ -23,6 +23,8 @@ type Plan struct {
 	// Together starts all copies, and holds the first statement of each, before any statement runs. That
 	// matters if the copies share memory or a pool. Starting a copy is then a step of its own.
 	Together bool
+	// KeepsFailing gives a Timeout to each statement that uses data after the first fault. No token has it.
+	KeepsFailing bool
 	// MayFail says that the run only tests whether a request suits the rows, so its failure is no outage.
 	MayFail bool
 	// Locate asks for Statement.Location, which takes time. It doesn't change the run.

@@ -83,7 +83,7 @@ type Copy struct {
 	ResultIgnored bool
 	// Route is that of a recorded request, or "".
 	Route string
-	// Refused is set if a recorded request has Failed with a status of 4xx.
+	// Refused is set if a recorded request has Failed with a status of 4xx, or without a fault by an error in the body.
 	Refused bool
 	// RetryRefused is set if a repeated request has reached the database, and has failed without a fault.
 	RetryRefused bool
@@ -91,8 +91,15 @@ type Copy struct {
 	LeftOpen int
 }
 
-// HasStatus4xx reports whether the result is a response that refuses a request.
-func (c Copy) HasStatus4xx() bool { return strings.HasPrefix(c.Result, "HTTP 4") }
+// ErrorInBody follows the status of a response whose body reports an error, as in "HTTP 200 (error)".
+const ErrorInBody = " (error)"
+
+// HasStatus4xx reports whether the result is a response that refuses a request. An error in the body
+// counts like that status.
+func (c Copy) HasStatus4xx() bool {
+	status, isResponse := strings.CutPrefix(c.Result, "HTTP ")
+	return isResponse && (strings.HasPrefix(status, "4") || strings.HasPrefix(strings.TrimLeft(status, "0123456789"), ErrorInBody))
+}
 
 // Step is what a copy does between two decisions about the order: one statement, as a rule.
 type Step struct {

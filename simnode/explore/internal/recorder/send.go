@@ -47,8 +47,12 @@ func Send(ctx context.Context, serviceURL string, r *traffic.Request) (traffic.R
 // between recordings and jobs.
 func responseOf(status int, header http.Header, body []byte, requestHost, serviceHost string) traffic.Response {
 	withoutHosts := strings.NewReplacer(serviceHost, "service", cmp.Or(requestHost, serviceHost), "service").Replace
-	return traffic.Response{
+	response := traffic.Response{
 		Status: status, Location: withoutHosts(header.Get("Location")), Cookies: header.Values("Set-Cookie"),
 		Body: withoutHosts(traffic.BodyText(body, header.Get("Content-Encoding"))),
 	}
+	if status < http.StatusBadRequest {
+		response.Error = traffic.ErrorIn(response.Body)
+	}
+	return response
 }

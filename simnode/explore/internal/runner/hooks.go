@@ -150,6 +150,9 @@ func (e *execution) before(_ context.Context, st hook.Statement) (action hook.Ac
 		mayOvertakeClose := s.firstStatement == 0 && e.hasAbortedSession(s.copyState)
 		r := e.begin(s, st, text, args)
 		r.At.Nth, r.Location = s.counts[text.Shape], location
+		if e.run.Plan.KeepsFailing && r.UsesData() && len(e.run.Struck()) > 0 {
+			r.Fault, action = record.Timeout, actionOf(record.Timeout, 0)
+		}
 		for _, f := range e.run.Plan.Faults {
 			if f.At == r.At && (f.Kind != record.Lag || r.MayLag) {
 				r.Fault, r.Ending, action = f.Kind, f.Ending, actionOf(f.Kind, s.latest.lsn)

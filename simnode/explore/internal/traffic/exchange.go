@@ -4,12 +4,11 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"net/url"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 )
 
@@ -40,9 +39,22 @@ func (r *Request) Path() string {
 	return path
 }
 
-// IsSafe reports whether the method is GET, HEAD or OPTIONS.
+// IsSafe reports whether the method is GET, HEAD or OPTIONS, or the request has only GraphQL queries.
 func (r *Request) IsSafe() bool {
-	return r.Method == "GET" || r.Method == "HEAD" || r.Method == "OPTIONS"
+	if r.Method == "GET" || r.Method == "HEAD" || r.Method == "OPTIONS" {
+		return true
+	}
+	operations := r.operations()
+	return len(operations) > 0 && !slices.ContainsFunc(operations, func(o operation) bool { return !o.isQuery })
+}
+
+// header returns the first value of a header, or "".
+func (r *Request) header(name string) string { return http.Header(r.Header).Get(name) }
+
+// plainBody returns the body without its compression, or nil if that is broken.
+func (r *Request) plainBody() []byte {
+	body, _ := Decompress(r.Body, r.header("Content-Encoding"))
+	return body
 }
 
 // Equal reports whether two requests ask for the same, as the same user.
@@ -59,20 +71,30 @@ type Response struct {
 	Body string
 	// Cookies has the values of the Set-Cookie headers. They aren't compared.
 	Cookies []string
+	// Error is what the body reports in spite of a status below 400.
+	Error BodyError
 }
 
 // Uncompared stands for a body that isn't compared.
 const Uncompared = "(not compared)"
 
-// Refuses reports whether the status is 4xx.
-func (r Response) Refuses() bool { return r.Status/100 == 4 }
+// Refuses reports whether the status is 4xx, or the body reports an error in spite of a lower status.
+func (r Response) Refuses() bool { return r.Status/100 == 4 || r.Error.Text != "" }
 
 // Fails reports whether the status is 5xx.
 func (r Response) Fails() bool { return r.Status >= 500 }
 
 // String returns what is compared: a line with the status and the location, and then the body.
 func (r Response) String() string {
-	return strings.TrimSpace(fmt.Sprintf("HTTP %d %s", r.Status, r.Location)) + "\n" + r.Body
+	return strings.TrimSpace(r.StatusText()+" "+r.Location) + "\n" + r.Body
+}
+
+// StatusText returns the beginning of String, such as "HTTP 404" or "HTTP 200 (error)".
+func (r Response) StatusText() string {
+	if r.Error.Text != "" {
+		return fmt.Sprint("HTTP ", r.Status, record.ErrorInBody)
+	}
+	return fmt.Sprint("HTTP ", r.Status)
 }
 
 // resultWord matches a word, a number, a time or a token of a result.
@@ -85,37 +107,7 @@ const minTokenLength = 16
 // depend on the time, because a replay comes long after its recording.
 func Resembles(a, b string) bool {
 	words := func(text string) []string {
-		return slices.Sorted(slices.Values(slices.DeleteFunc(resultWord.FindAllString(text, -1), func(word string) bool {
-			return len(word) >= minTokenLength && word != strings.ToLower(word) || strings.ContainsAny(word, "0123456789")
-		})))
+		return slices.Sorted(slices.Values(slices.DeleteFunc(resultWord.FindAllString(text, -1), mayVary)))
 	}
 	return slices.Equal(words(a), words(b))
-}
-
-// generatedSegment matches a part of a path that is a number, or has the form of an ID or a token.
-var generatedSegment = regexp.MustCompile(`^\d+(\.\w+)?$|\d.*\d.{8}|.{8}\d.*\d`)
-
-// Routes returns each request's method and path, with {id} for the variable parts, as in "PUT /users/{id}".
-// A part is variable if it looks generated, or if any request below it has used it as a key in the database.
-func Routes(exchanges []*Exchange) (routes []string) {
-	endsInKey := map[string]bool{} // by the beginning of a path
-	for _, x := range exchanges {
-		segments := strings.Split(x.Request.Path(), "/")
-		for i, segment := range segments {
-			plain, _ := url.PathUnescape(segment) // the recorder's server has checked the escapes
-			if i > 1 && plain != "" && slices.Contains(x.Footprint.Keys, plain) {
-				endsInKey[strings.Join(segments[:i+1], "/")] = true
-			}
-		}
-	}
-	for _, x := range exchanges {
-		segments := strings.Split(x.Request.Path(), "/")
-		for i, segment := range slices.Backward(segments) {
-			if generatedSegment.MatchString(segment) || len(secret.RandomWords(segment)) > 0 || endsInKey[strings.Join(segments[:i+1], "/")] {
-				segments[i] = "{id}"
-			}
-		}
-		routes = append(routes, x.Request.Method+" "+strings.Join(segments, "/"))
-	}
-	return routes
 }

@@ -1,0 +1,117 @@
+package traffic
+
+import (
+	"encoding/json"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Features is what a response consists of, apart from what may vary by itself: its status, its JSON fields,
+// and its words. Comparing them tells a failure from a success whatever the error's text is.
+type Features map[feature]bool
+
+// feature is a word at a place, or with the word "" the place itself. A place is a path in JSON.
+type feature struct{ place, word string }
+
+// someNumber is the word for each number but 0.
+const someNumber = "#"
+
+// FeaturesOf returns the features of a response.
+func FeaturesOf(r Response) Features {
+	f := Features{{"status", strconv.Itoa(r.Status)}: true}
+	f.addWords("location", r.Location)
+	var document any
+	if json.Unmarshal([]byte(r.Body), &document) != nil {
+		document = r.Body
+	}
+	f.addValue("", document)
+	return f
+}
+
+func (f Features) addValue(place string, value any) {
+	switch value := value.(type) {
+	case map[string]any:
+		for name, member := range value {
+			if mayVary(name) {
+				name = "*"
+			}
+			f[feature{place + "." + name, ""}] = true
+			f.addValue(place+"."+name, member)
+		}
+	case []any:
+		for _, member := range value {
+			f.addValue(place, member)
+		}
+	case string:
+		f.addWords(place, value)
+	case bool:
+		f[feature{place, strconv.FormatBool(value)}] = true
+	case float64:
+		if value != 0 {
+			f[feature{place, someNumber}] = true
+		}
+	}
+}
+
+var (
+	featureWord = regexp.MustCompile(`[\pL\d_]+`)
+	// noValue matches how languages print a missing value.
+	noValue = regexp.MustCompile(`^(null|nil|None|undefined|NaN)$`)
+)
+
+func (f Features) addWords(place, text string) {
+	for _, word := range featureWord.FindAllString(text, -1) {
+		if !mayVary(word) && !noValue.MatchString(word) {
+			f[feature{place, word}] = true
+		}
+	}
+}
+
+// mayVary reports whether a word may be a number, a time or a token.
+func mayVary(word string) bool {
+	return len(word) >= minTokenLength && word != strings.ToLower(word) || strings.ContainsAny(word, "0123456789")
+}
+
+// Without returns the features that others lacks.
+func (f Features) Without(others Features) Features {
+	rest := maps.Clone(f)
+	maps.DeleteFunc(rest, func(one feature, _ bool) bool { return others[one] })
+	return rest
+}
+
+// Beyond returns the features that a success lacks. Numbers are left out, because one that differs is
+// more likely data.
+func (f Features) Beyond(success Features) Features {
+	gained := f.Without(success)
+	maps.DeleteFunc(gained, func(one feature, _ bool) bool { return one.word == someNumber })
+	return gained
+}
+
+// FailureForm is how a request's response differs from its success when its statements fail.
+type FailureForm struct{ gained, lost Features }
+
+// NewFailureForm compares two responses to the same failure with a success. It reports false if they don't
+// tell the client of the failure, because they only lack data. writes says whether the success has written.
+func NewFailureForm(success, failure, again Features, writes bool) (_ FailureForm, ok bool) {
+	gained := failure.Beyond(success)
+	form := FailureForm{gained: gained.Without(gained.Without(again)), lost: success.Without(failure)}
+	some := func(f Features, matches func(feature) bool) bool {
+		return slices.ContainsFunc(slices.Collect(maps.Keys(f)), matches)
+	}
+	// A struct that was never filled has all fields of the success, each with its zero value.
+	isEmptyStruct := !some(form.gained, func(f feature) bool { return f.word != "false" }) &&
+		!some(form.lost, func(f feature) bool { return f.word == "" }) && len(form.lost) > len(form.gained)
+	// If a request only reads, one other value may be its answer, as in {"allowed": true}.
+	isAnswer := !writes && len(form.gained) == 1
+	return form, len(form.gained) > 0 && !isEmptyStruct && !isAnswer
+}
+
+// Matches reports whether a response has something that only the failure had, and lacks most of what only
+// the success had.
+func (form FailureForm) Matches(response Features) bool {
+	sharesGain := len(form.gained.Without(response)) < len(form.gained)
+	return sharesGain && (len(form.lost) == 0 || 2*len(form.lost.Without(response)) > len(form.lost))
+}
