@@ -71,6 +71,7 @@ func parseExplore(args []string, help io.Writer) (exploreFlags, error) {
 		cfg.Baseline = slices.Concat(cfg.Baseline, ids)
 		return err
 	})
+	flags.StringVar(&cfg.ErrorPattern, "error-pattern", "", "`regexp` for the responses or outputs that report a failure in spite of their status, such as '\"ok\": *false'")
 	flags.BoolVar(&cfg.Retry, "retry", false, "repeat a failed request to the service once, as a client would")
 	flags.Func("stub", "`NAME[=FILE]`: set the variable NAME to the URL of an HTTP server that records calls and responds with {} or the file; may be repeated", func(value string) error {
 		stub, err := parseStub(value)

@@ -39,6 +39,7 @@ func (f exploreFlags) replayLine(token string) string {
 	when(f.config.Worker, "--worker")
 	commandLines("--serve", f.serve)
 	when(f.config.EachRequest, "--each-request")
+	each("--error-pattern", f.config.ErrorPattern)
 	when(f.config.Retry, "--retry")
 	each("--stub", f.stubs...)
 	when(f.copies > 1, "--copies", strconv.Itoa(f.copies))

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/internal/migrationwatch"
@@ -98,6 +100,11 @@ type Config struct {
 	EachRequest bool
 	// Baseline has the IDs of findings of EachRequest that are accepted. They move to Report.Accepted.
 	Baseline []string
+	// ErrorPattern is a regular expression for the results that report a failure, such as `"ok": *false`. It
+	// is for a service that responds with status 200 in any case. With EachRequest it is matched against a
+	// line such as "HTTP 302 /login" and the body after it, and most services don't need it: the errors of
+	// GraphQL and JSON-RPC are known, and others are learned from runs in which the statements fail.
+	ErrorPattern string
 	// Stubs record the calls that the programs or the Service make to other services.
 	Stubs []Stub
 
@@ -189,6 +196,7 @@ func (c Config) withDefaults() Config {
 	c.Jobs = cmp.Or(c.Jobs, 1)
 	if !c.EachRequest {
 		c.Budget = cmp.Or(c.Budget, Budget{Runs: 2000, Time: time.Minute})
+		c.Programs = c.failingOnErrorResults()
 	}
 	if c.ReplayLine == nil {
 		c.ReplayLine = func(token string) string { return "set Config.Replay to " + token }
@@ -224,8 +232,15 @@ func (c Config) validate() error {
 		return fmt.Errorf("%s chooses its runs itself, so it can't be used with %s", c.option("EachRequest", "--each-request"), c.option("several programs or Once", "--copies or --once"))
 	case c.Baseline != nil && !c.EachRequest:
 		return fmt.Errorf("%s needs %s", c.option("Baseline", "--baseline"), c.option("EachRequest", "--each-request"))
+	case c.ErrorPattern != "" && c.Worker:
+		return fmt.Errorf("%s can't be used with %s: a worker has no result", c.option("ErrorPattern", "--error-pattern"), c.option("Worker", "--worker"))
 	case c.Once && c.Replay == "":
 		return fmt.Errorf("%s needs the token of a run in %s", c.option("Once", "--once"), c.option("Replay", "--replay"))
+	}
+	if pattern, err := regexp.Compile(c.ErrorPattern); err != nil {
+		return fmt.Errorf("%s: %w", c.option("ErrorPattern", "--error-pattern"), err)
+	} else if c.ErrorPattern != "" && pattern.MatchString("") && pattern.MatchString("HTTP 200\n") {
+		return fmt.Errorf("%s %q matches every result", c.option("ErrorPattern", "--error-pattern"), c.ErrorPattern)
 	}
 	for i, s := range c.Stubs {
 		if s.Name == "" {
@@ -236,6 +251,33 @@ func (c Config) validate() error {
 		}
 	}
 	return nil
+}
+
+// errorPattern returns nil if ErrorPattern is empty or invalid.
+func (c Config) errorPattern() *regexp.Regexp {
+	if c.ErrorPattern == "" {
+		return nil
+	}
+	pattern, _ := regexp.Compile(c.ErrorPattern) // validate reports the error
+	return pattern
+}
+
+// failingOnErrorResults returns programs that fail if their result matches ErrorPattern.
+func (c Config) failingOnErrorResults() []Program {
+	programs, pattern := slices.Clone(c.Programs), c.errorPattern()
+	for i, program := range programs {
+		if program == nil || pattern == nil {
+			continue
+		}
+		programs[i] = func(ctx context.Context, own Copy) (string, error) {
+			result, err := program(ctx, own)
+			if err == nil && pattern.MatchString(result) {
+				return "", fmt.Errorf("the result matches %s: %s", c.option("ErrorPattern", "--error-pattern"), strings.TrimSpace(result))
+			}
+			return result, err
+		}
+	}
+	return programs
 }
 
 // option names a field as the user has set it.

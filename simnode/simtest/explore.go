@@ -49,6 +49,9 @@ type Explorer struct {
 	// of its findings that are accepted.
 	EachRequest bool
 	Baseline    []string
+	// ErrorPattern is a regular expression for the results or responses that report a failure in spite of
+	// their status, such as `"ok": *false`.
+	ErrorPattern string
 	// Stubs record the calls that the functions or the Service make to [Copy.StubURL].
 	Stubs []explore.Stub
 	// Invariant, if not nil, is checked after each run, also one in which a function has failed.
@@ -100,7 +103,7 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 	call := calls.next(t)
 	cfg := explore.Config{
 		Template: built.template, Image: built.image, DSQL: where.dsql,
-		EachRequest: e.EachRequest, Baseline: e.Baseline,
+		EachRequest: e.EachRequest, Baseline: e.Baseline, ErrorPattern: e.ErrorPattern,
 		Worker: e.Worker, Retry: e.Retry, Stubs: e.Stubs, KeepGoing: e.KeepGoing, Jobs: e.Jobs,
 		Ignore: e.Ignore, AllOrNothing: e.AllOrNothing, NoContention: e.NoContention, Lag: e.Lag,
 		Budget: e.Budget, Timeout: e.Timeout, Replay: cmp.Or(e.Replay, tokenFor(call, os.Getenv(replayVariable))),
