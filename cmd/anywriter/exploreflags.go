@@ -68,7 +68,7 @@ func parseExplore(args []string, help io.Writer) (exploreFlags, error) {
 			return err
 		}
 		ids, err := report.ParseBaseline(text)
-		cfg.Baseline = slices.Concat(cfg.Baseline, ids)
+		cfg.Baseline, cfg.Repeatable = slices.Concat(cfg.Baseline, ids), true
 		return err
 	})
 	flags.StringVar(&cfg.ErrorPattern, "error-pattern", "", "`regexp` for the responses or outputs that report a failure in spite of their status, such as '\"ok\": *false'")
@@ -93,7 +93,7 @@ func parseExplore(args []string, help io.Writer) (exploreFlags, error) {
 	flags.BoolVar(&cfg.AllOrNothing, "all-or-nothing", false, "report a copy that fails and leaves a part of its writes")
 	flags.BoolVar(&cfg.NoContention, "no-contention", false, "report a copy that fails only because another runs")
 	flags.BoolVar(&cfg.Lag, "lag", false, "let every read meet a lagging node, and report each difference")
-	flags.Func("budget", "`limit` of the search: a number of runs, or a time such as 30s (default 2000 runs or a minute; with --each-request, a shallow pass and a minute)", func(text string) (err error) {
+	flags.Func("budget", "`limit` of the search: a number of runs, or a time such as 30s (default 2000 runs or a minute; with --each-request, a first round over all routes and up to 11 minutes)", func(text string) (err error) {
 		cfg.Budget, err = explore.ParseBudget(text)
 		return err
 	})
@@ -130,6 +130,7 @@ func parseExplore(args []string, help io.Writer) (exploreFlags, error) {
 	case cfg.Timeout < 0:
 		return f, fmt.Errorf("--timeout is %v, it must be positive", cfg.Timeout)
 	}
+	cfg.Repeatable = cfg.Repeatable || f.json // its output may become a baseline
 	return f, nil
 }
 

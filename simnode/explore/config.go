@@ -95,11 +95,14 @@ type Config struct {
 	// EachRequest explores a whole API. The only program is then its client, such as its tests, and is
 	// called once. Each request that it sends to Copy.ServiceURL is recorded, and explored from the state
 	// of the database before it. The program's error is reported, and doesn't end the exploration. It
-	// needs Service, and implies KeepGoing. The default Budget is a shallow pass over all requests, of up to
-	// ten minutes, and then one minute.
+	// needs Service, and implies KeepGoing. The default Budget is a first round, which gives each request a
+	// race and a few faults and has no time limit; then a shallow pass of up to ten minutes, and then one minute.
 	EachRequest bool
 	// Baseline has the IDs of findings of EachRequest that are accepted. They move to Report.Accepted.
 	Baseline []string
+	// Repeatable makes the default Budget of EachRequest count runs instead of time, so that what is tried
+	// doesn't depend on the machine's speed. Set it to make a Baseline, which implies it.
+	Repeatable bool
 	// ErrorPattern is a regular expression for the results that report a failure, such as `"ok": *false`. It
 	// is for a service that responds with status 200 in any case. With EachRequest it is matched against a
 	// line such as "HTTP 302 /login" and the body after it, and most services don't need it: the errors of
