@@ -74,6 +74,9 @@ func (p *jobPool) execute(plan record.Plan, next []record.Plan) (*record.Run, er
 // open opens the missing runners. Each begins with a clean run that doesn't count, in which it learns
 // how long the program is silent, and starts its service.
 func (p *jobPool) open() error {
+	if len(p.opened) == p.e.Jobs-1 {
+		return nil
+	}
 	for len(p.opened) < p.e.Jobs-1 {
 		r := p.e.newRunner()
 		if err := r.Open(); err != nil {
@@ -82,6 +85,9 @@ func (p *jobPool) open() error {
 		r.Expect(p.clean)
 		p.opened = append(p.opened, r)
 		p.start(&job{runner: r, isWarmUp: true}, p.clean.Plan)
+	}
+	if p.e.Service != nil { // else the first service may lose its PID file to another one while it restarts
+		p.wait()
 	}
 	return nil
 }

@@ -22,9 +22,9 @@ type recording struct {
 	start     database
 	sequences []sequence
 	secrets   secrets
-	// client is the value of Report.Client, and notes are for Report.Notes.
-	client string
-	notes  []string
+	// client, clientOutput and notes are for the fields of Report with those names.
+	client, clientOutput string
+	notes                []string
 	// lastUse has the columns of experiment.TimesOfLastUse.
 	lastUse []string
 	// incomplete is set if some requests weren't recorded.
@@ -76,16 +76,23 @@ func (b *testbed) record() (_ *recording, err error) {
 	}
 	rec.take(recorded)
 	rec.noteClient(recorded, clientErr)
-	if err := b.checkRecording(rec, clientErr); err != nil {
+	if err := b.checkRecording(rec); err != nil {
 		return nil, err
 	}
 	return rec, b.restartAfterRecording(rec, migrated)
 }
 
+// clientOutputLines has room for the last failure and the summary of a test runner.
+const clientOutputLines = 20
+
+// inProcessGuide says how a framework's test client sends its requests to the service.
+const inProcessGuide = "https://github.com/anywriter/anywriter/blob/main/docs/guides/in-process-tests.md"
+
 func (rec *recording) noteClient(recorded recorder.Recording, clientErr error) {
 	rec.client = "success"
 	if clientErr != nil {
-		rec.client, _, _ = strings.Cut(rec.hide(clientErr.Error()), "\n")
+		lines := strings.Split(strings.TrimSpace(rec.hide(clientErr.Error())), "\n")
+		rec.client, rec.clientOutput = lines[0], strings.Join(lines[max(1, len(lines)-clientOutputLines):], "\n")
 		rec.addNote("The client has failed, so it may have left requests out: %s.", rec.client)
 	}
 	if recorded.Dropped > 0 {
@@ -94,7 +101,7 @@ func (rec *recording) noteClient(recorded recorder.Recording, clientErr error) {
 }
 
 // checkRecording stops the service. It returns an error if the recording can't be of the service's database.
-func (b *testbed) checkRecording(rec *recording, clientErr error) error {
+func (b *testbed) checkRecording(rec *recording) error {
 	var connected bool
 	connected, rec.stopErr = b.service.StopAndDiagnose()
 	if text, _ := b.profile.Health.Exit(); text != "" {
@@ -102,8 +109,9 @@ func (b *testbed) checkRecording(rec *recording, clientErr error) error {
 	}
 	switch {
 	case rec.history == nil:
-		return fmt.Errorf("the client has sent no request to %s, and has ended with %s", b.option("Copy.ServiceURL", "SERVICE_URL"),
-			rec.hide(strings.TrimSpace(cmp.Or(clientErr, errors.New("success")).Error())))
+		return fmt.Errorf("the client has sent no request to %s. Tests that call their application in process, as with Rails, Django, "+
+			"supertest or httptest, need a few lines from %s\nThe client has ended with %s",
+			b.option("Copy.ServiceURL", "SERVICE_URL"), inProcessGuide, strings.TrimSpace(rec.client+"\n"+rec.clientOutput))
 	case !connected:
 		return fmt.Errorf("the service has never connected to the database. It must use %s", b.option("the URL that it is given", "DATABASE_URL"))
 	default:

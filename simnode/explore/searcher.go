@@ -18,8 +18,11 @@ import (
 type searcher struct {
 	reference
 	options search.Options
-	report  report.Report
-	doubts  doubts
+	// plans is nil until the clean runs are made, unless the search continues an earlier one.
+	plans  *search.Search
+	depth  depth
+	report report.Report
+	doubts doubts
 	// skipsLeakTest leaves tryToExhaustPool out.
 	skipsLeakTest bool
 	// keepsProcess ends the search with errNotRepeatable instead of restarting the service for each run.
@@ -32,6 +35,19 @@ type searcher struct {
 	staleNoted bool
 }
 
+// depth limits a search, whatever its budget. The zero value sets no limit.
+type depth struct {
+	// shallow is the argument of search.Search.SetShallow.
+	shallow bool
+	// maxPlans bounds the plans of the search and of those that it continues, unless it is 0. Unlike the
+	// number of runs, the number of plans doesn't depend on timing.
+	maxPlans int
+}
+
+func (d depth) allowsMore(plans *search.Search) bool {
+	return d.maxPlans == 0 || plans.Coverage().Plans < d.maxPlans
+}
+
 func newSearcher(b *testbed, spent *budget, o observer, options search.Options) *searcher {
 	s := &searcher{reference: reference{executor: &executor{testbed: b, budget: spent, observer: o}}, options: options}
 	s.startOver()
@@ -40,7 +56,7 @@ func newSearcher(b *testbed, spent *budget, o observer, options search.Options) 
 
 // startOver forgets the results so far, and gives the search its whole budget.
 func (s *searcher) startOver() {
-	s.ranges, s.report = nil, report.Report{Version: report.Version, Orders: 1}
+	s.ranges, s.plans, s.report = nil, nil, report.Report{Version: report.Version, Orders: 1}
 	s.budget.restart()
 }
 
@@ -72,12 +88,15 @@ func (s *searcher) explore(sequences []sequence, replay record.Plan) error {
 
 // search tries the plans that follow from the clean run.
 func (s *searcher) search(clean *record.Run) error {
-	plans := search.New(clean, s.options)
-	if first := s.profile.FirstRun(); first != nil {
-		plans.AddFaults(first, s.profile.OnlyInFirstRequest)
+	if s.plans == nil {
+		s.plans = search.New(clean, s.options)
 	}
+	if first := s.profile.FirstRun(); first != nil {
+		s.plans.AddFaults(first, s.profile.OnlyInFirstRequest)
+	}
+	s.plans.SetShallow(s.depth.shallow)
 	s.stalledRuns, s.flakyRuns, s.staleNoted, s.doubts = 0, 0, false, nil
-	err := s.tryPlans(plans, clean)
+	err := s.tryPlans(clean)
 	if err != nil && (s.report.Finding == nil || s.ctx.Err() != nil) {
 		return err
 	}
@@ -85,9 +104,9 @@ func (s *searcher) search(clean *record.Run) error {
 		s.report.End = report.Incomplete
 		s.addNote("The search has stopped early: %v.", err)
 	}
-	coverage := plans.Coverage()
+	coverage := s.plans.Coverage()
 	s.report.Points, s.report.PointsTried, s.report.Orders = coverage.Points, coverage.PointsTried, coverage.Orders
-	if s.report.Finding == nil && coverage.PointsTried == 0 && !s.options.OnlyOrders && !s.options.Shallow {
+	if s.report.Finding == nil && coverage.PointsTried == 0 && !s.options.OnlyOrders && !s.depth.shallow {
 		return s.noFaultTried(coverage)
 	}
 	s.noteWorker()
@@ -100,7 +119,7 @@ func (s *searcher) search(clean *record.Run) error {
 }
 
 // tryPlans runs and examines plans until the search ends, and sets the report's End.
-func (s *searcher) tryPlans(plans *search.Search, clean *record.Run) (err error) {
+func (s *searcher) tryPlans(clean *record.Run) (err error) {
 	x := &examiner{searcher: s}
 	if err := x.examine(clean); err != nil {
 		return err
@@ -112,8 +131,7 @@ func (s *searcher) tryPlans(plans *search.Search, clean *record.Run) (err error)
 	defer func() { err = errors.Join(err, jobs.close()) }()
 	x.waitForJobs = jobs.wait
 	for x.canContinue() {
-		plan, ok := plans.Next()
-		if !ok {
+		if !s.plans.HasNext() {
 			s.report.End = report.Complete
 			if err := x.tryToExhaustPool(); err != nil || x.canContinue() {
 				return err
@@ -121,22 +139,24 @@ func (s *searcher) tryPlans(plans *search.Search, clean *record.Run) (err error)
 			break
 		}
 		runsLeft := s.budget.runsLeft()
-		if runsLeft <= 0 {
+		if runsLeft <= 0 || !s.depth.allowsMore(s.plans) {
 			s.report.End = report.OutOfBudget
 			return nil
 		}
-		if s.options.Shallow && s.observer.skips(plan) {
+		plan, _ := s.plans.Next()
+		if s.depth.shallow && s.observer.skips(plan) {
+			s.plans.Postpone()
 			continue
 		}
 		s.phase = phaseOf(plan)
-		run, err := jobs.execute(plan, plans.Peek(min(runsLeft-1, jobs.lookahead())))
+		run, err := jobs.execute(plan, s.plans.Peek(min(runsLeft-1, jobs.lookahead())))
 		if err != nil {
 			return err
 		}
 		if len(plan.Faults) > 0 {
 			s.report.Faults++
 		}
-		plans.Saw(run)
+		s.plans.Saw(run)
 		if err := x.examine(run); err != nil {
 			return err
 		}
@@ -306,7 +326,7 @@ const (
 func (s *searcher) lookForRareRace() error {
 	plan := record.Clean(len(s.Programs))
 	mayRace := s.oracle.Unordered() || repeatsUpdate(s.oracle.Reference(plan))
-	if s.options.Shallow || s.options.OnlyOrders || s.flakyRuns == 0 && (!mayRace || s.report.End == report.OutOfBudget) {
+	if s.depth.shallow || s.options.OnlyOrders || s.flakyRuns == 0 && (!mayRace || s.report.End == report.OutOfBudget) {
 		return nil
 	}
 	s.phase = "repeating the clean run"

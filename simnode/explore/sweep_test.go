@@ -208,10 +208,10 @@ func TestSweepChoosesItsExperiments(t *testing.T) {
 			tests: send("POST /bad/users?name=mallory", "POST /bad/quote"),
 			want:  []string{badRouteFindings[0], "wrong result: POST /bad/quote"},
 		},
-		"a read that is let in":            {tests: send("GET /bad/private"), want: []string{"failed check: GET /bad/private"}},
+		"a read that is let in":            {tests: send("GET /bad/private", "POST /lists"), want: []string{"failed check: GET /bad/private"}},
 		"an unchecked write with a result": {tests: send("POST /bad/echo"), want: []string{"lost write: POST /bad/echo"}},
 		"a session that is lost":           {tests: func(c *apiClient) { c.send("POST /rotate", c.signUp("ann")) }},
-		"a refusal in other words":         {tests: send("POST /bans")},
+		"a refusal in other words":         {tests: send("POST /bans", "POST /lists")},
 		"a write after the response":       {tests: send("POST /bad/later"), want: []string{"lost write: POST /bad/later"}},
 		"a retry that is logged":           {tests: send("POST /lists", "DELETE /bad/audited/1"), want: []string{"half done: DELETE /bad/audited/1"}},
 		"races that only show in a log": {tests: func(c *apiClient) {

@@ -1,6 +1,7 @@
 package explore_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -133,6 +134,22 @@ var apiRoutes = map[string]func(apiCall) string{
 	},
 	"POST /bad/unchecked/{anything}": func(c apiCall) string {
 		_, _ = c.pool.Exec(c.Context(), "insert into audit as "+c.PathValue("anything")+" values ($1)", "Your word: "+c.FormValue("password")+".")
+		return c.query("insert into lists default values")
+	},
+	"POST /bad/codes": func(c apiCall) string {
+		code := cmp.Or(c.FormValue("code"), rand.Text())
+		refuseIf(c.query("select what from audit where what = $1", code) != "", http.StatusConflict)
+		return c.query("insert into audit values ($1)", code)
+	},
+	"POST /locked": func(c apiCall) string {
+		c.query("insert into audit values ('failed login')")
+		panic(status(http.StatusUnauthorized))
+	},
+	"POST /search": func(c apiCall) string { return c.query("select count(*)::text from lists") },
+	"POST /long/{anything}": func(c apiCall) string {
+		for i := range 12 {
+			c.query(fmt.Sprintf("select count(*)::text as %c from bans", 'a'+i))
+		}
 		return c.query("insert into lists default values")
 	},
 	"POST /bad/tickets": func(c apiCall) string {

@@ -113,6 +113,8 @@ func (b *testbed) listSequences(sim *simnode.Sim, sequences *[]sequence) error {
 
 // serve starts the service. Runs begin with the database as that leaves it.
 func (b *testbed) serve() (sequences []sequence, err error) {
+	b.runner.AwaitsService = func() { b.showProgress(0, "waiting for the service to listen") }
+	defer func() { b.runner.AwaitsService = nil }()
 	err = b.service.Inspect(b.ctx, b.runner, served{database: b.unserved}, func(sim *simnode.Sim) error { return b.listSequences(sim, &sequences) })
 	if errors.Is(err, runner.ErrNeverListens) {
 		err = fmt.Errorf("%w. It must listen on %s; %s gives it more time", err, b.option("the port of Copy.ServiceURL", "$PORT"), b.option("Timeout", "--timeout"))

@@ -19,8 +19,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
-// trial is an experiment with what has come of it. Each pass of a sweep makes a new search for it, so
-// that no trial keeps a database in memory. One job at a time uses it.
+// trial is an experiment with what has come of it. Each pass of a sweep makes new clean runs for it and
+// continues its plans, so that no trial keeps a database in memory. One job at a time uses it.
 type trial struct {
 	experiment.Experiment
 	recording *recording
@@ -34,9 +34,13 @@ type trial struct {
 	profile  *profile.Profile
 	replay   record.Plan
 
-	// report is that of the search that has come furthest. The findings and the harmless differences are
-	// those of all searches.
-	report report.Report
+	// plans is continued by each search. It is nil before the first one, and after the last.
+	plans *search.Search
+	// lastPass is the pass of the latest search that has ended properly.
+	lastPass pass
+	// report has the coverage and the notes of all searches. hasGaps is set if one was incomplete.
+	report  report.Report
+	hasGaps bool
 	trialFindings
 	harmless []report.Harmless
 	// problems says why the trial is unusable, or what has no verdict.
@@ -111,40 +115,69 @@ func (t *trial) inheritProfiles(alone map[*experiment.Request]*trial) bool {
 	return true
 }
 
-// run makes one search. It returns only the errors that end the whole sweep.
-func (t *trial) run(job testbed, d depth, parent *budget) error {
+// needs reports whether a pass has something to try.
+func (t *trial) needs(p pass) bool {
+	switch {
+	case t.state != begun:
+		return t.isOpen()
+	case t.lastPass == p, !p.allowsMore(t.plans):
+		return false
+	default:
+		return t.plans.HasNext() || !p.shallow && t.plans.HasPostponed() || p.exhaustsPool && t.Kind == experiment.Alone
+	}
+}
+
+// run makes one search. It returns only the errors that end the whole sweep, and runner.ErrServiceStart,
+// after which another job may repeat the search.
+func (t *trial) run(job testbed, p pass, parent *budget) error {
 	defer t.secrets.Clear()
-	s := t.newSearcher(&job, d, parent)
+	s := t.newSearcher(&job, p, parent)
 	err := t.search(s)
 	t.harmless = append(t.harmless, s.report.Harmless...)
 	t.findings = append(t.findings, s.report.Findings...)
-	if s.report.PointsTried+s.report.Orders >= t.report.PointsTried+t.report.Orders && s.report.End != "" {
-		t.report = s.report
+	t.report.Faults += s.report.Faults
+	t.report.Notes = append(t.report.Notes, s.report.Notes...)
+	if s.report.End != "" {
+		t.report.Points, t.report.PointsTried, t.report.Orders = s.report.Points, s.report.PointsTried, s.report.Orders
 	}
+	t.hasGaps = t.hasGaps || s.report.End == report.Incomplete
+	t.plans = nil
 	switch abort := (*runner.Abort)(nil); {
 	case s.ctx.Err() != nil:
 		return context.Cause(s.ctx)
 	case errors.As(err, &abort):
 		return errors.New(t.recording.hide(abort.Error()))
+	case errors.Is(err, runner.ErrServiceStart) && s.report.End == "":
+		t.state = untried
+		return err
 	case errors.Is(err, errNoCommonImage):
 		t.state = unneeded
 	case errors.Is(err, errNotRepeatable) && t.state != needsNewProcess:
 		t.state = needsNewProcess
 	case err != nil && s.report.End == "":
-		t.state, t.problems = unusable, []string{t.describe(err)}
+		t.giveUp(err)
 	default:
-		if s.report.End != report.OutOfBudget { // a shorter search may not have reached them
-			t.problems = nil
-		}
-		t.state = finished
-		if s.report.End == report.OutOfBudget || d.shallow && t.Kind == experiment.Again || !d.exhaustsPool && t.Kind == experiment.Alone {
-			t.state = begun
+		t.state, t.lastPass = finished, p
+		if s.plans != nil && t.isUnfinished(s, p) {
+			t.state, t.plans = begun, s.plans
 		}
 		if err != nil && !errors.Is(err, errBudgetTooSmall) {
-			t.problems = []string{t.describe(err)}
+			t.problems = appendNew(t.problems, t.describe(err))
 		}
 	}
 	return nil
+}
+
+// isUnfinished reports whether a later pass can continue a search.
+func (t *trial) isUnfinished(s *searcher, p pass) bool {
+	if s.plans.HasNext() {
+		return s.report.End != report.Incomplete // else it has stopped early
+	}
+	return s.report.End == report.OutOfBudget || s.plans.HasPostponed() || t.Kind == experiment.Alone && !p.exhaustsPool
+}
+
+func (t *trial) giveUp(err error) {
+	t.state, t.problems = unusable, appendNew(t.problems, t.describe(err))
 }
 
 // maxProblemRunes limits the reason why a request isn't explored, which may quote a page.
@@ -156,12 +189,13 @@ func (t *trial) describe(err error) string {
 }
 
 // newSearcher prepares a job's testbed for the trial's requests.
-func (t *trial) newSearcher(job *testbed, d depth, parent *budget) *searcher {
+func (t *trial) newSearcher(job *testbed, p pass, parent *budget) *searcher {
 	job.Retry, job.Jobs, job.KeepGoing, job.Progress, job.profile = t.Kind == experiment.Again, 1, true, nil, t.profile
 	t.profile.NeverReconnects = t.damage.neverReconnects.Load()
 	job.service.Switch(t.profile, job.Retry)
-	s := newSearcher(job, newBudget(Budget{Runs: d.runs}, parent), t, search.Options{Lag: job.Lag, NoLagAlone: true, Shallow: d.shallow, OnlyOrders: t.Kind.Copies() > 1})
-	s.skipsLeakTest, s.keepsProcess = !d.exhaustsPool || t.Kind != experiment.Alone, t.state != needsNewProcess
+	s := newSearcher(job, newBudget(Budget{}, parent), t, search.Options{Lag: job.Lag, NoLagAlone: true, OnlyOrders: t.Kind.Copies() > 1})
+	s.plans, s.depth = t.plans, p.depth
+	s.skipsLeakTest, s.keepsProcess = !p.exhaustsPool || t.Kind != experiment.Alone, t.state != needsNewProcess
 	return s
 }
 
@@ -180,8 +214,6 @@ func (t *trial) search(s *searcher) error {
 	for i, q := range sequences {
 		sequences[i].next = image.NextValue(q.Name, q.Increment)
 	}
-	s.runs = 0
-	s.budget.restart()
 	return s.exploreService(sequences, t.replay)
 }
 
@@ -264,9 +296,10 @@ func (t *trial) annotate(run *record.Run) {
 	}
 }
 
-// hasVerdict reports whether a trial has a finding, or has judged all the faults that it has tried.
+// hasVerdict reports whether a trial has a finding, or has judged all the faults that it has tried on a
+// request that writes.
 func (t *trial) hasVerdict() bool {
-	return len(t.findings) > 0 || t.Kind == experiment.Alone && t.report.PointsTried > 0 && len(t.problems) == 0
+	return len(t.findings) > 0 || t.Kind == experiment.Alone && t.requests[0].HasWritten() && t.report.PointsTried > 0 && len(t.problems) == 0
 }
 
 // orders counts the orders that a trial has tried.

@@ -20,6 +20,8 @@ type Report struct {
 	Routes         []Route `json:"routes,omitempty"`
 	Client         string  `json:"client,omitempty"`
 	ShallowSeconds float64 `json:"shallow_seconds,omitempty"`
+	// ClientOutput is the end of the client's output if it has failed, with secrets hidden.
+	ClientOutput string `json:"client_output,omitempty"`
 	// Points counts the failure points that the search knows, and PointsTried those that it has tried.
 	Points      int `json:"points"`
 	PointsTried int `json:"points_tried"`

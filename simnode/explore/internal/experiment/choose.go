@@ -50,6 +50,10 @@ func (r *Request) Skipped() string {
 	return r.Unusable
 }
 
+// HasWritten reports whether the request has done its work. The record of a refusal, such as a failed
+// login, isn't that.
+func (r *Request) HasWritten() bool { return r.Footprint.Effects > 0 && !r.Response.Refuses() }
+
 // isCandidate reports whether the request has written, or may have been refused after reading. A form is
 // often refused with a page or a redirect, so any method that isn't safe counts.
 func (r *Request) isCandidate() bool {
@@ -85,11 +89,20 @@ func Classify(exchanges []*traffic.Exchange) (requests []*Request) {
 		if !r.isCandidate() {
 			continue
 		}
-		shape := fmt.Sprint(r.Route, r.Response.Status, r.Footprint.Statements, r.Footprint.Effects > 0)
+		shape := fmt.Sprint(r.Route, r.Response.Status, r.Response.Refuses(), r.Footprint.Statements, r.Footprint.Effects > 0)
 		r.First = cmp.Or(firsts[shape], r)
 		firsts[shape] = r.First
 	}
 	return requests
+}
+
+// ByRoute groups requests by their Route.
+func ByRoute(requests []*Request) map[string][]*Request {
+	routes := map[string][]*Request{}
+	for _, r := range requests {
+		routes[r.Route] = append(routes[r.Route], r)
+	}
+	return routes
 }
 
 // Choose returns the experiments for some requests, by Kind. retries says that clients repeat any failed
@@ -106,15 +119,17 @@ func Choose(requests []*Request, retries bool) (experiments []Experiment) {
 			}
 		}
 	}
-	return slices.Concat(experiments, lastOfSeries(requests), pairs(requests))
+	variants := otherInputs(requests)
+	return slices.Concat(experiments, variants, lastOfSeries(requests, variants), pairs(requests))
 }
 
 // lastOfSeries returns Twice for the last request of each shape whose requests build on each other. That
-// one is nearest to a limit, such as a quota.
-func lastOfSeries(requests []*Request) (experiments []Experiment) {
+// one is nearest to a limit, such as a quota. It leaves out the requests that are raced already.
+func lastOfSeries(requests []*Request, raced []Experiment) (experiments []Experiment) {
 	seen := map[*Request]bool{nil: true}
 	for _, r := range slices.Backward(requests) {
-		if !seen[r.First] && r.First != r && r.First.affects(r) {
+		isOfRequest := func(x Experiment) bool { return x.Instances[0][0] == r }
+		if !seen[r.First] && r.First != r && r.First.affects(r) && !slices.ContainsFunc(raced, isOfRequest) {
 			experiments = append(experiments, Experiment{Kind: Twice, Instances: [][]*Request{{r}}, Minor: true})
 		}
 		seen[r.First] = true

@@ -32,6 +32,8 @@ type candidate struct {
 	reversal reversal
 	// extend is set if further faults and orders are tried on top of its run.
 	extend bool
+	// essential is set if a shallow search tries it.
+	essential bool
 }
 
 // compare orders candidates by their cost, then by their priority, and puts those without an order first.

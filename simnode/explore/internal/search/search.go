@@ -19,8 +19,6 @@ type Options struct {
 	Worker bool
 	// NoLagAlone leaves a lagging node out altogether, unless Lag is set.
 	NoLagAlone bool
-	// Shallow tries only the few single faults that show most bugs. The others still count as points.
-	Shallow bool
 	// OnlyOrders tries no fault.
 	OnlyOrders bool
 }
@@ -29,6 +27,8 @@ type Options struct {
 type Coverage struct {
 	// Points counts the known single faults, and PointsTried those that have reached their statement.
 	Points, PointsTried int
+	// Plans counts the plans that have run, apart from the clean one.
+	Plans int
 	// Orders counts the different orders that have run without a fault.
 	Orders int
 	// Unreached counts the faults that were given up, because their statement didn't come again.
@@ -48,6 +48,9 @@ type Search struct {
 	queue    queue
 	current  *candidate // the last result of Next
 	coverage Coverage
+	// shallow is set by SetShallow, and postponed has the candidates that wait for its end.
+	shallow   bool
+	postponed []*candidate
 
 	planned   map[record.Fault]bool
 	firstAt   map[site][]record.Point // the first point of each copy at a site, in the order of discovery
@@ -64,6 +67,36 @@ func New(clean *record.Run, options Options) *Search {
 	s.Saw(clean)
 	return s
 }
+
+// SetShallow limits the search to the orders without a fault, and to the few single faults that show most
+// bugs. The other plans wait until the limit is lifted, and still count as points.
+func (s *Search) SetShallow(shallow bool) {
+	waiting := slices.Concat(s.queue.lists[0], s.queue.lists[1], s.postponed)
+	s.shallow, s.queue.lists, s.postponed = shallow, [2][]*candidate{}, nil
+	for _, c := range waiting {
+		s.push(c)
+	}
+}
+
+// Postpone takes the last plan of Next back, instead of Saw. A shallow search doesn't return it again.
+func (s *Search) Postpone() {
+	s.current.essential = false
+	s.push(s.current)
+}
+
+func (s *Search) push(c *candidate) {
+	if s.shallow && !c.essential {
+		s.postponed = append(s.postponed, c)
+		return
+	}
+	s.queue.push(c)
+}
+
+// HasNext reports whether Next would return a plan.
+func (s *Search) HasNext() bool { return s.Peek(1) != nil }
+
+// HasPostponed reports whether plans wait for the end of SetShallow.
+func (s *Search) HasPostponed() bool { return len(s.postponed) > 0 }
 
 // Next returns the next plan that may end in a new way. Plans with and without faults alternate. ok is
 // false when none is left. The plan's run must be given to Saw before Next is called again.
@@ -113,6 +146,9 @@ func (s *Search) Saw(run *record.Run) {
 
 // cover counts the run of a candidate. It reports false if the run has missed the fault that it was made for.
 func (s *Search) cover(c *candidate, run *record.Run) bool {
+	if c.origin != cleanRun {
+		s.coverage.Plans++
+	}
 	s.coverage.Parallel = s.coverage.Parallel || run.Parallel && len(c.plan.Faults) == 0
 	switch missed := len(run.Struck()) < len(c.plan.Faults); {
 	case c.origin == reversedRace:
@@ -121,7 +157,7 @@ func (s *Search) cover(c *candidate, run *record.Run) bool {
 		}
 	case missed && c.origin == singleFault && c.priority != secondAttempt:
 		c.priority = secondAttempt
-		s.queue.push(c)
+		s.push(c)
 		return false
 	case missed:
 		s.coverage.Unreached++
@@ -167,12 +203,9 @@ func (s *Search) addSingles(run *record.Run, only func(*record.Statement) bool, 
 				continue
 			}
 			s.planned[f] = true
-			if s.options.Shallow && !t.isEssential(f) {
-				continue
-			}
-			s.queue.push(&candidate{
-				plan: plan.With(f), origin: singleFault, cost: cost, priority: t.priority(f) + penalty,
-				extend: extend && !s.options.Shallow && s.combines(t.Statement, f.Kind) && f.Kind != record.CutWithin && f.Ending != record.Kill,
+			s.push(&candidate{
+				plan: plan.With(f), origin: singleFault, cost: cost, priority: t.priority(f) + penalty, essential: t.isEssential(f),
+				extend: extend && s.combines(t.Statement, f.Kind) && f.Kind != record.CutWithin && f.Ending != record.Kill,
 			})
 		}
 	}
@@ -201,7 +234,7 @@ func (s *Search) addPairs(run *record.Run, first *record.Statement) {
 		st := &run.Statements[i]
 		for _, kind := range kindsOf(st, run.DSQL) {
 			if after && st.At.Copy == first.At.Copy && s.combines(st, kind) {
-				s.queue.push(&candidate{plan: run.Plan.With(record.Fault{Kind: kind, At: st.At}), origin: secondFault, cost: 2 + switches})
+				s.push(&candidate{plan: run.Plan.With(record.Fault{Kind: kind, At: st.At}), origin: secondFault, cost: 2 + switches})
 			}
 		}
 		after = after || st == first
@@ -224,7 +257,7 @@ func (s *Search) addOrders(run *record.Run) {
 		plan := record.Plan{Serial: run.Plan.Serial, Faults: run.Plan.Faults}
 		var switches int
 		plan.Order, switches = t.lead(r)
-		s.queue.push(&candidate{plan: plan, origin: reversedRace, cost: len(plan.Faults) + switches, reversal: r, extend: true})
+		s.push(&candidate{plan: plan, origin: reversedRace, cost: len(plan.Faults) + switches, reversal: r, extend: true, essential: len(plan.Faults) == 0})
 	}
 }
 

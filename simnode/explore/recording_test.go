@@ -1,0 +1,62 @@
+package explore_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode/explore"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+func TestNoVerdictUnlessARequestHasWritten(t *testing.T) {
+	for name, test := range map[string]struct {
+		tests func(*apiClient)
+		want  []string
+	}{
+		"the login is refused": {
+			tests: func(c *apiClient) {
+				c.send("POST /credit?password="+apiPassword, "nobody")
+				c.err = errors.New("exit status 1\nlogging in with " + apiPassword + "\nFAIL: want 200, got 401")
+			},
+			want: []string{"no recorded request has written", "POST /credit: it was only refused, with status 401", "logging in with (hidden)\n", "FAIL: want 200, got 401"},
+		},
+		"the refusal is logged":    {tests: send("POST /locked"), want: []string{"no recorded request has written", "POST /locked: it was only refused"}},
+		"the fixtures are missing": {tests: send("POST /search", "DELETE /lists/1"), want: []string{"rolled back", "docs/guides/in-process-tests.md"}},
+		"the tests run in process": {tests: send(), want: []string{"the client has sent no request", "docs/guides/in-process-tests.md"}},
+		"only a refusal can be replayed": {
+			tests: func(c *apiClient) {
+				c.send("POST /memory/lists", c.send("POST /memory/login", ""))
+				c.send("DELETE /lists/7", "")
+			},
+			want: []string{"no request that writes could be explored", "HTTP 401 instead of HTTP 200"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cfg := apiConfig(test.tests)
+			cfg.Budget.Runs = 30
+			_, err := explore.Run(t.Context(), cfg)
+			for _, want := range test.want {
+				require.ErrorContains(t, err, want)
+			}
+		})
+	}
+}
+
+func TestReportNamesTheRoutesThatHaveNotWritten(t *testing.T) {
+	t.Parallel()
+	cfg := apiConfig(func(c *apiClient) {
+		send("POST /lists", "POST /credit", "DELETE /lists/7", "DELETE /lists/1", "POST /search")(c)
+		c.err = errors.New("exit status 1\nFAIL: want 200, got 401")
+	})
+	cfg.Budget.Runs = 90
+	r, _ := sweep(t, cfg)
+	require.NotEqual(t, report.Complete, r.End)
+	require.Equal(t, []string{"it was only refused, with status 401"}, routeOf(t, r, "POST /credit").NotExplored)
+	require.Empty(t, routeOf(t, r, "DELETE /lists/{id}").NotExplored)
+	require.Contains(t, fmt.Sprint(r.Notes), "so they weren't raced: POST /search.")
+	require.Contains(t, r.ClientOutput, "FAIL: want 200, got 401")
+}

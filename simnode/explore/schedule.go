@@ -1,0 +1,261 @@
+package explore
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
+	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
+)
+
+// pass says how far the searches of a sweep go. Each continues the trial's earlier searches.
+type pass struct {
+	name string
+	depth
+	// exhaustsPool adds the repeated faults, which take about two thirds of a complete search.
+	exhaustsPool bool
+}
+
+var (
+	// firstRound has room for the faults at two commits, or for the simplest orders.
+	firstRound = pass{name: "the first round", depth: depth{shallow: true, maxPlans: 6}}
+	// shallowPass has room for the faults of about 30 statements, or for the orders with one switch.
+	shallowPass = pass{name: "the shallow pass", depth: depth{shallow: true, maxPlans: 55}}
+	deepPass    = pass{name: "the deep pass", depth: depth{maxPlans: 400}}
+	lastPass    = pass{name: "the last pass", exhaustsPool: true}
+)
+
+// The default budget of a sweep after its first round. The shallow pass of a large API may take minutes.
+const defaultShallowTime, defaultDeepTime = 10 * time.Minute, time.Minute
+
+// The default budget of a repeatable sweep after its first round. What a trial gets depends only on the
+// recording, so that neither timing nor another trial changes it.
+const (
+	// repeatableTrials take about defaultShallowTime at 20 runs a second.
+	repeatableTrials = 500
+	// repeatableMinorTrials and repeatableDeepPlans each take about defaultDeepTime. The trials share those
+	// plans equally.
+	repeatableMinorTrials, repeatableDeepPlans = 60, 2000
+	// minDeepPlans is the share below which the clean runs would cost more than the plans.
+	minDeepPlans = 20
+	// minPlansForLeakTest is the share of a sweep that is small enough for the last pass.
+	minPlansForLeakTest = 200
+)
+
+// schedule shares the budget of a sweep among its trials, in passes of growing depth. Each job makes one
+// search at a time, on a process of its own.
+type schedule struct {
+	environment
+	jobs   []*testbed
+	trials []*trial
+	// alone has the trial of each request that is explored under faults.
+	alone  map[*experiment.Request]*trial
+	budget *budget
+	// startErr says why a job was dropped, or is nil.
+	startErr error
+}
+
+func newSchedule(env environment, jobs []*testbed, trials []*trial, spent *budget) *schedule {
+	s := &schedule{environment: env, jobs: jobs, trials: trials, alone: map[*experiment.Request]*trial{}, budget: spent}
+	for _, t := range trials {
+		if t.Kind == experiment.Alone {
+			s.alone[t.requests[0]] = t
+		}
+	}
+	return s
+}
+
+// isRepeatable reports whether the default budget applies, and counts plans instead of time.
+func (s *schedule) isRepeatable() bool {
+	return s.Budget == Budget{} && (s.Repeatable || s.Baseline != nil)
+}
+
+// allowTime gives the following passes some time, if the default budget applies and counts time.
+func (s *schedule) allowTime(d time.Duration) {
+	if s.Budget == (Budget{}) && !s.isRepeatable() {
+		s.budget.limit.Time = time.Since(s.budget.began) + d
+	}
+}
+
+// makeShallowPasses makes the first round, and then the shallow pass over the trials that aren't minor.
+func (s *schedule) makeShallowPasses() error {
+	if err := s.makePass(firstRound, s.tasksOfFirstRound()); err != nil {
+		return err
+	}
+	s.allowTime(defaultShallowTime)
+	return s.makePass(shallowPass, s.tasks(repeatableTrials, func(t *trial) bool { return !t.Minor && t.needs(shallowPass) }))
+}
+
+// makeDeepPasses makes the shallow pass over the minor trials, and then tries all other plans.
+func (s *schedule) makeDeepPasses() error {
+	s.allowTime(defaultDeepTime)
+	if err := s.makePass(shallowPass, s.tasks(repeatableMinorTrials, func(t *trial) bool { return t.Minor })); err != nil {
+		return err
+	}
+	passes := []pass{deepPass, lastPass}
+	if s.isRepeatable() {
+		passes = repeatableDeepPasses(len(s.trials))
+	}
+	for _, p := range passes {
+		if err := s.makePass(p, s.tasks(len(s.trials), (*trial).isOpen)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// repeatableDeepPasses returns the passes that give each of some trials its share of repeatableDeepPlans.
+func repeatableDeepPasses(trials int) []pass {
+	p, share := deepPass, repeatableDeepPlans/max(trials, 1)
+	if share < minDeepPlans {
+		return nil
+	}
+	p.maxPlans, p.exhaustsPool = share, share >= minPlansForLeakTest
+	return []pass{p}
+}
+
+// task has trials that one job makes in order.
+type task []*trial
+
+// tasksOfFirstRound returns a task for each request: its faults, and then its races with itself. One request
+// of each route comes first, and those that write come before the others.
+func (s *schedule) tasksOfFirstRound() (tasks []task) {
+	indexes := map[*experiment.Request]int{}
+	for _, t := range s.trials {
+		switch first := t.requests[0].First; {
+		case t.Kind == experiment.Alone:
+			indexes[first], tasks = len(tasks), append(tasks, task{t})
+		case t.Kind == experiment.Twice && !t.Minor:
+			tasks[indexes[first]] = append(tasks[indexes[first]], t)
+		}
+	}
+	var writing, other []task
+	for _, t := range tasks {
+		if t[0].requests[0].HasWritten() {
+			writing = append(writing, t)
+		} else {
+			other = append(other, t)
+		}
+	}
+	return inTurns(append(writing, other...), func(t task) string { return t[0].requests[0].Route })
+}
+
+// tasks returns a task for each selected trial. The kinds of experiments take turns, so that each gets a part
+// of any budget. A repeatable sweep takes at most limit.
+func (s *schedule) tasks(limit int, selects func(*trial) bool) (tasks []task) {
+	for _, t := range s.trials {
+		if selects(t) {
+			tasks = append(tasks, task{t})
+		}
+	}
+	tasks = inTurns(tasks, func(t task) string { return t[0].Kind.String() })
+	if s.isRepeatable() {
+		return tasks[:min(len(tasks), limit)]
+	}
+	return tasks
+}
+
+// inTurns returns the first task of each group, then the second of each, and so on.
+func inTurns(tasks []task, group func(task) string) []task {
+	var turns [][]task
+	counts := map[string]int{}
+	for _, t := range tasks {
+		turn := counts[group(t)]
+		if counts[group(t)]++; turn == len(turns) {
+			turns = append(turns, nil)
+		}
+		turns[turn] = append(turns[turn], t)
+	}
+	return slices.Concat(turns...)
+}
+
+// makePass makes the searches of some tasks, until the budget ends. A trial that needs a new process, or whose
+// job was dropped, waits for the next stage. So the slow restarts come last.
+func (s *schedule) makePass(p pass, tasks []task) error {
+	for s.budget.runsLeft() > 0 {
+		var ready []task
+		for _, t := range tasks {
+			t = slices.DeleteFunc(slices.Clone(t), func(t *trial) bool { return !t.needs(p) })
+			if len(t) > 0 && t[0].inheritProfiles(s.alone) {
+				ready = append(ready, t)
+			}
+		}
+		if ready == nil {
+			return nil
+		}
+		if err := s.makeStage(p, ready); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// progressInterval is how often a sweep calls Config.Progress.
+const progressInterval = 100 * time.Millisecond
+
+// makeStage gives some tasks to the jobs, and drops the jobs whose service doesn't start, except for one.
+func (s *schedule) makeStage(p pass, tasks []task) error {
+	type ending struct {
+		job *testbed
+		err error
+	}
+	var started atomic.Int64
+	var first error
+	ended, isOnlyJob := make(chan ending, len(s.jobs)), len(s.jobs) == 1
+	for _, job := range s.jobs {
+		go func() { // ends after the last task; the loop below waits for it
+			var err error
+			for err == nil && s.budget.runsLeft() > 0 {
+				i := int(started.Add(1)) - 1
+				if i >= len(tasks) {
+					break
+				}
+				err = s.makeTask(job, p, tasks[i], isOnlyJob)
+			}
+			ended <- ending{job, err}
+		}()
+	}
+	for running := len(s.jobs); running > 0; {
+		select {
+		case e := <-ended:
+			running--
+			if errors.Is(e.err, runner.ErrServiceStart) {
+				s.drop(e.job, e.err)
+			} else if e.err != nil { // the other jobs take no further task
+				first = cmp.Or(first, e.err)
+				started.Store(int64(len(tasks)))
+			}
+		case <-time.After(progressInterval):
+			if n := min(int(started.Load()), len(tasks)); n > 0 {
+				t := tasks[n-1][0]
+				s.showProgress(int(s.budget.runs.Load()), fmt.Sprintf("%s, %d of %d: %s", p.name, n, len(tasks), t.recording.hide(t.Instances[0][0].Route)))
+			}
+		}
+	}
+	return first
+}
+
+func (s *schedule) makeTask(job *testbed, p pass, trials task, isOnlyJob bool) error {
+	for i, t := range trials {
+		if i > 0 && (s.budget.runsLeft() <= 0 || !t.inheritProfiles(s.alone)) {
+			continue
+		}
+		if err := t.run(*job, p, s.budget); errors.Is(err, runner.ErrServiceStart) && isOnlyJob {
+			t.giveUp(err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// drop removes a job, unless it is the last one. With a PID file, any job may be the one that fails.
+func (s *schedule) drop(job *testbed, err error) {
+	if len(s.jobs) > 1 {
+		s.jobs, s.startErr = slices.DeleteFunc(slices.Clone(s.jobs), func(other *testbed) bool { return other == job }), err
+	}
+}

@@ -1,0 +1,93 @@
+package explore_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/simnode/explore"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+func TestEachRequestGetsARaceBeforeAnyGetsAllItsFaults(t *testing.T) {
+	t.Parallel()
+	cfg := apiConfig(send("POST /long/a", "POST /long/b", "POST /long/c"))
+	cfg.Budget.Runs = 57
+	r, _ := sweep(t, cfg)
+	require.Equal(t, report.OutOfBudget, r.End)
+	for _, route := range r.Routes {
+		require.Positive(t, route.Orders, r.String())
+		require.Positive(t, route.PointsTried, r.String())
+		require.Less(t, route.PointsTried, 12, r.String())
+	}
+}
+
+func TestARouteThatTheBudgetDoesNotReachHasAReason(t *testing.T) {
+	t.Parallel()
+	cfg := apiConfig(send("GET /bad/private", "POST /long/a", "POST /long/b"))
+	cfg.Budget.Runs = 9
+	r, _ := sweep(t, cfg)
+	require.Empty(t, routeOf(t, r, "POST /long/a").NotExplored, "the requests that write come first")
+	require.Equal(t, []string{"the budget ran out before its first fault"}, routeOf(t, r, "POST /long/b").NotExplored)
+}
+
+func TestALaterPassRepeatsNoFault(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	cfg := apiConfig(send("POST /long/a"))
+	cfg.Budget.Runs = 90
+	r, _ := sweep(t, cfg)
+	require.Greater(t, r.PointsTried, 14, "the deep pass has begun")
+	require.Equal(t, r.PointsTried, r.Faults)
+}
+
+func TestRepeatableSweepsTryTheSame(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	var tried []string
+	for _, jobs := range []int{1, 3} {
+		cfg := apiConfig(func(c *apiClient) {
+			for name := 'a'; name < 'm'; name++ {
+				c.send(fmt.Sprintf("POST /long/%c", name), "")
+			}
+		})
+		cfg.Repeatable, cfg.Jobs = true, jobs
+		r, _ := sweep(t, cfg)
+		require.Equal(t, report.OutOfBudget, r.End)
+		tried = append(tried, fmt.Sprint(r.Routes))
+	}
+	require.Equal(t, tried[0], tried[1])
+}
+
+func TestSweepGoesOnIfASecondServiceCannotStart(t *testing.T) {
+	t.Parallel()
+	var running atomic.Bool
+	cfg := apiConfig(send("POST /bad/tickets", "POST /lists", "POST /long/a"))
+	cfg.Budget.Runs, cfg.Jobs, cfg.Service = 80, 2, func(ctx context.Context, c explore.Copy) error {
+		if running.Swap(true) {
+			return errors.New("a server is already running")
+		}
+		defer running.Store(false)
+		return serveAPI(ctx, c)
+	}
+	r, findings := sweep(t, cfg)
+	require.Equal(t, []string{"no serial order: POST /bad/tickets"}, findings, r.String())
+	require.Contains(t, fmt.Sprint(r.Notes), "a server is already running")
+	for _, route := range r.Routes {
+		require.Empty(t, route.NotExplored)
+		require.Positive(t, route.Orders)
+	}
+}
+
+func TestRequestsWithTheSameStatementsAndOtherInputAreBothRaced(t *testing.T) {
+	t.Parallel()
+	cfg := apiConfig(send("POST /bad/codes", "POST /bad/codes?code=spring", "POST /bad/codes"))
+	cfg.Budget.Runs = 40
+	r, findings := sweep(t, cfg)
+	require.Equal(t, []string{"duplicate: POST /bad/codes"}, findings, r.String())
+}
