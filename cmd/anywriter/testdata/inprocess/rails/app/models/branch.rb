@@ -1,0 +1,2 @@
+class Branch < ActiveRecord::Base
+end
