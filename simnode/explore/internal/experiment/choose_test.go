@@ -65,7 +65,7 @@ func TestChoose(t *testing.T) {
 }
 
 func TestATokenFindsItsRequestsInAnotherRecording(t *testing.T) {
-	const token = "e1-pair-497500aan1-497500aan2.v1.a2b1"
+	const token = "e2-pair-497500aan1-497500aan2.v1.a2b1"
 	first := Classify([]*traffic.Exchange{exchange("PUT /a/1", 200, "", "t1"), exchange("PUT /a/2", 200, "", "t2")})
 	require.Equal(t, token, Token(Pair, first, "v1.a2b1"))
 	replay, err := ParseToken(token)
@@ -78,7 +78,7 @@ func TestATokenFindsItsRequestsInAnotherRecording(t *testing.T) {
 	_, err = replay.Find(later[:2])
 	require.ErrorContains(t, err, "wasn't recorded")
 
-	for _, invalid := range []string{"", "v1.a2b1", "e1-pair-00000000n1.v1.a2b1", "e1-alone-00000000n1.v1.a2b1", "e2-twice-00000000n1.v1.a2b1"} {
+	for _, invalid := range []string{"", "v1.a2b1", "e1-pair-00000000n1.v1.a2b1", "e1-alone-00000000n1.v1.a2b1", "e3-twice-00000000n1.v1.a2b1"} {
 		_, err := ParseToken(invalid)
 		require.Error(t, err, invalid)
 	}
