@@ -9,12 +9,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/anywriter/anywriter/internal/migrationwatch"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
+	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 )
 
 // MaxCopies is how many programs may run at once. Nearly every race needs only two.
@@ -265,19 +267,29 @@ func (c Config) errorPattern() *regexp.Regexp {
 	return pattern
 }
 
-// failingOnErrorResults returns programs that fail if their result matches ErrorPattern.
+// failingOnErrorResults returns programs that fail if their result matches ErrorPattern. A request also
+// fails by an error of GraphQL or JSON-RPC, unless its first run, the clean one, has had the same.
 func (c Config) failingOnErrorResults() []Program {
 	programs, pattern := slices.Clone(c.Programs), c.errorPattern()
 	for i, program := range programs {
-		if program == nil || pattern == nil {
+		if program == nil || pattern == nil && c.Service == nil {
 			continue
 		}
+		var expected atomic.Pointer[string]
 		programs[i] = func(ctx context.Context, own Copy) (string, error) {
 			result, err := program(ctx, own)
-			if err == nil && pattern.MatchString(result) {
+			if err != nil {
+				return result, err
+			}
+			if pattern != nil && pattern.MatchString(result) {
 				return "", fmt.Errorf("the result matches %s: %s", c.option("ErrorPattern", "--error-pattern"), strings.TrimSpace(result))
 			}
-			return result, err
+			reported := traffic.ErrorIn(result[max(strings.IndexAny(result, "{["), 0):]).Text // a status may come first
+			expected.CompareAndSwap(nil, &reported)
+			if c.Service != nil && reported != "" && !traffic.Resembles(reported, *expected.Load()) {
+				return "", errors.New(strings.TrimSpace(result))
+			}
+			return result, nil
 		}
 	}
 	return programs

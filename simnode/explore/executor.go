@@ -21,7 +21,17 @@ func (e *executor) execute(plan record.Plan) (*record.Run, error) {
 	return e.executeOn(e.database, plan)
 }
 
-func (e *executor) executeOn(d database, plan record.Plan) (*record.Run, error) {
+// executeOn repeats a plan until the observer accepts its run.
+func (e *executor) executeOn(d database, plan record.Plan) (run *record.Run, err error) {
+	for repeat := true; repeat && err == nil; {
+		if run, err = e.executeOnce(d, plan); err == nil {
+			repeat, err = e.observer.review(e, run)
+		}
+	}
+	return run, err
+}
+
+func (e *executor) executeOnce(d database, plan record.Plan) (*record.Run, error) {
 	run, err := e.runner.Run(e.ctx, d, plan)
 	if e.ctx.Err() != nil { // whatever the run shows comes from that
 		return nil, context.Cause(e.ctx)

@@ -11,6 +11,8 @@ import (
 type observer interface {
 	// annotate completes a run before anything else sees it.
 	annotate(*record.Run)
+	// review may make further runs to understand one. It reports whether that has to be repeated.
+	review(*executor, *record.Run) (repeat bool, err error)
 	// checkStatus and checkResult return an error if a clean run isn't the expected one. checkResult is
 	// called once the masks know what varies.
 	checkStatus(clean *record.Run) error
@@ -28,10 +30,11 @@ type observer interface {
 // noObserver is the observer of a search outside a sweep.
 type noObserver struct{}
 
-func (noObserver) annotate(*record.Run)                       {}
-func (noObserver) checkStatus(*record.Run) error              { return nil }
-func (noObserver) checkResult(*mask.Masks, *record.Run) error { return nil }
-func (noObserver) skips(record.Plan) bool                     { return false }
-func (noObserver) ignores(*record.Run, oracle.Verdict) bool   { return false }
-func (noObserver) noteAnomaly(string, *record.Run)            {}
-func (noObserver) noteFinding(*report.Finding, *record.Run)   {}
+func (noObserver) annotate(*record.Run)                        {}
+func (noObserver) review(*executor, *record.Run) (bool, error) { return false, nil }
+func (noObserver) checkStatus(*record.Run) error               { return nil }
+func (noObserver) checkResult(*mask.Masks, *record.Run) error  { return nil }
+func (noObserver) skips(record.Plan) bool                      { return false }
+func (noObserver) ignores(*record.Run, oracle.Verdict) bool    { return false }
+func (noObserver) noteAnomaly(string, *record.Run)             {}
+func (noObserver) noteFinding(*report.Finding, *record.Run)    {}

@@ -12,6 +12,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/recorder"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
+	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 )
 
 // recording is what one run of an API's client has shown. It is immutable.
@@ -74,6 +75,7 @@ func (b *testbed) record() (_ *recording, err error) {
 	if abort := (*runner.Abort)(nil); errors.As(clientErr, &abort) {
 		return nil, abort
 	}
+	traffic.MarkErrors(recorded.Exchanges, b.errorPattern())
 	rec.take(recorded)
 	rec.noteClient(recorded, clientErr)
 	if err := b.checkRecording(rec); err != nil {

@@ -2,39 +2,63 @@ package explore
 
 import (
 	"cmp"
-	"context"
-	"errors"
-	"fmt"
-	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
-	"github.com/anywriter/anywriter/simnode/explore/internal/recorder"
-	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
+	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
-// sender returns the program that sends a request. A 4xx is its result if it has got the same one in the
-// recording. Any other 4xx tells the client that the work wasn't done, as an error does.
-func (t *trial) sender(r *experiment.Request) Program {
-	return func(ctx context.Context, c Copy) (string, error) {
-		response, err := recorder.Send(ctx, c.ServiceURL, &r.Request)
+// senders has a trial's sender for each of its two requests, which may be the same. They last from pass to pass.
+type senders struct {
+	byCopy [2]*sender
+	// image is the state of the database that they have learned in.
+	image imageChoice
+}
+
+// programs returns those that send the trial's requests. pattern may be nil.
+func (t *trial) programs(pattern *regexp.Regexp) []Program {
+	first, last, old := t.requests[0], t.requests[len(t.requests)-1], t.senders.byCopy
+	if old[0] == nil || old[0].request != first || old[1].request != last || t.senders.image != t.image {
+		one := &sender{request: first, pattern: pattern, sawSecrets: t.addSecrets}
+		t.senders = senders{byCopy: [2]*sender{one, one}, image: t.image}
+		if last != first {
+			t.senders.byCopy[1] = &sender{request: last, pattern: pattern, sawSecrets: t.addSecrets}
+		}
+	}
+	return []Program{t.senders.byCopy[0].send, t.senders.byCopy[1].send}[:t.Kind.Copies()]
+}
+
+// review reports whether a response of a run has turned out to be a failure, so that the run must be repeated.
+func (t *trial) review(e *executor, run *record.Run) (repeat bool, err error) {
+	for _, st := range run.Struck() { // after a fault, only a status tells a refusal from an error
+		c := &run.Copies[st.At.Copy-1]
+		c.Refused = c.Refused && strings.HasPrefix(c.Error, "HTTP 4")
+	}
+	for i := range min(len(run.Copies), t.Kind.Copies()) {
+		isFailure, err := t.senders.byCopy[i].learn(e, run, i+1)
 		if err != nil {
-			return "", err
+			return false, err
 		}
-		for _, s := range response.Secrets() {
-			t.secrets.Store(s, true)
-		}
-		switch {
-		case response.Status == r.Response.Status:
-		case response.Fails(), response.Status == http.StatusTooManyRequests:
-			return "", errors.New(response.String())
-		case response.Refuses():
-			return "", &runner.Refusal{Response: response.String()}
-		}
-		return response.String(), nil
+		repeat = repeat || isFailure
+	}
+	return repeat, nil
+}
+
+// noteLearned tells in a report that failures were learned, since a wrong guess could hide a bug.
+func (s senders) noteLearned(r *report.Report) {
+	if slices.ContainsFunc(s.byCopy[:], func(one *sender) bool { return one != nil && one.forms != nil }) {
+		addNote(r, "Some responses with a status below 400 count as failures, because they are like the response when all statements fail.")
+	}
+}
+
+func (t *trial) addSecrets(secrets []string) {
+	for _, s := range secrets {
+		t.secrets.Store(s, true)
 	}
 }
 
@@ -59,13 +83,15 @@ func (notAsRecordedError) Unwrap() error { return errNotRepeatable }
 // checkStatus returns an error unless a clean run gives the first request its recorded status.
 func (t *trial) checkStatus(clean *record.Run) error {
 	r, c := t.requests[0], clean.Copies[0]
-	want := fmt.Sprint("HTTP ", r.Response.Status)
+	want := r.Response.StatusText()
 	got, _, _ := strings.Cut(cmp.Or(c.Result, c.Error, clean.Hang), "\n")
 	switch {
 	case t.Kind == experiment.Pair:
 		return nil
-	case !strings.HasPrefix(got, want):
+	case !strings.HasPrefix(got, want), strings.HasPrefix(got, want+record.ErrorInBody):
 		return notAsRecordedError(got + " instead of " + want)
+	case c.Status == record.Failed:
+		return notAsRecordedError("the response has another error")
 	case len(clean.Statements) == 0:
 		return notAsRecordedError("it no longer uses the database")
 	case r.Footprint.Effects > 0 && len(clean.Commits) == 0:

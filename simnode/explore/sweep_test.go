@@ -147,7 +147,7 @@ func TestReplayOfARequest(t *testing.T) {
 	require.NotNil(t, r.Finding)
 
 	t.Run("fails without a verdict", func(t *testing.T) {
-		cfg := apiConfig(send(request + "&excuse=sorry"))
+		cfg := apiConfig(send(request + "&excuse=7"))
 		cfg.Replay = r.Finding.Token
 		_, err := explore.Run(t.Context(), cfg)
 		require.ErrorContains(t, err, "no verdict")
@@ -212,6 +212,7 @@ func TestSweepChoosesItsExperiments(t *testing.T) {
 		"an unchecked write with a result": {tests: send("POST /bad/echo"), want: []string{"lost write: POST /bad/echo"}},
 		"a session that is lost":           {tests: func(c *apiClient) { c.send("POST /rotate", c.signUp("ann")) }},
 		"a refusal in other words":         {tests: send("POST /bans", "POST /lists")},
+		"a failure in the body":            {tests: send("POST /unclear/status")},
 		"a write after the response":       {tests: send("POST /bad/later"), want: []string{"lost write: POST /bad/later"}},
 		"a retry that is logged":           {tests: send("POST /lists", "DELETE /bad/audited/1"), want: []string{"half done: DELETE /bad/audited/1"}},
 		"races that only show in a log": {tests: func(c *apiClient) {
@@ -287,7 +288,7 @@ func TestSweepNeverPassesSilently(t *testing.T) {
 	for want, tests := range map[string]func(*apiClient){
 		reason:                           inMemory,
 		"the client has sent no request": func(*apiClient) {},
-		"If that reports the error":      send("POST /unclear/status"),
+		"If that reports the error":      send("POST /unclear/answer?excuse=7"),
 		"may take another one back":      send("POST /unclear/alert"),
 		"never connected":                send("POST /memory/login"),
 		"it no longer writes":            func(c *apiClient) { c.send("POST /memory/silent", c.send("POST /memory/login", "")) },

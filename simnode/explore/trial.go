@@ -31,6 +31,7 @@ type trial struct {
 	// requests is the instance that is explored, and image says which state of the database it begins with.
 	requests []*experiment.Request
 	image    imageChoice
+	senders  senders
 	profile  *profile.Profile
 	replay   record.Plan
 
@@ -133,6 +134,7 @@ func (t *trial) run(job testbed, p pass, parent *budget) error {
 	defer t.secrets.Clear()
 	s := t.newSearcher(&job, p, parent)
 	err := t.search(s)
+	t.senders.noteLearned(&s.report)
 	t.harmless = append(t.harmless, s.report.Harmless...)
 	t.findings = append(t.findings, s.report.Findings...)
 	t.report.Faults += s.report.Faults
@@ -231,7 +233,7 @@ func (t *trial) use(s *searcher) (image *runner.Snapshot, err error) {
 	if image == nil {
 		return nil, err
 	}
-	s.database, s.Programs = newServed(t.recording.start, image), []Program{t.sender(first), t.sender(last)}[:t.Kind.Copies()]
+	s.database, s.Programs = newServed(t.recording.start, image), t.programs(s.errorPattern())
 	s.runner.SetPrograms(s.runnerPrograms())
 	return image, nil
 }

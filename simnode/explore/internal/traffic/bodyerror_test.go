@@ -55,14 +55,16 @@ func TestFormOfAFailure(t *testing.T) {
 		"an empty struct":         {success: `{"id": 7, "active": true}`, failure: `{"id": 0, "active": false}`, response: `{"id": 0, "active": false}`},
 		"another answer":          {success: `{"allowed": false}`, failure: `{"allowed": true}`, response: `{"allowed": true}`, readsOnly: true},
 	} {
-		of := func(body string) Features { return FeaturesOf(Response{Status: 200, Body: body}) }
+		of := func(body string) Features { return FeaturesOf(Response{Status: 200, Body: body}.String()) }
 		form, ok := NewFailureForm(of(test.success), of(test.failure), of(test.failure), !test.readsOnly)
 		require.Equal(t, test.want, ok && form.Matches(of(test.response)), name)
 	}
 }
 
 func TestRandomWordIsNoSignOfAFailure(t *testing.T) {
-	of := func(code string) Features { return FeaturesOf(Response{Status: 200, Body: `{"code": "` + code + `"}`}) }
+	of := func(code string) Features {
+		return FeaturesOf(Response{Status: 200, Body: `{"code": "` + code + `"}`}.String())
+	}
 	_, ok := NewFailureForm(of("xkqz"), of("mmpa"), of("rtwe"), true)
 	require.False(t, ok)
 }

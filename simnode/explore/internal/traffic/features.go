@@ -19,13 +19,15 @@ type feature struct{ place, word string }
 // someNumber is the word for each number but 0.
 const someNumber = "#"
 
-// FeaturesOf returns the features of a response.
-func FeaturesOf(r Response) Features {
-	f := Features{{"status", strconv.Itoa(r.Status)}: true}
-	f.addWords("location", r.Location)
+// FeaturesOf returns the features of a result of Response.String.
+func FeaturesOf(response string) Features {
+	line, body, _ := strings.Cut(response, "\n")
+	status, location, _ := strings.Cut(strings.TrimPrefix(line, "HTTP "), " ")
+	f := Features{{"status", status}: true}
+	f.addWords("location", location)
 	var document any
-	if json.Unmarshal([]byte(r.Body), &document) != nil {
-		document = r.Body
+	if json.Unmarshal([]byte(body), &document) != nil {
+		document = body
 	}
 	f.addValue("", document)
 	return f
