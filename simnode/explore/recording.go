@@ -34,9 +34,9 @@ type recording struct {
 	stopErr error
 }
 
-// take keeps the requests of a recording, and their secrets.
+// take keeps the requests of a recording.
 func (rec *recording) take(recorded recorder.Recording) {
-	rec.requests, rec.secrets, rec.incomplete = experiment.Classify(recorded.Exchanges), secretsOf(recorded.Exchanges), recorded.Dropped > 0
+	rec.requests, rec.incomplete = experiment.Classify(recorded.Exchanges), recorded.Dropped > 0
 }
 
 func (rec *recording) hide(text string) string { return rec.secrets.hide(text) }
@@ -69,6 +69,7 @@ func (b *testbed) record() (_ *recording, err error) {
 		return b.Programs[0](ctx, copyOf(env))
 	})
 	recorded := proxy.Close()
+	rec.secrets = b.collectSecrets(recorded.Exchanges)
 	if rec.history, err = journal.Close(); b.ctx.Err() != nil || err != nil {
 		return nil, cmp.Or(context.Cause(b.ctx), err)
 	}

@@ -19,7 +19,7 @@ type secrets []string
 // minVariableSecret is the length below which the value of a variable is more likely a setting.
 const minVariableSecret = 8
 
-func secretsOf(exchanges []*traffic.Exchange) secrets {
+func (c Config) collectSecrets(exchanges []*traffic.Exchange) secrets {
 	found := map[string]bool{}
 	for _, variable := range os.Environ() { // the service inherits them, and may log them
 		if name, value, _ := strings.Cut(variable, "="); secret.IsParameter(name) && len(value) >= minVariableSecret && !filepath.IsAbs(value) {
