@@ -87,7 +87,7 @@ func (p *processes) runService(ctx context.Context, c explore.Copy) error {
 	if err != nil {
 		return explore.Abort(err)
 	}
-	command := shellCommand("the service", p.serviceLine, append(p.environment(c.URL, c.StubURL), "PORT="+address.Port(), "SERVICE_URL="+c.ServiceURL))
+	command := shellCommand("the service", p.serviceLine, append(p.environment(c.URL, c.StubURL), "PORT="+address.Port(), "SERVICE_URL="+c.PublicURL))
 	command.Limit, command.Console = child.Limit{Bytes: child.ResultLimitBytes, BytesPerSecond: serviceBytesPerSecond}, p.console
 	command.NeverExits = true
 	if !p.stopsSlowly.Load() {

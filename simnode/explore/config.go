@@ -36,12 +36,16 @@ type Copy struct {
 	URL string
 	// ServiceURL is the address of Config.Service, such as http://127.0.0.1:41234, or "".
 	ServiceURL string
+	// PublicURL is set for Config.Service itself. It is the address that its clients use, for links,
+	// redirects and tokens. With Config.EachRequest that is one address for all processes of the service, and
+	// otherwise it is ServiceURL.
+	PublicURL string
 
 	stubs *runner.StubURLs // nil without stubs; a pointer keeps Copy comparable
 }
 
 func copyOf(env runner.Env) Copy {
-	return Copy{Number: env.Number, URL: env.URL, ServiceURL: env.ServiceURL, stubs: env.Stubs}
+	return Copy{Number: env.Number, URL: env.URL, ServiceURL: env.ServiceURL, PublicURL: env.PublicURL, stubs: env.Stubs}
 }
 
 // StubURL returns the address of the stub with that name, or "" if Config.Stubs has none.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
@@ -15,6 +16,8 @@ type environment struct {
 	// ignored is nil until Config.Ignore is resolved.
 	ignored  *ignoreList
 	reported *findingSet
+	// front is the service's address with Config.EachRequest, and otherwise nil.
+	front *runner.Front
 }
 
 func (e *environment) showProgress(runs int, phase string) {

@@ -59,7 +59,7 @@ func (b *testbed) record() (_ *recording, err error) {
 		}
 		return err
 	})
-	proxy, err := recorder.Start(recorder.Config{ServiceURL: journal.ServiceURL(), Begin: journal.Begin, MaxWait: b.Timeout / 4})
+	proxy, err := recorder.Start(recorder.Config{ServiceURL: journal.ServiceURL(), Publish: journal.Publish, Begin: journal.Begin, MaxWait: b.Timeout / 4})
 	if err != nil {
 		return nil, err
 	}

@@ -82,19 +82,25 @@ func (notAsRecordedError) Unwrap() error { return errNotRepeatable }
 
 // checkStatus returns an error unless a clean run gives the first request its recorded status.
 func (t *trial) checkStatus(clean *record.Run) error {
-	r, c := t.requests[0], clean.Copies[0]
+	if t.Kind == experiment.Pair {
+		return nil
+	}
+	return compareStatus(t.requests[0], clean, 1)
+}
+
+// compareStatus returns a notAsRecordedError unless a copy of a clean run repeats a request's recording.
+func compareStatus(r *experiment.Request, clean *record.Run, number int) error {
+	c := clean.Copies[number-1]
 	want := r.Response.StatusText()
 	got, _, _ := strings.Cut(cmp.Or(c.Result, c.Error, clean.Hang), "\n")
 	switch {
-	case t.Kind == experiment.Pair:
-		return nil
 	case !strings.HasPrefix(got, want), strings.HasPrefix(got, want+record.ErrorInBody):
 		return notAsRecordedError(got + " instead of " + want)
 	case c.Status == record.Failed:
 		return notAsRecordedError("the response has another error")
 	case len(clean.Statements) == 0:
 		return notAsRecordedError("it no longer uses the database")
-	case r.Footprint.Effects > 0 && len(clean.Commits) == 0:
+	case r.Footprint.Effects > r.Footprint.Late.Effects && len(clean.Commits) == 0:
 		return notAsRecordedError("it no longer writes")
 	default:
 		return nil

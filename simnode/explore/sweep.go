@@ -80,6 +80,9 @@ func exploreEachRequest(b *testbed) (_ *report.Report, err error) {
 		s.addNote("Only %d of %d jobs were used, because the service doesn't start beside another one: %s",
 			len(passes.jobs), len(jobs), s.hide(passes.startErr.Error()))
 	}
+	if s.front.HasGuessed() {
+		s.addNote("The service sends requests to its own URL, which may reach the process of another job. Use one job.")
+	}
 	return &s.report, s.conclude()
 }
 
@@ -87,6 +90,9 @@ func (s *sweep) addTrial(x experiment.Experiment, known *profile.Profile) *trial
 	t := &trial{
 		Experiment: x, recording: s.recording, damage: &s.damage, clientsRetry: s.Retry,
 		requests: x.Instances[0], profile: known.ForOtherRequests(),
+	}
+	if x.Kind != experiment.Pair {
+		t.profile.Requests.SawRecording(t.requests[0].Footprint)
 	}
 	s.trials = append(s.trials, t)
 	return t

@@ -33,6 +33,9 @@ type testbed struct {
 // openTestbed returns a testbed without a database. The caller closes its runner.
 func openTestbed(env environment) (*testbed, error) {
 	b := &testbed{environment: env, profile: profile.New(), workerProfile: env.newWorkerProfile()}
+	if b.EachRequest && b.front == nil { // further jobs get the environment of the first
+		b.front = new(runner.Front)
+	}
 	b.runner = b.newRunner()
 	b.service, _ = b.runner.Subject.(*runner.Service)
 	return b, b.runner.Open()
@@ -40,7 +43,7 @@ func openTestbed(env environment) (*testbed, error) {
 
 // newRunner returns a Runner that isn't open yet.
 func (b *testbed) newRunner() *runner.Runner {
-	r := &runner.Runner{Subject: b.newSubject(), Programs: b.runnerPrograms(), Timeout: b.Timeout, DSQL: b.DSQL}
+	r := &runner.Runner{Subject: b.newSubject(), Programs: b.runnerPrograms(), Timeout: b.Timeout, DSQL: b.DSQL, Front: b.front}
 	if b.EachRequest { // each trial sets one or two
 		r.Programs = make([]runner.Program, 2)
 	}

@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"sync"
@@ -41,8 +42,9 @@ func newCopy(ctx context.Context, env explore.Copy, closing *sync.WaitGroup) *Co
 	return c
 }
 
-// ServiceURL returns the address of Explorer.Service, such as http://127.0.0.1:41234, or "".
-func (c *Copy) ServiceURL() string { return c.env.ServiceURL }
+// ServiceURL returns the address of Explorer.Service, such as http://127.0.0.1:41234, or "". The service
+// and its clients get the same one.
+func (c *Copy) ServiceURL() string { return cmp.Or(c.env.PublicURL, c.env.ServiceURL) }
 
 // StubURL returns the address of the stub with that name, or "" if Explorer.Stubs has none.
 func (c *Copy) StubURL(name string) string { return c.env.StubURL(name) }

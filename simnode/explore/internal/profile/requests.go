@@ -2,6 +2,7 @@ package profile
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -64,6 +65,8 @@ type Requests struct {
 	leftovers map[uint32]bool
 	// leftoverDelay is the longest time for which a request has gone on after its response.
 	leftoverDelay time.Duration
+	// recorded is all that the request does without a fault, or nil if that isn't known.
+	recorded *record.Footprint
 }
 
 func newRequests() *Requests {
@@ -119,6 +122,25 @@ func (r *Requests) LeftoverWait(ending Ending, atLeast time.Duration) time.Durat
 	default:
 		return failedLeftoverWait + 2*r.leftoverDelay
 	}
+}
+
+// SawRecording takes what the only request of a search has done in a recording.
+func (r *Requests) SawRecording(f record.Footprint) {
+	r.SawLeftovers(f.Late.Statements, f.Late.Delay)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if f.IsComplete {
+		r.recorded = &f
+	}
+}
+
+// HasDoneAll reports whether a request without a fault has repeated all of its recording, so that
+// nothing more will follow. shapes has each of its statements that has read or written data.
+func (r *Requests) HasDoneAll(shapes []uint32, calls int) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f := r.recorded
+	return f != nil && len(shapes) == f.Sent && calls == f.Calls && slices.Equal(slices.Compact(slices.Sorted(slices.Values(shapes))), f.Statements)
 }
 
 // IsLeftover reports whether a statement is known to be work that follows a response.

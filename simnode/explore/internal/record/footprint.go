@@ -1,5 +1,7 @@
 package record
 
+import "time"
+
 // Footprint is what a service has done in its database during one recorded request.
 type Footprint struct {
 	// Image names the state of the database before the request, and End the state after it.
@@ -21,4 +23,20 @@ type Footprint struct {
 	Grown []string
 	// LastError describes the last SQL error, or is "".
 	LastError string
+	// Sent counts the statements that have read or written data, and Calls the calls of stubs.
+	Sent, Calls int
+	// IsComplete is set if such a request was seen to do nothing more after its response.
+	IsComplete bool
+	// Late is the part of the work that has followed the response after a pause.
+	Late LateWork
+}
+
+// LateWork is work that has followed a response. A poller whose period is longer than the recording may
+// have done it instead of the request, so only a replay shows that it is the request's.
+type LateWork struct {
+	// Statements has its shapes, and Effects is its share of Footprint.Effects.
+	Statements []uint32
+	Effects    int
+	// Delay is the time from the response to its end.
+	Delay time.Duration
 }

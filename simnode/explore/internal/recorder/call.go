@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 )
 
@@ -85,9 +84,8 @@ func (c *call) readResponse(r *http.Response) {
 }
 
 // conclude completes the exchange at the end of the call's turn.
-func (c *call) conclude(unusable string, footprint record.Footprint) {
+func (c *call) conclude(unusable string) {
 	x, response := c.exchange, c.response.Load()
-	x.Footprint = footprint
 	if response == nil {
 		x.Unusable = cmp.Or(unusable, reasonNoAnswer)
 		return

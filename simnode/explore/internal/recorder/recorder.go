@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 )
 
@@ -29,7 +28,8 @@ const (
 // The values of traffic.Exchange.Unusable.
 const (
 	reasonStream   = "it is a WebSocket, or a stream that didn't end"
-	reasonOverlap  = "it took so long that other requests ran beside it"
+	reasonOverlap  = "it took so long that other requests ran beside it, or the service has called itself for it"
+	reasonBeside   = "it came during a slow request, as a call of the service to itself does"
 	reasonTooLarge = "its body exceeds the limit of 8 MiB"
 	reasonFull     = "the recording had reached its limit of 256 MiB"
 	reasonPartial  = "the service responded before it had the whole body"
@@ -40,9 +40,11 @@ const (
 type Config struct {
 	// ServiceURL is the address of the service, such as http://127.0.0.1:41234.
 	ServiceURL string
-	// Begin is called before each request, and its result after it. The calls don't overlap. shouldWrite is
-	// set if the request has succeeded, and its method isn't safe.
-	Begin func() (end func(shouldWrite bool) record.Footprint)
+	// Publish takes the host and port on which the Recorder listens, and returns the URL for the client.
+	Publish func(address string) (url string)
+	// Begin is called before each request, and its result after it, to set the exchange's Footprint. The
+	// calls don't overlap.
+	Begin func() (end func(*traffic.Exchange))
 	// MaxWait is how long a request may keep others waiting.
 	MaxWait time.Duration
 }
@@ -61,12 +63,15 @@ type Recorder struct {
 	config   Config
 	service  *url.URL
 	listener net.Listener
+	url      string
 	server   *http.Server
 	cancel   context.CancelFunc // ends all requests, WebSockets too
 	running  sync.WaitGroup
 	// turn has an element while a request has the service to itself.
 	turn    chan struct{}
 	waiting atomic.Int32
+	// writer is the call that has the turn, unless it is a GET.
+	writer atomic.Pointer[call]
 
 	mu         sync.Mutex
 	recording  Recording
@@ -86,6 +91,7 @@ func Start(config Config) (*Recorder, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &Recorder{config: config, service: service, listener: listener, cancel: cancel, turn: make(chan struct{}, 1)}
+	r.url = config.Publish(listener.Addr().String())
 	r.server = &http.Server{
 		Handler: http.HandlerFunc(r.serve), ErrorLog: log.New(io.Discard, "", 0),
 		BaseContext: func(net.Listener) context.Context { return ctx },
@@ -95,7 +101,7 @@ func Start(config Config) (*Recorder, error) {
 }
 
 // URL returns the address that the client must use.
-func (r *Recorder) URL() string { return "http://" + r.listener.Addr().String() }
+func (r *Recorder) URL() string { return r.url }
 
 // closeGrace is how long a request may go on after its client has ended. The client may have had its
 // whole response a moment before the recorder has noted that.
@@ -131,22 +137,48 @@ func (r *Recorder) serve(w http.ResponseWriter, request *http.Request) {
 		return
 	}
 	defer r.running.Done()
-	r.waiting.Add(1)
-	r.turn <- struct{}{}
-	r.waiting.Add(-1)
 	c := &call{recorder: r, exchange: &traffic.Exchange{}, ended: make(chan string, 1)}
-	end := func(bool) record.Footprint { return record.Footprint{} }
+	c.readRequest(request)
+	if !r.awaitTurn(request) {
+		r.add(c.exchange)
+		defer c.conclude(reasonBeside)
+		c.proxy().ServeHTTP(w, request)
+		return
+	}
+	if request.Method != http.MethodGet {
+		r.writer.Store(c)
+	}
+	end := func(*traffic.Exchange) {}
 	if r.add(c.exchange) {
 		end = r.config.Begin()
 	}
-	c.readRequest(request)
 	r.running.Go(func() { // ends with the request at the latest
-		unusable, response := r.awaitEnd(c), c.response.Load()
-		c.conclude(unusable, end(response != nil && response.status < http.StatusBadRequest && !c.exchange.Request.IsSafe()))
+		c.conclude(r.awaitEnd(c))
+		r.writer.Store(nil)
+		end(c.exchange)
 		<-r.turn
 	})
 	defer c.end("") // also if the proxy aborts the handler
 	c.proxy().ServeHTTP(w, request)
+}
+
+// awaitTurn reports false if a request has to run beside the one that has the turn. That may be waiting for
+// it, as a service does that fetches its signing keys from its own URL. Only a GET passes in this way, and
+// only beside a request that may write, which matters more.
+func (r *Recorder) awaitTurn(request *http.Request) bool {
+	r.waiting.Add(1)
+	defer r.waiting.Add(-1)
+	for {
+		writer := r.writer.Load()
+		select {
+		case r.turn <- struct{}{}:
+			return true
+		case <-time.After(r.config.MaxWait / 2):
+			if request.Method == http.MethodGet && writer != nil && writer == r.writer.Load() && writer.response.Load() == nil {
+				return false
+			}
+		}
+	}
 }
 
 // awaitEnd returns when a call has ended, or has kept others waiting for too long. The result is the

@@ -21,7 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -30,9 +30,10 @@ func start(t *testing.T, maxWait time.Duration, handler http.HandlerFunc) *Recor
 	service := httptest.NewServer(handler)
 	t.Cleanup(service.Close)
 	var open atomic.Int32
-	r, err := Start(Config{ServiceURL: service.URL, MaxWait: maxWait, Begin: func() func(bool) record.Footprint {
+	publish := func(address string) string { return "http://" + address }
+	r, err := Start(Config{ServiceURL: service.URL, MaxWait: maxWait, Publish: publish, Begin: func() func(*traffic.Exchange) {
 		assert.EqualValues(t, 1, open.Add(1), "requests overlap")
-		return func(bool) record.Footprint { open.Add(-1); return record.Footprint{} }
+		return func(*traffic.Exchange) { open.Add(-1) }
 	}})
 	require.NoError(t, err)
 	t.Cleanup(func() { r.Close() })

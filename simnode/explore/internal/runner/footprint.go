@@ -3,6 +3,7 @@ package runner
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
@@ -13,17 +14,40 @@ type footprintBuilder struct {
 	record.Footprint
 	texts               []string // one for each of Statements
 	writingTransactions int
+	// responded is zero until the response. lastActivity is the end of the latest transaction or call, or
+	// else the time of the response.
+	responded, lastActivity time.Time
+	// lateWrites has the shapes of Late.Statements that may write.
+	lateWrites []uint32
 }
 
 // maxKeyLength is more than a part of a path usually has.
 const maxKeyLength = 100
 
 func (b *footprintBuilder) addStatement(shape uint32, sql string, args []hook.Value) {
-	if slices.Contains(b.Statements, shape) {
+	if b.Sent++; slices.Contains(b.Statements, shape) {
 		return
 	}
 	b.Statements, b.texts = append(b.Statements, shape), append(b.texts, sql)
 	b.Keys = append(b.Keys, slices.DeleteFunc(record.ConditionValues(sql, args), func(key string) bool { return len(key) > maxKeyLength })...)
+}
+
+// addLate notes that a statement is late work.
+func (b *footprintBuilder) addLate(text record.Text) {
+	b.Late.Statements = append(b.Late.Statements, text.Shape)
+	if text.Role == record.Works {
+		b.lateWrites = append(b.lateWrites, text.Shape)
+	}
+}
+
+// clone returns a builder that shares nothing that useTables and build change.
+func (b *footprintBuilder) clone() *footprintBuilder {
+	c := *b
+	c.Statements = slices.Clone(b.Statements)
+	for _, list := range []*[]string{&c.Keys, &c.Reads, &c.Writes, &c.Refreshed, &c.RefreshedKeys} {
+		*list = slices.Clone(*list)
+	}
+	return &c
 }
 
 func keysOf(accesses []hook.Access, mode hook.Mode) (keys []string) {

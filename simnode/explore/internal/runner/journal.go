@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
@@ -30,8 +31,8 @@ type Journal struct {
 	changes   record.Delta   // from the first state to the latest
 	sequences sequenceValues // of the latest state
 	err       error
-	// longWaits counts the requests that were watched for all of maxAfterResponse.
-	longWaits int
+	watches   watchPolicy
+	late      []lateRequest
 
 	mu sync.Mutex
 	// pending has the commits since the latest state. needsDump is set if it may lack some.
@@ -42,12 +43,19 @@ type Journal struct {
 	writes, saved int
 	request       *footprintBuilder // nil between two requests
 	// inRequest has the sessions whose statement or transaction is a request's, and says whether it has written.
-	inRequest    map[uint32]bool
-	lastActivity time.Time
+	inRequest map[uint32]bool
+	// isLate is set once the request has paused after its response.
+	isLate bool
+	// seenCalls is the value of Runner.idleCalls up to which the request has its calls.
+	seenCalls int64
 }
 
 // ServiceURL returns the address of the service.
 func (j *Journal) ServiceURL() string { return j.process.url }
+
+// Publish makes the address that the service knows as its own lead to a recorder, until Close. It returns
+// the URL for the client.
+func (j *Journal) Publish(recorder string) (url string) { return j.runner.Front.leadTo(recorder) }
 
 // Visit runs the client, which may use the database too.
 func (j *Journal) Visit(client Program) error { return j.runner.Visit(j.ctx, j.process.sim, client) }
@@ -55,6 +63,8 @@ func (j *Journal) Visit(client Program) error { return j.runner.Visit(j.ctx, j.p
 // Close returns the states of the database, or nil if there was no request.
 func (j *Journal) Close() (*History, error) {
 	j.stopHooks()
+	j.runner.Front.leadTo("")
+	j.assignLateWork()
 	if j.err != nil {
 		return nil, fmt.Errorf("saving the service's database: %w", j.err)
 	}
@@ -66,47 +76,134 @@ func (j *Journal) Close() (*History, error) {
 }
 
 // Begin saves the state before a request. The caller calls end after the response, and before it calls
-// Begin again. shouldWrite says that the request's method and status suggest a write.
-func (j *Journal) Begin() (end func(shouldWrite bool) record.Footprint) {
-	image, calls := j.save(), j.runner.idleCalls.Load()
-	b := &footprintBuilder{}
+// Begin again. end sets the exchange's Footprint, which Close may still change.
+func (j *Journal) Begin() (end func(*traffic.Exchange)) {
+	b := &footprintBuilder{Footprint: record.Footprint{Image: j.save()}}
 	j.setRequest(b)
-	return func(shouldWrite bool) record.Footprint {
-		j.awaitQuiet(shouldWrite && j.longWaits < maxLongWaits)
-		j.setRequest(nil)
-		b.Image, b.End, b.Effects = image, j.save(), b.Effects+int(j.runner.idleCalls.Load()-calls)
-		rows := j.history.Between(b.Image, b.End)
-		if !j.simulated && j.err == nil {
-			b.useTables(rows, slices.Collect(maps.Keys(j.history.first.base.tables)))
+	return func(x *traffic.Exchange) {
+		defer j.setRequest(nil)
+		j.update(func() { b.responded, b.lastActivity = time.Now(), time.Now() })
+		if !j.awaitSilence(quietAfterResponse, shortWatch, nil) && j.isWriting() {
+			j.awaitSilence(quietAfterResponse, maxWatch, nil)
 		}
-		return b.build(rows)
+		j.update(func() { j.isLate = true })
+		x.Footprint = j.footprint()
+		if silence := j.watches.silence(x, x.Footprint); silence > 0 {
+			j.watch(x, silence)
+		} else {
+			x.Footprint.IsComplete = j.watches.isComplete(x, x.Footprint)
+		}
 	}
 }
 
 func (j *Journal) setRequest(b *footprintBuilder) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.request = b
+	j.request, j.isLate, j.seenCalls = b, false, j.runner.idleCalls.Load()
 	clear(j.inRequest)
 }
 
-// A request may go on for a moment after its response. Later work belongs to no request, or to the next.
-const quietAfterResponse, maxAfterResponse = 5 * time.Millisecond, 250 * time.Millisecond
+// update calls f under the mutex, after it has added the latest calls of stubs to the request.
+func (j *Journal) update(f func()) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if calls := j.runner.idleCalls.Load(); calls > j.seenCalls {
+		j.request.Calls, j.request.lastActivity, j.seenCalls = j.request.Calls+int(calls-j.seenCalls), time.Now(), calls
+	}
+	f()
+}
 
-// maxLongWaits bounds the cost for an API whose reads are POST requests.
-const maxLongWaits = 60
+// quietAfterResponse is the pause after which work that follows a response is late.
+const quietAfterResponse = 5 * time.Millisecond
 
-func (j *Journal) awaitQuiet(awaitsWrite bool) {
-	for began := time.Now(); time.Since(began) < maxAfterResponse; {
-		err := j.process.sleep(j.ctx, quietAfterResponse)
-		j.mu.Lock()
-		quiet := len(j.inRequest) == 0 && time.Since(j.lastActivity) >= quietAfterResponse && (!awaitsWrite || j.request.writingTransactions > 0)
-		j.mu.Unlock()
-		if quiet || err != nil {
-			return
+// awaitSilence waits until the request has been silent for some time, and reports false if it goes on beyond
+// limit. isDone, if not nil, is called after each further piece of work, and may end the wait.
+func (j *Journal) awaitSilence(silence, limit time.Duration, isDone func() bool) bool {
+	var checked time.Time
+	j.update(func() { checked = j.request.lastActivity })
+	for began := time.Now(); time.Since(began) < limit && j.process.sleep(j.ctx, quietAfterResponse) == nil; {
+		var last time.Time
+		var busy bool
+		j.update(func() { last, busy = j.request.lastActivity, len(j.inRequest) > 0 })
+		switch {
+		case busy, time.Since(last) < quietAfterResponse:
+		case time.Since(last) >= silence, last != checked && isDone != nil && isDone():
+			return true
+		default:
+			checked = last
 		}
 	}
-	j.longWaits++
+	return false
+}
+
+// isWriting reports whether the request has a write that isn't committed yet.
+func (j *Journal) isWriting() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slices.Contains(slices.Collect(maps.Values(j.inRequest)), true)
+}
+
+// footprint saves the present state, and returns what the request has done so far.
+func (j *Journal) footprint() record.Footprint {
+	var b *footprintBuilder
+	j.update(func() { b = j.request.clone() })
+	b.End, b.Effects = j.save(), b.Effects+b.Calls
+	rows := j.history.Between(b.Image, b.End)
+	if !j.simulated && j.err == nil {
+		b.useTables(rows, slices.Collect(maps.Keys(j.history.first.base.tables)))
+	}
+	return b.build(rows)
+}
+
+// lateRequest is a request that a write or a call has followed, unless that was a poller's.
+type lateRequest struct {
+	// exchange has the footprint without the late work, and whole is the one with it.
+	exchange *traffic.Exchange
+	whole    record.Footprint
+	// writes has the shapes of the late statements that may write.
+	writes []uint32
+}
+
+// watch keeps the next request waiting while this one may still write. The client has its response.
+func (j *Journal) watch(x *traffic.Exchange, silence time.Duration) {
+	ended := j.awaitSilence(silence, maxWatch, func() bool { return j.watches.isComplete(x, j.footprint()) })
+	var b footprintBuilder
+	j.update(func() { b = *j.request })
+	if len(b.lateWrites) == 0 && b.Calls == x.Footprint.Calls {
+		x.Footprint.IsComplete = ended && len(b.Late.Statements) == 0
+		j.watches.saw(x, x.Footprint, x.Footprint)
+		return
+	}
+	whole := j.footprint()
+	whole.IsComplete, whole.Late.Effects, whole.Late.Delay = ended, whole.Effects-x.Footprint.Effects, b.lastActivity.Sub(b.responded)
+	j.late = append(j.late, lateRequest{x, whole, b.lateWrites})
+	j.watches.saw(x, x.Footprint, whole)
+}
+
+// assignLateWork gives each request its late work, unless the service does the same without a request.
+func (j *Journal) assignLateWork() {
+	if len(j.late) == 0 {
+		return
+	}
+	calls, origins := j.runner.idleCalls.Load(), j.process.gate.origins
+	j.process.gate.setMode(modeObserving)
+	_ = j.process.sleep(j.ctx, min(time.Since(j.process.started), maxObservation)) // the caller notices either end
+	isPolled := func(shape uint32) bool { return origins.Of(shape) == profile.Background }
+	for _, r := range j.late {
+		hasCall := r.whole.Calls > r.exchange.Footprint.Calls && j.runner.idleCalls.Load() == calls
+		if !hasCall && len(slices.DeleteFunc(r.writes, isPolled)) == 0 {
+			continue
+		}
+		isLatePoll := func(shape uint32) bool {
+			return isPolled(shape) && !slices.Contains(r.exchange.Footprint.Statements, shape)
+		}
+		r.whole.Statements = slices.DeleteFunc(r.whole.Statements, isLatePoll)
+		r.whole.Late.Statements = slices.DeleteFunc(r.whole.Late.Statements, isPolled)
+		for _, shape := range r.whole.Late.Statements {
+			origins.SawInRecording(shape)
+		}
+		r.exchange.Footprint = r.whole
+	}
 }
 
 // save returns the number of the present state. Close reports an error.
@@ -205,7 +302,11 @@ func (j *Journal) before(_ context.Context, st hook.Statement) (none hook.Action
 	if wrote, open := j.inRequest[st.PID]; j.request != nil && (open || origins.Of(text.Shape) != profile.Background) {
 		j.inRequest[st.PID] = wrote || text.Role == record.Works
 		j.request.addStatement(text.Shape, st.SQL, args)
-		origins.SawInRecording(text.Shape)
+		if j.isLate {
+			j.request.addLate(text)
+		} else {
+			origins.SawInRecording(text.Shape)
+		}
 	}
 	return none
 }
@@ -245,7 +346,7 @@ func (j *Journal) transactionEnded(client hook.Session) {
 	defer j.mu.Unlock()
 	if wrote, ok := j.inRequest[client.PID]; ok {
 		delete(j.inRequest, client.PID)
-		j.lastActivity = time.Now()
+		j.request.lastActivity = time.Now()
 		if wrote {
 			j.request.writingTransactions++
 		}

@@ -21,8 +21,10 @@ type port struct {
 	serve func(net.Conn) // guarded by mu; nil between two runs. It doesn't wait
 }
 
-func openPort() (*port, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+func openPort() (*port, error) { return openPortAt("0") }
+
+func openPortAt(number string) (*port, error) {
+	listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", number))
 	if err != nil {
 		return nil, fmt.Errorf("a port for the program: %w", err)
 	}
@@ -63,12 +65,7 @@ func (p *port) accept(ctx context.Context) {
 // and -1 when its session is gone. shut admits no more, and waits until all are gone.
 func (p *port) admit(ctx context.Context, node *simnode.Node, client string, count func(int)) (shut func()) {
 	var served sync.WaitGroup
-	set := func(serve func(net.Conn)) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.serve = serve
-	}
-	set(func(conn net.Conn) {
+	p.setServe(func(conn net.Conn) {
 		// Ends with the connection, or with ctx.
 		served.Go(func() {
 			count(1)
@@ -77,9 +74,15 @@ func (p *port) admit(ctx context.Context, node *simnode.Node, client string, cou
 		})
 	})
 	return func() {
-		set(nil)
+		p.setServe(nil)
 		served.Wait()
 	}
+}
+
+func (p *port) setServe(serve func(net.Conn)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.serve = serve
 }
 
 func (p *port) close() {

@@ -18,6 +18,8 @@ type Env struct {
 	URL string
 	// ServiceURL is the address of the service under test, or "".
 	ServiceURL string
+	// PublicURL is set for the service itself. It is the address that the service's clients know: see Front.
+	PublicURL string
 	// Stubs is nil without stubs, and otherwise the same in all runs of a Runner.
 	Stubs *StubURLs
 }

@@ -40,6 +40,8 @@ type Runner struct {
 	Timeout time.Duration
 	// DSQL says that the clusters of each Source have simnode.Config.DSQL.
 	DSQL bool
+	// Front, if not nil, is the address that the clients of a service know.
+	Front *Front
 	// AwaitsService, if not nil, is called many times a second while a service doesn't listen yet, in the
 	// goroutine that waits for it.
 	AwaitsService func()
@@ -130,6 +132,7 @@ func (r *Runner) DisableTimeouts() {
 // Close stops what the Subject keeps between runs, and closes the ports.
 func (r *Runner) Close() (err error) {
 	err = r.Subject.close()
+	r.Front.remove(r)
 	for _, p := range r.ports {
 		p.close()
 	}

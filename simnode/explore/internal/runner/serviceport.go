@@ -13,6 +13,8 @@ import (
 // loopbackHosts returns the addresses on which a service may listen. "localhost" may be either.
 func loopbackHosts() []string { return []string{"127.0.0.1", "::1"} }
 
+func loopbackURL(port string) string { return "http://" + net.JoinHostPort("127.0.0.1", port) }
+
 const servicePortAttempts = 10
 
 // chooseServicePort returns a free port that isn't ephemeral. The service binds it a moment later, and

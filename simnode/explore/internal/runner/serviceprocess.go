@@ -114,7 +114,10 @@ func startService(ctx context.Context, r *Runner, s *supervisor, source Source) 
 	}
 
 	env := r.env(address, p.port, 0)
-	env.ServiceURL = "http://" + net.JoinHostPort("127.0.0.1", s.httpPort)
+	env.ServiceURL = loopbackURL(s.httpPort)
+	if env.PublicURL, err = r.Front.url(env.ServiceURL); err != nil {
+		return nil, err
+	}
 	serviceCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	p.cancel, p.exited = cancel, make(chan struct{})
 	// Ends with the service, which stop cancels. A service that ignores its context is left behind.
@@ -134,10 +137,12 @@ const timeoutsPerStart = 13
 // waitUntilListening returns when the service listens or has ended, or when its time for a start is over.
 func (p *serviceProcess) waitUntilListening(ctx context.Context, r *Runner, httpPort string) error {
 	for {
-		for _, host := range loopbackHosts() {
-			if address := net.JoinHostPort(host, httpPort); isListening(address, r.Timeout) {
-				p.url = "http://" + address
-				return nil
+		for _, number := range []string{httpPort, r.Front.unopenedPort()} {
+			for _, host := range loopbackHosts() {
+				if address := net.JoinHostPort(host, number); number != "" && isListening(address, r.Timeout) {
+					p.url = "http://" + address
+					return r.Front.add(r, host, number)
+				}
 			}
 		}
 		if time.Since(p.started) > timeoutsPerStart*r.Timeout {

@@ -164,6 +164,8 @@ func (q *requests) finished(e *execution, c *copyState) bool {
 	}
 	if !e.isSettled(c) {
 		wait += rollbackGrace
+	} else if wait > 0 && q.repeatsRecording(e, c) {
+		wait = 0
 	}
 	if time.Since(c.lastEvent) < wait {
 		return false
@@ -173,6 +175,20 @@ func (q *requests) finished(e *execution, c *copyState) bool {
 	}
 	q.lateDelay = max(q.lateDelay, c.lastEvent.Sub(c.returned))
 	return true
+}
+
+// repeatsRecording reports whether a request that runs alone has done all that it did in the recording.
+func (q *requests) repeatsRecording(e *execution, c *copyState) bool {
+	if len(e.run.Plan.Faults) > 0 || len(e.run.Plan.Serial) > 1 {
+		return false
+	}
+	var shapes []uint32
+	for _, st := range e.run.Statements {
+		if st.UsesData() && !driverQuery.MatchString(st.SQL) {
+			shapes = append(shapes, st.Shape)
+		}
+	}
+	return q.profile.Requests.HasDoneAll(shapes, c.calls)
 }
 
 // yieldIfSilent lets the held background statements run if a request seems to wait for them.

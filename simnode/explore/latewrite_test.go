@@ -1,0 +1,149 @@
+package explore_test
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/simnode/explore"
+)
+
+// routedService is a service whose routes a test adds.
+type routedService struct {
+	*http.ServeMux
+	explore.Copy
+	ctx  context.Context
+	pool *pgxpool.Pool
+}
+
+// exec runs a statement for a request, and responds with status 500 if that fails.
+func (s routedService) exec(w http.ResponseWriter, sql string) (rows int64) {
+	tag, err := s.pool.Exec(s.ctx, sql)
+	if err != nil {
+		w.WriteHeader(http.StatusInternalServerError)
+	}
+	return tag.RowsAffected()
+}
+
+// execLater runs a statement after a pause, and ignores its error.
+func (s routedService) execLater(pause time.Duration, sql string) {
+	time.AfterFunc(pause, func() { _, _ = s.pool.Exec(s.ctx, sql) })
+}
+
+// routedConfig is apiConfig for other routes on the same schema.
+func routedConfig(addRoutes func(routedService), tests func(*apiClient)) explore.Config {
+	cfg := apiConfig(tests)
+	cfg.Service = func(ctx context.Context, c explore.Copy) error {
+		pool, err := pgxpool.New(ctx, c.URL)
+		if err != nil {
+			return err
+		}
+		defer pool.Close()
+		s := routedService{http.NewServeMux(), c, ctx, pool}
+		addRoutes(s)
+		listener, err := net.Listen("tcp", strings.TrimPrefix(c.ServiceURL, "http://"))
+		if err != nil {
+			return err
+		}
+		server := http.Server{Handler: s}
+		context.AfterFunc(ctx, func() { _ = server.Close() })
+		return server.Serve(listener)
+	}
+	return cfg
+}
+
+func addLateRoutes(s routedService) {
+	s.HandleFunc("POST /orders", func(w http.ResponseWriter, _ *http.Request) {
+		if s.exec(w, "insert into lists default values") > 0 {
+			s.execLater(60*time.Millisecond, "insert into items (list) values (1)")
+		}
+	})
+	s.HandleFunc("POST /ship", func(w http.ResponseWriter, _ *http.Request) {
+		if s.exec(w, "delete from items") > 0 {
+			_, _ = w.Write([]byte("shipped"))
+		}
+	})
+	s.HandleFunc("GET /track", func(http.ResponseWriter, *http.Request) {
+		s.execLater(60*time.Millisecond, "insert into audit values ('seen')")
+	})
+	s.HandleFunc("POST /slow", func(http.ResponseWriter, *http.Request) {
+		s.execLater(350*time.Millisecond, "insert into audit values ('slow')")
+	})
+	s.HandleFunc("GET /bans/{anything}", func(w http.ResponseWriter, _ *http.Request) { s.exec(w, "select from bans") })
+}
+
+func TestWriteAfterTheResponseBelongsToItsRequest(t *testing.T) {
+	for name, c := range map[string]struct {
+		line     string
+		long     bool
+		postgres bool
+	}{
+		"after another write": {line: "POST /orders"},
+		"after a GET":         {line: "GET /track", long: true},
+		"after a long pause":  {line: "POST /slow", long: true},
+		"on PostgreSQL":       {line: "POST /orders", long: true, postgres: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if c.long {
+				longtest.Skip(t)
+			}
+			t.Parallel()
+			var shipped []string
+			cfg := routedConfig(addLateRoutes, func(client *apiClient) {
+				for range 2 { // the second request has a shape that is known by then
+					client.send(c.line, "")
+					shipped = append(shipped, client.send("POST /ship", ""))
+				}
+			})
+			cfg.Budget.Runs = 25
+			if c.postgres {
+				cfg.Postgres = pgtest.Start(t, pgtest.Options{}).DSN()
+			}
+			r, findings := sweep(t, cfg)
+			if c.line == "POST /orders" {
+				require.Equal(t, []string{"shipped", "shipped"}, shipped, "the next request sees the write")
+			}
+			require.Len(t, findings, 1, r.String())
+			require.Regexp(t, "^(lost write|half done): "+c.line+"$", findings[0])
+			require.Empty(t, routeOf(t, r, "POST /ship").NotExplored)
+		})
+	}
+}
+
+func TestHeartbeatAfterAResponseBelongsToNoRequest(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	reads := []string{"GET /bans/a", "GET /bans/b"}
+	beat := make(chan struct{}, 1)
+	cfg := routedConfig(func(s routedService) {
+		addLateRoutes(s)
+		go func() { // ends with the service
+			select { // the first beat comes after the first response
+			case <-beat:
+			case <-s.ctx.Done():
+			}
+			for pause := 60 * time.Millisecond; s.ctx.Err() == nil; pause = time.Second {
+				select {
+				case <-time.After(pause):
+					_, _ = s.pool.Exec(s.ctx, "insert into audit values ('alive')")
+				case <-s.ctx.Done():
+				}
+			}
+		}()
+	}, func(c *apiClient) {
+		c.send(reads[0], "")
+		beat <- struct{}{}
+		send(reads[1], "POST /orders")(c)
+	})
+	cfg.Budget.Runs = 25
+	r, _ := sweep(t, cfg)
+	require.Equal(t, "writes nothing", routeOf(t, r, reads[0]).Covered(), r.String())
+}
