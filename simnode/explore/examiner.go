@@ -202,8 +202,11 @@ func (x *examiner) confirm(s suspect) (_ suspect, err error) {
 		if s.Kind == "" && !run.SameCourse(earlier) {
 			x.flakyRuns++
 		}
-		if s.Kind == "" || round >= confirmationsOf(s.Kind) {
+		if s.Kind == "" {
 			return s, nil
+		}
+		if round >= confirmationsOf(s.Kind) {
+			return s, x.observer.checkCredentials(x.testbed)
 		}
 	}
 }

@@ -13,6 +13,8 @@ type observer interface {
 	annotate(*record.Run)
 	// review may make further runs to understand one. It reports whether that has to be repeated.
 	review(*executor, *record.Run) (repeat bool, err error)
+	// checkCredentials returns an error if the runs so far may have been turned away for expired credentials.
+	checkCredentials(*testbed) error
 	// checkStatus and checkResult return an error if a clean run isn't the expected one. checkResult is
 	// called once the masks know what varies.
 	checkStatus(clean *record.Run) error
@@ -38,3 +40,4 @@ func (noObserver) skips(record.Plan) bool                      { return false }
 func (noObserver) ignores(*record.Run, oracle.Verdict) bool    { return false }
 func (noObserver) noteAnomaly(string, *record.Run)             {}
 func (noObserver) noteFinding(*report.Finding, *record.Run)    {}
+func (noObserver) checkCredentials(*testbed) error             { return nil }

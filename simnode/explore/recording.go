@@ -23,6 +23,8 @@ type recording struct {
 	start     database
 	sequences []sequence
 	secrets   secrets
+	// credentials is the only part that the trials change.
+	credentials credentials
 	// client, clientOutput and notes are for the fields of Report with those names.
 	client, clientOutput string
 	notes                []string

@@ -133,7 +133,7 @@ func (t *trial) needs(p pass) bool {
 func (t *trial) run(job testbed, p pass, parent *budget) error {
 	defer t.secrets.Clear()
 	s := t.newSearcher(&job, p, parent)
-	err := t.search(s)
+	err := t.explainByExpiry(s, t.search(s))
 	t.senders.noteLearned(&s.report)
 	t.harmless = append(t.harmless, s.report.Harmless...)
 	t.findings = append(t.findings, s.report.Findings...)
@@ -292,6 +292,7 @@ func (t *trial) skips(plan record.Plan) bool {
 
 // annotate adds to a run what only the trial knows.
 func (t *trial) annotate(run *record.Run) {
+	t.noteRepeated(run)
 	run.Secrets = t.knownSecrets()
 	for i := range run.Copies {
 		run.Copies[i].Route = t.requests[min(i, len(t.requests)-1)].Route

@@ -328,11 +328,15 @@ func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource, ma
 	return "", nil
 }
 
+// ErrNoLongerServed is wrapped by the error for a request that has succeeded before, and now fails on a new
+// process without any fault. So no fault is the cause.
+var ErrNoLongerServed = errors.New("the request has succeeded before, but now fails on a new process without any fault")
+
 // failsWithoutFaults reports whether a new process stops serving within so many clean runs, as one
 // with a rate limit does. Processes are then replaced before that.
 func (s *Service) failsWithoutFaults(ctx context.Context, r *Runner, source ServiceSource, runs int) (bool, error) {
-	if s.profile.CanServe(runs) {
-		return false, nil
+	if s.profile.CanServe(runs) { // but the request's credentials may have expired since
+		runs = 1
 	}
 	served := 0
 	for ; served < runs; served++ {
@@ -345,6 +349,15 @@ func (s *Service) failsWithoutFaults(ctx context.Context, r *Runner, source Serv
 		}
 		if run.Copies[0].Status != record.Succeeded {
 			break
+		}
+	}
+	if served == 0 {
+		failure, err := s.probe(ctx, r, source, r.Timeout)
+		if failure != "" {
+			err = fmt.Errorf("%w, as it does when its credentials have expired: %s", ErrNoLongerServed, failure)
+		}
+		if err != nil {
+			return false, errors.Join(err, s.close())
 		}
 	}
 	s.profile.SawServe(served, served < runs)
