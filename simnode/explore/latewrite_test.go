@@ -103,7 +103,7 @@ func TestWriteAfterTheResponseBelongsToItsRequest(t *testing.T) {
 					shipped = append(shipped, client.send("POST /ship", ""))
 				}
 			})
-			cfg.Budget.Runs = 25
+			cfg.Budget.Runs = 45
 			if c.postgres {
 				cfg.Postgres = pgtest.Start(t, pgtest.Options{}).DSN()
 			}
@@ -143,7 +143,7 @@ func TestHeartbeatAfterAResponseBelongsToNoRequest(t *testing.T) {
 		beat <- struct{}{}
 		send(reads[1], "POST /orders")(c)
 	})
-	cfg.Budget.Runs = 25
+	cfg.Budget.Runs = 45
 	r, _ := sweep(t, cfg)
 	require.Equal(t, "writes nothing", routeOf(t, r, reads[0]).Covered(), r.String())
 }
