@@ -75,6 +75,7 @@ const (
 	LostUpdate      Kind = "lost update"
 	Duplicate       Kind = "duplicate"
 	WriteSkew       Kind = "write skew"
+	Orphan          Kind = "orphan"
 	NotSerial       Kind = "no serial order"
 	Contention      Kind = "failure by concurrency"
 	NotRetried      Kind = "not retried" // only on DSQL
@@ -137,6 +138,8 @@ type Step struct {
 	Outcome string `json:"outcome,omitempty"`
 	// Fault describes the fault that was injected at the statement, if any.
 	Fault string `json:"fault,omitempty"`
+	// Conflict is set for the reads and writes that make a race, such as "writes accounts.balance=40".
+	Conflict string `json:"conflict,omitempty"`
 	// Returned has the first rows that the statement has returned, such as "id=1 balance=40". Its last
 	// element is "..." if there were more.
 	Returned []string `json:"returned,omitempty"`
@@ -156,7 +159,7 @@ type Step struct {
 type Copy struct {
 	Number int `json:"number"`
 	// Status is "success", "error", "crash", "no end" or "not started". A worker has "idle" instead
-	// of "success", and a recorded request that gets a new status of 4xx has "refused".
+	// of "success", and a request that gets a status of 4xx has "refused".
 	Status string `json:"status"`
 	Result string `json:"result,omitempty"`
 	Error  string `json:"error,omitempty"`

@@ -146,6 +146,12 @@ func (f *Finding) writeSteps(b *strings.Builder, limit, runes int) {
 		if step.Fault != "" {
 			cell(step.Copy, "!! "+step.Fault)
 		}
+		if step.Conflict != "" {
+			cell(step.Copy, "** "+shorten(step.Conflict))
+		}
+	}
+	if skipped > 0 {
+		cell(f.Steps[len(f.Steps)-1].Copy, "... "+count(skipped, "statement"))
 	}
 	for _, c := range f.Copies {
 		cell(c.Number, "=> "+shortenTo(c.text(f.Output), 2*runes))
@@ -153,14 +159,15 @@ func (f *Finding) writeSteps(b *strings.Builder, limit, runes int) {
 	b.WriteString("\n")
 }
 
-// shown selects the steps of a long run that are nearest to a fault, a call, a restart, a change of
-// copy, or the end.
+// shown selects the steps of a long run that are nearest to a fault, a conflict or a call. Without a
+// conflict, a restart, a change of copy and the end count too.
 func (f *Finding) shown(limit int) map[int]bool {
 	var marks []int
+	isRace := slices.ContainsFunc(f.Steps, func(s Step) bool { return s.Conflict != "" })
 	for i, step := range f.Steps {
-		if step.Fault != "" || i == len(f.Steps)-1 {
-			marks = append(marks, i)
-		} else if next := f.Steps[i+1]; len(marks) < max(limit/4, 2) && (step.Call != "" || step.Copy != next.Copy || step.Round != next.Round) {
+		next := f.Steps[min(i+1, len(f.Steps)-1)]
+		isTurn := !isRace && step.Copy != next.Copy || step.Round != next.Round
+		if step.Fault != "" || step.Conflict != "" || !isRace && i == len(f.Steps)-1 || len(marks) < max(limit/4, 2) && (step.Call != "" || isTurn) {
 			marks = append(marks, i)
 		}
 	}

@@ -3,6 +3,7 @@ package explain
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/calls"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
@@ -33,6 +34,8 @@ func (a anomaly) advice() advice {
 		return a.halfDone()
 	case report.NotSerial:
 		return a.notSerial()
+	case report.Orphan:
+		return a.orphan()
 	case report.Hang:
 		return a.hang()
 	case report.Crash:
@@ -248,6 +251,27 @@ func (a anomaly) notSerial() advice {
 		"One copy ran between two statements of another copy. No serial order of the copies has this outcome.",
 		"Put writes that belong together into one transaction. Read related rows in one statement or in one REPEATABLE READ transaction, and take results from RETURNING.",
 	}
+}
+
+func (a anomaly) orphan() advice {
+	o, _ := oracle.OrphanOf(a.run, a.changes)
+	cause := fmt.Sprintf("One copy found a row of %s, and inserted a row of %s that refers to it. Meanwhile another copy deleted the row of %[1]s.", o.Parent, o.Child)
+	return advice{cause, fmt.Sprintf("Add a foreign key from %s (%s) to %s (%s), with ON DELETE CASCADE if the rows go with their parent.", o.Child, o.Column, o.Parent, o.Key)}
+}
+
+// reportedSuccess is how each cause says that the program has ended without an error.
+const reportedSuccess = "reported success"
+
+// withRefusal corrects a cause if the copy that it is about has responded with a 4xx.
+func (a anomaly) withRefusal(cause string) string {
+	number := 1
+	if struck := a.run.Struck(); struck != nil {
+		number = struck[0].At.Copy
+	}
+	if c := a.run.Copies[number-1]; c.HasStatus4xx() {
+		return strings.ReplaceAll(cause, reportedSuccess, fmt.Sprintf("responded with %.8s", c.Result))
+	}
+	return cause
 }
 
 func (a anomaly) hang() advice {

@@ -34,6 +34,7 @@ func Finding(run *record.Run, v oracle.Verdict, ranges []mask.Range) *report.Fin
 	if run.DSQL {
 		advice = a.onDSQL(advice)
 	}
+	advice.cause = a.withRefusal(advice.cause)
 	if run.Plan.Together {
 		advice.cause += " All requests were in flight before the first statement ran."
 	}
@@ -73,6 +74,8 @@ func (a anomaly) copies(p printer) (copies []report.Copy) {
 			out.Status = "success"
 			if a.isWorker() {
 				out.Status, out.Retried = "idle", false
+			} else if c.HasStatus4xx() {
+				out.Status = "refused"
 			}
 		case record.Failed, record.Panicked:
 			out.Status = "error"

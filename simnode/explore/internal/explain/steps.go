@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,7 +20,7 @@ const maxSteps = 2000
 func (a anomaly) steps(p printer) (steps []report.Step) {
 	statements := a.run.Statements[:min(len(a.run.Statements), maxSteps)]
 	locations, involved, commits, round := locate(statements), a.involved(), a.run.Commits, 0
-	differing, incidental := differingColumns(a.changes), a.incidental()
+	differing, incidental, conflicts := differingColumns(a.changes), a.incidental(), a.conflicts(p)
 	addCalls := func(position int) {
 		for ; len(commits) > 0 && commits[0].Statements <= position; commits = commits[1:] {
 			for _, row := range commits[0].Rows {
@@ -35,11 +36,49 @@ func (a anomaly) steps(p printer) (steps []report.Step) {
 		if involved(&statements[i]) {
 			step.Location = locations[i]
 		}
-		step.Incidental = incidental[statements[i].Transaction]
+		step.Incidental, step.Conflict = incidental[statements[i].Transaction], conflicts[&statements[i]]
 		steps, round = append(steps, step), step.Round
 	}
 	addCalls(len(a.run.Statements))
 	return steps
+}
+
+// maxConflicts is enough for two copies that each read and write two tables, and fits on a screen.
+const maxConflicts = 8
+
+// conflicts returns the values of Step.Conflict.
+func (a anomaly) conflicts(p printer) map[*record.Statement]string {
+	if a.Kind == "" || a.run.Switches() == 0 && !a.run.Plan.Together {
+		return nil
+	}
+	texts := map[*record.Statement]string{}
+	for _, c := range oracle.Conflicts(a.run, a.changes) {
+		if texts[c.Statement] == "" && len(texts) < max(maxConflicts, 2*len(a.run.Copies)) {
+			texts[c.Statement] = conflictText(c, p)
+		}
+	}
+	return texts
+}
+
+// conflictText names the columns that differ, each with the value that is read or written if that is known.
+func conflictText(c oracle.Conflict, p printer) string {
+	verb, sample := "reads ", c.Statement.Sample
+	if c.Writes {
+		verb = "writes "
+	}
+	var parts []string
+	for _, column := range c.Columns[:min(len(c.Columns), briefColumns)] {
+		value, known := c.Statement.AssignedValue(column)
+		if i := slices.Index(sample.Columns, column); !known && i >= 0 && c.Statement.Rows == 1 && len(sample.Rows) == 1 && i < len(sample.Rows[0]) {
+			value, known = sample.Rows[0][i], true
+		}
+		part := c.Table + "." + column
+		if known && !p.secrets[value.Text] {
+			part += "=" + excerpt(p.text(valueText(column, value)), 0, briefRunes)
+		}
+		parts = append(parts, part)
+	}
+	return verb + cmp.Or(strings.Join(parts, ", "), c.Table)
 }
 
 // incidental returns the transactions that only read system catalogs, and meet no fault. The catalogs

@@ -37,6 +37,9 @@ func (a anomaly) title(p printer) string {
 		detail = firstLine(a.errorOf(record.Failed))
 	case report.Duplicate:
 		name = "duplicate by check-then-insert"
+	case report.Orphan:
+		o, _ := oracle.OrphanOf(a.run, a.changes)
+		detail = fmt.Sprintf("%s.%s refers to a deleted row of %s", o.Child, o.Column, o.Parent)
 	case report.NotSerial:
 		if a.checkThenAct() {
 			name = "check-then-act race"
@@ -138,7 +141,7 @@ func lostCommit(st *record.Statement) bool {
 // is redeemed twice.
 func (a anomaly) extraSuccess() bool {
 	for i, c := range a.run.Copies {
-		if a.Reference != nil && c.Status == record.Succeeded && a.Reference.Copies[i].Status != record.Succeeded {
+		if a.Reference != nil && c.Status == record.Succeeded && !c.HasStatus4xx() && a.Reference.Copies[i].Status != record.Succeeded {
 			return true
 		}
 	}

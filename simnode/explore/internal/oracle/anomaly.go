@@ -24,6 +24,9 @@ func anomaly(run *record.Run, v Verdict) report.Kind {
 	}
 	changes, got, want := Changes(v.Difference), historyOf(run), historyOf(v.Reference)
 	if run.Switches() > 0 || run.Plan.Together && len(run.Struck()) == 0 {
+		if _, ok := OrphanOf(run, changes); ok {
+			return report.Orphan
+		}
 		return race{run, changes, got, want}.kind()
 	}
 	repeated, missing := compareEffects(changes, got, want)

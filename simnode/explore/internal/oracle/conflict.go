@@ -1,0 +1,98 @@
+package oracle
+
+import (
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+)
+
+// Conflict is a statement of a race that reads or writes a table which another copy writes, or that
+// writes a table which another copy reads.
+type Conflict struct {
+	Statement *record.Statement
+	Table     string
+	Writes    bool
+	// Columns has the table's columns that differ from the reference, and that the statement uses.
+	Columns []string
+}
+
+// Conflicts returns at most one write and one read for each copy and table, with the tables that differ
+// first. It leaves out the tables that are only appended to, and those in which only a time is refreshed,
+// unless they differ.
+func Conflicts(run *record.Run, changes []Change) (conflicts []Conflict) {
+	differing, changed := Tables(changes), Tables(changesOf(record.Commit{Rows: run.Rows(len(run.Commits))}))
+	tables := slices.Clone(differing)
+	for _, table := range changed {
+		if !slices.Contains(tables, table) && !onlyRefreshed(run, table) {
+			tables = append(tables, table)
+		}
+	}
+	for _, table := range tables {
+		var uses []Conflict
+		var readers, writers copySet
+		for number := 1; number <= len(run.Copies); number++ {
+			for _, use := range usesOf(run, number, table, columnsIn(changes, table)) {
+				if uses = append(uses, use); use.Writes {
+					writers |= 1 << number
+				}
+				if !use.Writes || record.TargetOf(use.Statement.SQL).Command != "insert into" {
+					readers |= 1 << number
+				}
+			}
+		}
+		if writers != 0 && (slices.Contains(differing, table) || readers != 0 && (readers|writers).several()) {
+			conflicts = append(conflicts, uses...)
+		}
+	}
+	return conflicts
+}
+
+func onlyRefreshed(run *record.Run, table string) bool {
+	rows := record.Delta{}
+	for _, row := range run.Rows(len(run.Commits)) {
+		if row.Table.Name == table {
+			rows.Add(row.Table, row.Values, row.Count)
+		}
+	}
+	return rows.OnlyRefreshes()
+}
+
+// columnsIn returns the names of a table's columns that differ.
+func columnsIn(changes []Change, table string) (names []string) {
+	for _, c := range changes {
+		for _, i := range c.Columns {
+			if name := c.New.Table.Columns[i].Name; c.New.Table.Name == table && !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+// usesOf returns a copy's first write of a table, and its last read of the table before that write. It
+// prefers statements that use one of the columns.
+func usesOf(run *record.Run, number int, table string, columns []string) (uses []Conflict) {
+	var read, readBeforeWrite, write Conflict
+	for st := range run.StatementsOf(number) {
+		if !st.UsesData() || st.Failed() || !record.Mentions(st.SQL, table) {
+			continue
+		}
+		use := Conflict{Statement: st, Table: table}
+		use.Writes = st.TriesToWrite() && slices.ContainsFunc(record.WriteTargets(st.SQL), func(t record.Target) bool { return t.Is(table) })
+		for _, column := range columns {
+			if record.Mentions(st.SQL, column) || !use.Writes && slices.Contains(st.Sample.Columns, column) {
+				use.Columns = append(use.Columns, column)
+			}
+		}
+		switch {
+		case use.Writes && (write.Statement == nil || write.Columns == nil && use.Columns != nil):
+			write, readBeforeWrite = use, read
+		case !use.Writes && (use.Columns != nil || read.Columns == nil):
+			read = use
+		}
+	}
+	if readBeforeWrite.Statement != nil {
+		read = readBeforeWrite
+	}
+	return slices.DeleteFunc([]Conflict{read, write}, func(c Conflict) bool { return c.Statement == nil })
+}
