@@ -126,12 +126,13 @@ func (x *examiner) verdict(run *record.Run) (_ oracle.Verdict, needed *record.Pl
 	v, needed := x.oracle.JudgeExcept(run, func(v oracle.Verdict) bool {
 		isKnown := x.reported.contains(suspect{v, run})
 		x.sawCrash = x.sawCrash || isKnown && v.Kind == report.Crash
-		if isKnown && x.EachRequest {
-			x.observer.noteAnomaly(x.reported.id(suspect{v, run}), run)
+		if isKnown {
+			x.observer.noteAnomaly(run)
 		}
 		return isKnown
 	})
 	if x.observer.ignores(run, v) {
+		x.reported.addIgnored(suspect{v, run})
 		return oracle.Verdict{}, needed
 	}
 	return v, needed
@@ -166,7 +167,12 @@ func confirmationsOf(kind report.Kind) int {
 
 // confirm repeats a suspect and its reference, so that the masks learn what varies by now. It returns
 // the last repetition, whose Kind is "" unless each has had an anomaly. A false alarm is worse than a miss.
+// If another trial has confirmed the same cause, one repetition is enough, and a slow anomaly needs none.
 func (x *examiner) confirm(s suspect) (_ suspect, err error) {
+	isRepeat := x.reported.hasConfirmedCause(s)
+	if isRepeat && confirmationsOf(s.Kind) == 1 {
+		return s, x.observer.checkCredentials(x.testbed)
+	}
 	var fresh string        // the plan of a reference that has just been repeated
 	if s.Reference != nil { // the oldest reference shows what has changed with time
 		clean := record.Clean(len(x.Programs))
@@ -175,7 +181,7 @@ func (x *examiner) confirm(s suspect) (_ suspect, err error) {
 		}
 		fresh = clean.String()
 	}
-	if !isSelfEvident(s.Kind) { // after the others the service is restarted anyway
+	if !isSelfEvident(s.Kind) && !isRepeat { // after the others the service is restarted anyway
 		if err := x.refreshService(); err != nil {
 			return s, err
 		}
@@ -188,7 +194,7 @@ func (x *examiner) confirm(s suspect) (_ suspect, err error) {
 			}
 		}
 		earlier, plan := s.run, s.run.Again()
-		plan.Locate = round >= confirmationsOf(s.Kind) && !x.Processes
+		plan.Locate = (isRepeat || round >= confirmationsOf(s.Kind)) && !x.Processes
 		run, err := x.execute(plan)
 		if err != nil {
 			return s, err
@@ -205,7 +211,7 @@ func (x *examiner) confirm(s suspect) (_ suspect, err error) {
 		if s.Kind == "" {
 			return s, nil
 		}
-		if round >= confirmationsOf(s.Kind) {
+		if isRepeat || round >= confirmationsOf(s.Kind) {
 			return s, x.observer.checkCredentials(x.testbed)
 		}
 	}

@@ -113,6 +113,7 @@ func exploreOn(empty database, env environment, replay record.Plan) (_ *report.R
 		}
 	}
 	s.report.Runs = s.runs
+	rankFindings(&s.report)
 	return &s.report, err
 }
 

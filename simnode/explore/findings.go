@@ -3,6 +3,7 @@ package explore
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/dedup"
@@ -12,92 +13,112 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
-// findingSet is a dedup.Set that the jobs of a sweep share.
+// findingSet has the anomalies that a search has reported, or all searches of a trial.
 type findingSet struct {
-	mu  sync.Mutex
-	set dedup.Set
+	set     dedup.Set
+	effects []dedup.Effect
+	// confirmed has, as its keys, the causes of the anomalies of all trials. It is nil outside a sweep.
+	confirmed *sync.Map
 }
 
-func (f *findingSet) contains(s suspect) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.set.Contains(s.run, s.Verdict)
+// forTrial returns an empty set that shares the confirmed causes with the other results of this method.
+func (f *findingSet) forTrial() *findingSet {
+	f.confirmed = cmp.Or(f.confirmed, new(sync.Map))
+	return &findingSet{set: dedup.Set{Logs: f.set.Logs}, confirmed: f.confirmed}
 }
 
-// add records an anomaly, and reports whether it is still new.
-func (f *findingSet) add(s suspect) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.set.Contains(s.run, s.Verdict) {
-		return false
+func (f *findingSet) contains(s suspect) bool { return f.set.Contains(s.run, s.Verdict) }
+
+// hasConfirmedCause reports whether some trial has confirmed an anomaly with the suspect's cause.
+func (f *findingSet) hasConfirmedCause(s suspect) bool {
+	return f.confirmed != nil && slices.ContainsFunc(f.set.Identify(s.run, s.Verdict).Causes(), func(key string) bool {
+		_, ok := f.confirmed.Load(key)
+		return ok
+	})
+}
+
+func (f *findingSet) add(s suspect, finding *report.Finding) {
+	a := f.set.Add(s.run, s.Verdict)
+	f.effects = append(f.effects, dedup.Effect{Anomaly: a, Finding: finding})
+	if causes := a.Causes(); causes != nil {
+		f.confirmed.Store(causes[0], true)
 	}
-	f.set.Add(s.run, s.Verdict)
-	return true
 }
 
-func (f *findingSet) id(s suspect) string { return f.set.ID(s.run, s.Verdict) } // it reads no anomaly
+// addIgnored takes an anomaly that a trial doesn't look for. If it needs no retry, the trial of the request
+// alone reports it, and it explains this trial's runs with more faults.
+func (f *findingSet) addIgnored(s suspect) {
+	if s.Kind != "" && s.Difference.InRows() && !s.run.Copies[0].ResultIgnored {
+		f.set.Add(s.run, s.Verdict)
+	}
+}
 
 func (x *examiner) addFinding(s suspect) {
-	if !x.reported.add(s) { // another job has been quicker
-		return
-	}
+	described := s.Verdict
 	if !x.Once {
-		s.Verdict = x.suggestWorker(s.run, s.Verdict)
+		described = x.suggestWorker(s.run, s.Verdict)
 	}
-	f := explain.Finding(s.run, s.Verdict, x.ranges)
-	if x.EachRequest {
-		f.ID = x.reported.id(s)
-	}
+	f := explain.Finding(s.run, described, x.ranges)
 	x.observer.noteFinding(f, s.run)
 	f.Replay, f.IgnoreOption = x.ReplayLine(f.Token), explain.IgnoreOption(f.Ignore, x.Processes)
+	x.reported.add(s, f)
 	x.report.Findings = append(x.report.Findings, f)
 	x.report.Finding = x.report.Findings[0]
+}
+
+// rankFindings puts the worst finding of a search first, once the search has ended.
+func rankFindings(r *report.Report) {
+	if dedup.WorstFirst(r.Findings); len(r.Findings) > 0 {
+		r.Finding = r.Findings[0]
+	}
 }
 
 // trialFindings is what the searches of one trial have found.
 type trialFindings struct {
 	findings []*report.Finding
-	// shown has the IDs of anomalies that had been reported before, possibly for another route.
-	shown []string
+	reported *findingSet
+	// hasCrashed is set once a fault of this trial has ended the service.
+	hasCrashed bool
 }
 
-// collectFindings adds the trials' findings to a report, as new or accepted ones, and marks their routes.
+// collectFindings groups the trials' findings by their causes, adds them to a report as new or accepted
+// ones, and marks their routes.
 func collectFindings(r *report.Report, trials []*trial, baseline []string) {
-	for _, t := range trials {
-		for _, f := range t.findings {
-			if slices.Contains(baseline, f.ID) {
-				r.Accepted = append(r.Accepted, f)
-			} else {
-				r.Findings, r.Finding = append(r.Findings, f), cmp.Or(r.Finding, f)
-			}
-		}
+	if len(trials) == 0 {
+		return
 	}
-	for i := range r.Routes {
-		route := &r.Routes[i]
-		for n, f := range r.Findings {
-			if slices.ContainsFunc(trials, func(t *trial) bool { return t.shows(f) && t.isOn(route.Route) }) {
+	var effects []dedup.Effect
+	for _, t := range trials {
+		effects = append(effects, t.reported.effects...)
+	}
+	r.Findings, r.Accepted = dedup.Group(effects, baseline, trials[0].recording.hide)
+	explain.Abridge(r)
+	for n, f := range r.Findings {
+		r.Finding = r.Findings[0]
+		routes := f.Routes()
+		for i := range r.Routes {
+			if route := &r.Routes[i]; slices.Contains(routes, route.Route) {
 				route.Findings = append(route.Findings, n+1)
 			}
 		}
 	}
 }
 
-// isOn reports whether one of the trial's requests has a route, as the report names it.
-func (t *trial) isOn(route string) bool {
-	return slices.ContainsFunc(t.routes(), func(name string) bool { return t.recording.hide(name) == route })
-}
-
-// shows reports whether a run of the trial has had the anomaly of a finding.
-func (t *trial) shows(f *report.Finding) bool {
-	return slices.Contains(t.findings, f) || t.Kind != experiment.Pair && slices.Contains(t.shown, f.ID)
-}
-
 // noteAnomaly takes a run whose anomaly has been reported.
-func (t *trial) noteAnomaly(id string, run *record.Run) {
-	t.shown = appendNew(t.shown, id)
+func (t *trial) noteAnomaly(run *record.Run) {
 	if run.Crashed() && len(run.Plan.Faults) == 1 {
+		t.hasCrashed = true
 		t.damage.fatal.Store(run.Plan.Faults[0], true)
 	}
+}
+
+// skips reports whether the fault of a plan has ended the service before, so that its restart can wait. A
+// request alone first has to show the crash itself, or its route's mark would depend on the other jobs.
+func (t *trial) skips(plan record.Plan) bool {
+	return (t.hasCrashed || t.Kind != experiment.Alone) && slices.ContainsFunc(plan.Faults, func(f record.Fault) bool {
+		_, known := t.damage.fatal.Load(f)
+		return known
+	})
 }
 
 // noteFinding names the trial's requests in a finding, and spares later runs the wait for the same outage.
@@ -107,7 +128,11 @@ func (t *trial) noteFinding(f *report.Finding, run *record.Run) {
 		t.damage.neverReconnects.Store(true)
 	}
 	for _, r := range t.requests {
-		f.Requests = append(f.Requests, t.recording.hide(explain.Hide(r.Request.Method+" "+r.Request.Path(), run)))
+		name := t.recording.hide(explain.Hide(r.Request.Method+" "+r.Request.Path(), run))
+		if words := strings.SplitN(r.Route, " ", 3); len(words) == 3 { // the route ends with an operation
+			name += " " + t.recording.hide(words[2])
+		}
+		f.Requests = append(f.Requests, name)
 	}
-	f.Token, f.ID = experiment.Token(t.Kind, t.requests, f.Token), t.recording.hide(f.ID)
+	f.Token = experiment.Token(t.Kind, t.requests, f.Token)
 }

@@ -24,7 +24,7 @@ type observer interface {
 	// ignores reports whether an anomaly isn't what the search looks for.
 	ignores(*record.Run, oracle.Verdict) bool
 	// noteAnomaly takes a run whose anomaly has been reported before.
-	noteAnomaly(id string, run *record.Run)
+	noteAnomaly(*record.Run)
 	// noteFinding completes a new finding.
 	noteFinding(*report.Finding, *record.Run)
 }
@@ -38,6 +38,6 @@ func (noObserver) checkStatus(*record.Run) error               { return nil }
 func (noObserver) checkResult(*mask.Masks, *record.Run) error  { return nil }
 func (noObserver) skips(record.Plan) bool                      { return false }
 func (noObserver) ignores(*record.Run, oracle.Verdict) bool    { return false }
-func (noObserver) noteAnomaly(string, *record.Run)             {}
+func (noObserver) noteAnomaly(*record.Run)                     {}
 func (noObserver) noteFinding(*report.Finding, *record.Run)    {}
 func (noObserver) checkCredentials(*testbed) error             { return nil }

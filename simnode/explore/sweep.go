@@ -89,7 +89,7 @@ func exploreEachRequest(b *testbed) (_ *report.Report, err error) {
 func (s *sweep) addTrial(x experiment.Experiment, known *profile.Profile) *trial {
 	t := &trial{
 		Experiment: x, recording: s.recording, damage: &s.damage, clientsRetry: s.Retry,
-		requests: x.Instances[0], profile: known.ForOtherRequests(),
+		requests: x.Instances[0], profile: known.ForOtherRequests(), trialFindings: trialFindings{reported: s.reported.forTrial()},
 	}
 	if x.Kind != experiment.Pair {
 		t.profile.Requests.SawRecording(t.requests[0].Footprint)

@@ -268,7 +268,7 @@ func TestSweepReportsAFailedClientAndNoSecret(t *testing.T) {
 	})
 	cfg.Budget.Runs = 150
 	r, findings := sweep(t, cfg)
-	require.Equal(t, badRouteFindings[:2], findings)
+	require.Equal(t, []string{badRouteFindings[1], badRouteFindings[0]}, findings, "lost data comes first")
 	require.Equal(t, "an assertion has failed for (hidden)", r.Client)
 	text, err := json.Marshal(r)
 	require.NoError(t, err)

@@ -193,6 +193,7 @@ func (t *trial) describe(err error) string {
 // newSearcher prepares a job's testbed for the trial's requests.
 func (t *trial) newSearcher(job *testbed, p pass, parent *budget) *searcher {
 	job.Retry, job.Jobs, job.KeepGoing, job.Progress, job.profile = t.Kind == experiment.Again, 1, true, nil, t.profile
+	job.reported = t.reported
 	t.profile.NeverReconnects = t.damage.neverReconnects.Load()
 	job.service.Switch(t.profile, job.Retry)
 	s := newSearcher(job, newBudget(Budget{}, parent), t, search.Options{Lag: job.Lag, NoLagAlone: true, OnlyOrders: t.Kind.Copies() > 1})
@@ -279,15 +280,6 @@ func (t *trial) bothWrite(s *searcher) (bool, error) {
 		}
 	}
 	return true, nil
-}
-
-// skips reports whether the fault of a plan has ended the service before. The restart can wait for a
-// deeper pass.
-func (t *trial) skips(plan record.Plan) bool {
-	return slices.ContainsFunc(plan.Faults, func(f record.Fault) bool {
-		_, known := t.damage.fatal.Load(f)
-		return known
-	})
 }
 
 // annotate adds to a run what only the trial knows.

@@ -8,9 +8,11 @@ type Report struct {
 	Version int `json:"version"`
 	// Finding is nil if nothing was found.
 	Finding *Finding `json:"finding"`
-	// Findings has each distinct finding of a search that keeps going. Finding is its first element.
+	// Findings has each distinct finding of a search that keeps going, the worst first. Finding is its first
+	// element.
 	Findings []*Finding `json:"findings,omitempty"`
-	// Accepted has the findings that are in the baseline, and therefore not in Findings.
+	// Accepted has the findings that are in the baseline, and therefore not in Findings. They have no
+	// steps, copies or rows. A finding is in both lists if only some of its effects are accepted.
 	Accepted []*Finding `json:"accepted,omitempty"`
 	// Harmless has the differences that are probably harmless.
 	Harmless []Harmless `json:"harmless,omitempty"`
@@ -96,6 +98,11 @@ type Finding struct {
 	// ID names the finding in a baseline. Both are set only if each request of an API is explored.
 	Requests []string `json:"requests,omitempty"`
 	ID       string   `json:"id,omitempty"`
+	// Cause names what is at fault, such as `the unchecked error of "commit"`. Effects lists what follows
+	// from it in each route, the worst first. The other fields describe the first effect. Both are set only
+	// if each request of an API is explored.
+	Cause   string   `json:"cause,omitempty"`
+	Effects []Effect `json:"effects,omitempty"`
 	// Title names the anomaly in one line, and Text explains it.
 	Title string `json:"title"`
 	Text  string `json:"text"`
@@ -127,6 +134,19 @@ type Finding struct {
 	IgnoreOption string   `json:"ignore_option,omitempty"`
 }
 
+// Effect is an anomaly of one route, or of two routes that run at once. A baseline accepts it if it has the
+// effect's ID, or the ID of a finding that names a shared cause instead of a route.
+type Effect struct {
+	// Routes has the names of Route.Route. The other fields are like those of a Finding.
+	Routes   []string `json:"routes"`
+	Requests []string `json:"requests"`
+	Kind     Kind     `json:"kind"`
+	Title    string   `json:"title"`
+	ID       string   `json:"id"`
+	Token    string   `json:"token"`
+	Replay   string   `json:"replay"`
+}
+
 // Step is a statement of a run, or a call of a stub.
 type Step struct {
 	// Copy is the number, from 1, of the copy that has sent it.
@@ -150,6 +170,8 @@ type Step struct {
 	Call string `json:"call,omitempty"`
 	// Round counts how often a worker was restarted before the step.
 	Round int `json:"round,omitempty"`
+	// Omitted counts the steps directly before this one that the report of a sweep leaves out of a long run.
+	Omitted int `json:"omitted,omitempty"`
 	// Incidental is set if the step's transaction only reads system catalogs, as drivers do when they
 	// connect, and has no part in the anomaly. The text form leaves such steps out.
 	Incidental bool `json:"incidental,omitempty"`

@@ -53,6 +53,14 @@ func (r Route) Remaining() string {
 	return strings.Join(r.Left, ", ")
 }
 
+// reasons returns NotExplored. If the budget has ended before the route's turn, it says that.
+func (r Route) reasons() []string {
+	if r.Explored == 0 && len(r.NotExplored) == 0 && len(r.Left) > 0 {
+		return []string{"the budget ran out before its first fault"}
+	}
+	return r.NotExplored
+}
+
 // routeRunes limits a route in the table.
 const routeRunes = 60
 
@@ -67,7 +75,7 @@ func (r *Report) writeRoutes(b *strings.Builder) {
 	_ = table.Flush() // a Builder never fails
 	b.WriteString("\n")
 	for _, route := range r.Routes {
-		for _, reason := range route.NotExplored {
+		for _, reason := range route.reasons() {
 			paragraph(b, "Not explored: "+route.Route+": "+reason)
 		}
 	}
@@ -76,15 +84,50 @@ func (r *Report) writeRoutes(b *strings.Builder) {
 	}
 }
 
-// Heading returns the title, after the finding's requests if it has any.
+// Heading returns the title, after the finding's requests if it has any, and counts its other routes.
 func (f *Finding) Heading() string {
-	if len(f.Requests) == 0 {
-		return f.Title
-	}
-	return strings.Join(f.Requests, " beside ") + ": " + f.Title
+	return heading(f.Requests, f.Title) + f.otherRoutes()
 }
 
-// ParseBaseline returns the IDs of all findings in the JSON of a Report, accepted or not.
+// Heading returns the title, after the requests.
+func (e Effect) Heading() string { return heading(e.Requests, e.Title) }
+
+func heading(requests []string, title string) string {
+	if len(requests) == 0 {
+		return title
+	}
+	return strings.Join(requests, " beside ") + ": " + title
+}
+
+// Routes returns the distinct routes of the finding's effects.
+func (f *Finding) Routes() (routes []string) {
+	for _, e := range f.Effects {
+		routes = append(routes, e.Routes...)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(routes)))
+}
+
+// otherRoutes returns a text such as " (also in 2 other routes)", or "".
+func (f *Finding) otherRoutes() string {
+	if len(f.Effects) == 0 || len(f.Routes()) <= len(f.Effects[0].Routes) {
+		return ""
+	}
+	return " (also in " + count(len(f.Routes())-len(f.Effects[0].Routes), "other route") + ")"
+}
+
+// writeEffects lists the effects of a finding that has several.
+func (f *Finding) writeEffects(b *strings.Builder) {
+	if len(f.Effects) < 2 {
+		return
+	}
+	paragraph(b, fmt.Sprintf("One cause, %s, has %d effects. The run above shows the first.", f.Cause, len(f.Effects)))
+	for _, e := range f.Effects {
+		fmt.Fprintf(b, "  %s\n      ID: %s\n      token: %s\n", printable(shorten(e.Heading())), printable(e.ID), printable(e.Token))
+	}
+	b.WriteString("\n")
+}
+
+// ParseBaseline returns the IDs of all findings and effects in the JSON of a Report, accepted or not.
 func ParseBaseline(text []byte) (ids []string, err error) {
 	var r Report
 	if err := json.Unmarshal(text, &r); err != nil {
@@ -98,6 +141,11 @@ func ParseBaseline(text []byte) (ids []string, err error) {
 			return nil, errors.New("a finding has no id")
 		}
 		ids = append(ids, f.ID)
+		for _, e := range f.Effects {
+			if e.ID != f.ID {
+				ids = append(ids, e.ID)
+			}
+		}
 	}
 	return ids, nil
 }

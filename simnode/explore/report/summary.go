@@ -10,7 +10,72 @@ import (
 const Incomplete End = "incomplete"
 
 // Summary says in a line how many runs there were, how much they have covered, and how the search has ended.
+// It then counts what a baseline or a rule has accepted, and the routes that weren't explored.
 func (r *Report) Summary() string {
+	text := r.verdict()
+	if n := len(r.Accepted); n > 0 {
+		text += " The baseline accepts " + count(n, "finding") + "."
+	}
+	if n := len(r.Harmless); n > 0 {
+		text += " Probably harmless: " + count(n, "difference") + "."
+	}
+	if len(r.Routes) == 0 {
+		return text
+	}
+	whole, inPart := r.unexplored()
+	text += fmt.Sprintf(" Not explored: %d of %s", len(whole), count(len(r.Routes), "route"))
+	if len(inPart) > 0 {
+		text += fmt.Sprintf(", and parts of %d more", len(inPart))
+	}
+	return text + "."
+}
+
+// unexplored returns the routes with a reason why they, or some of their requests, weren't explored.
+func (r *Report) unexplored() (whole, inPart []string) {
+	for _, route := range r.Routes {
+		switch {
+		case len(route.reasons()) == 0:
+		case route.Explored == 0:
+			whole = append(whole, route.Route)
+		default:
+			inPart = append(inPart, route.Route)
+		}
+	}
+	return whole, inPart
+}
+
+// overviewFindings leaves room for the other lines of a summary on a screen of 24 lines and 100 columns.
+const overviewFindings = 15
+
+// writeOverview writes a line for each of the worst findings, and names the routes that weren't explored.
+func (r *Report) writeOverview(b *strings.Builder) {
+	// line cuts a text, so that it fits on one line with its end.
+	line := func(text, end string) {
+		if runes, room := []rune(printable(text)), lineWidth-len(end); len(runes) > room {
+			text = string(runes[:room-3]) + "..."
+		}
+		b.WriteString(printable(text) + end + "\n")
+	}
+	findings := r.All()
+	if len(findings) > 0 {
+		b.WriteString("Findings, the worst first:\n")
+	}
+	for i, f := range findings[:min(len(findings), overviewFindings)] {
+		line(fmt.Sprintf("%3d. %s", i+1, heading(f.Requests, f.Title)), f.otherRoutes())
+	}
+	if len(findings) > overviewFindings {
+		b.WriteString("     ... and " + count(len(findings)-overviewFindings, "more finding") + "\n")
+	}
+	whole, inPart := r.unexplored()
+	if whole != nil {
+		line("Not explored, for the reasons above: "+strings.Join(whole, ", "), "")
+	}
+	if inPart != nil {
+		line("Explored only in part: "+strings.Join(inPart, ", "), "")
+	}
+}
+
+func (r *Report) verdict() string {
 	runs := count(r.Runs, "run") + r.coverage()
 	switch {
 	case r.End == Replayed && r.Finding != nil:

@@ -27,10 +27,12 @@ const (
 
 // String formats the report for a terminal or a test's log, and escapes control characters. A
 // finding ends with the command that replays it, and then with the option that silences it, if there
-// is one. Neither line is wrapped.
+// is one. Neither line is wrapped. A report with several findings or with routes ends with a summary
+// that fits on a screen.
 func (r *Report) String() string {
 	var b strings.Builder
 	findings := r.All()
+	isList := len(findings) > 1 || len(r.Routes) > 0
 	for i, f := range findings {
 		if len(findings) == 1 {
 			paragraph(&b, "FOUND "+f.Heading())
@@ -38,7 +40,8 @@ func (r *Report) String() string {
 			paragraph(&b, fmt.Sprintf("FOUND (%d of %d) %s", i+1, len(findings), f.Heading()))
 		}
 		f.writeBody(&b)
-		if i < len(findings)-1 || len(r.Routes) > 0 {
+		f.writeEffects(&b)
+		if isList {
 			f.writeCommands(&b)
 			b.WriteString("\n" + strings.Repeat("-", lineWidth) + "\n\n")
 		}
@@ -49,12 +52,20 @@ func (r *Report) String() string {
 	for _, note := range r.Notes {
 		paragraph(&b, "Note: "+note)
 	}
+	if r.ClientOutput != "" {
+		b.WriteString("The client has failed. Its output ends with:\n")
+		writeLines(&b, linesOf(r.ClientOutput))
+		b.WriteString("\n")
+	}
 	if len(r.Routes) > 0 {
 		r.writeRoutes(&b)
 	}
+	if isList {
+		r.writeOverview(&b)
+	}
 	b.WriteString(r.Summary() + "\n")
-	if len(findings) > 0 && len(r.Routes) == 0 {
-		findings[len(findings)-1].writeCommands(&b)
+	if len(findings) == 1 && !isList {
+		findings[0].writeCommands(&b)
 	}
 	return b.String()
 }
@@ -131,7 +142,7 @@ func (f *Finding) writeSteps(b *strings.Builder, limit, runes int) {
 	}
 	shown, skipped, round := f.shown(limit), 0, 0
 	for i, step := range f.Steps {
-		if !shown[i] || step.Incidental {
+		if skipped += step.Omitted; !shown[i] || step.Incidental {
 			skipped++
 			continue
 		}
@@ -250,15 +261,23 @@ func (f *Finding) writeOutput(b *strings.Builder) {
 	if f.Output == "" {
 		return
 	}
-	lines := strings.Split(strings.NewReplacer("\t", "    ", "\r\n", "\n").Replace(strings.TrimSpace(f.Output)), "\n")
+	lines := linesOf(f.Output)
 	b.WriteString("Error:\n")
-	for _, line := range lines[:min(len(lines), shownOutputLines)] {
-		b.WriteString(strings.TrimRight("  "+printable(shorten(line)), " ") + "\n")
-	}
+	writeLines(b, lines[:min(len(lines), shownOutputLines)])
 	if len(lines) > shownOutputLines {
 		b.WriteString("  ... " + count(len(lines)-shownOutputLines, "more line") + "\n")
 	}
 	b.WriteString("\n")
+}
+
+func linesOf(output string) []string {
+	return strings.Split(strings.NewReplacer("\t", "    ", "\r\n", "\n").Replace(strings.TrimSpace(output)), "\n")
+}
+
+func writeLines(b *strings.Builder, lines []string) {
+	for _, line := range lines {
+		b.WriteString(strings.TrimRight("  "+printable(shorten(line)), " ") + "\n")
+	}
 }
 
 func (f *Finding) writeRows(b *strings.Builder) {

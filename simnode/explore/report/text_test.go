@@ -102,10 +102,15 @@ Error:
 
 Usual fix: How.
 
-`+r.Summary()+`
 Replay: second
 If this difference is harmless, add: --ignore t
-`, r.String())
+
+`+strings.Repeat("-", 100)+`
+
+Findings, the worst first:
+  1. written twice
+  2. crash
+`+r.Summary()+"\n", r.String())
 }
 
 func TestLongStatementKeepsItsEnd(t *testing.T) {

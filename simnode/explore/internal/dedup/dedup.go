@@ -13,15 +13,16 @@ import (
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
-// Set holds the anomalies that have been reported. The zero value is empty.
+// Set holds the anomalies that one search has reported, or the searches of one experiment. The zero value
+// is empty.
 type Set struct {
 	// Logs has the tables to which most routes of an API add rows.
 	Logs      []string
-	anomalies []anomaly
+	anomalies []*Anomaly
 }
 
-// anomaly is what identifies a verdict.
-type anomaly struct {
+// Anomaly is what identifies a verdict.
+type Anomaly struct {
 	kind report.Kind
 	// differing has the tables and columns that differ, and resultName if a result does.
 	differing []string
@@ -29,10 +30,8 @@ type anomaly struct {
 	causes []string
 	// fixes has the places at which one change of the program removes the anomaly, whatever differs.
 	fixes []string
-	// route is that of the request to blame, or "" if the program is no recorded request.
-	route string
-	// site names the code to blame if other routes may use it too, as a middleware or a driver. Else it is "".
-	site string
+	// blame is the zero value unless the copies are recorded requests.
+	blame blame
 }
 
 const (
@@ -45,13 +44,14 @@ const (
 	ignoredError report.Kind = "ignored error"
 )
 
-// Add records the anomaly of a run.
-func (s *Set) Add(run *record.Run, v oracle.Verdict) {
-	a := s.identify(run, v)
+// Add records the anomaly of a run. Later calls of Contains may add to what is known about its cause.
+func (s *Set) Add(run *record.Run, v oracle.Verdict) *Anomaly {
+	a := s.Identify(run, v)
 	if a.kind == race && differsOnlyInTimes(v) { // it mustn't stand for a race that loses data
 		a.fixes = nil
 	}
 	s.anomalies = append(s.anomalies, a)
+	return a
 }
 
 // Contains reports whether the recorded anomalies explain all of a verdict. A run that differs in a
@@ -61,32 +61,24 @@ func (s *Set) Contains(run *record.Run, v oracle.Verdict) bool {
 	if len(s.anomalies) == 0 {
 		return false
 	}
-	a := s.identify(run, v)
-	if s.containsOnRoute(run, v, a) {
-		return true
+	a := s.Identify(run, v)
+	if struck := run.Struck(); a.kind == ignoredError && len(struck) > 1 { // an earlier fault doesn't make an unchecked error new
+		a.fixes = append(a.fixes, checkOf(run, struck[len(struck)-1]))
 	}
-	isShared := a.site != "" && slices.ContainsFunc(s.anomalies, func(old anomaly) bool { return old.kind == a.kind && old.site == a.site })
-	if isShared { // it explains the later runs of this route too
-		s.anomalies = append(s.anomalies, a)
-	}
-	return isShared
-}
-
-func (s *Set) containsOnRoute(run *record.Run, v oracle.Verdict, a anomaly) bool {
 	var differing, causes []string
 	sameKind, hasRace := false, false
-	for i, old := range s.anomalies {
-		if !slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.Route == old.route }) {
+	for _, old := range s.anomalies {
+		if old.blame.excludes(a.blame) {
 			continue
 		}
+		old.blame.refine(a.blame)
 		hasRace = hasRace || old.kind == race
-		if slices.ContainsFunc(a.fixes, func(fix string) bool { return slices.Contains(old.fixes, fix) }) {
-			s.anomalies[i].differing = union(old.differing, a.differing)
+		if overlap(a.fixes, old.fixes) {
+			old.differing = union(old.differing, a.differing)
 			return true
 		}
 		differing = append(differing, old.differing...)
-		overlaps := len(a.differing) == 0 || slices.ContainsFunc(a.differing, func(name string) bool { return slices.Contains(old.differing, name) })
-		if old.kind == a.kind && overlaps {
+		if old.kind == a.kind && (len(a.differing) == 0 || overlap(a.differing, old.differing)) {
 			sameKind, causes = true, append(causes, old.causes...)
 		}
 	}
@@ -107,12 +99,17 @@ func union(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(element string) bool { return slices.Contains(b, element) })
+}
+
 func containsAll(list, elements []string) bool {
 	return !slices.ContainsFunc(elements, func(element string) bool { return !slices.Contains(list, element) })
 }
 
-func (s *Set) identify(run *record.Run, v oracle.Verdict) anomaly {
-	a := anomaly{kind: v.Kind, differing: v.Difference.Names()}
+// Identify returns the anomaly of a run, and doesn't record it.
+func (s *Set) Identify(run *record.Run, v oracle.Verdict) *Anomaly {
+	a := &Anomaly{kind: v.Kind, differing: v.Difference.Names()}
 	if len(v.Bookkeeping) < len(a.differing) {
 		a.differing = slices.DeleteFunc(a.differing, func(name string) bool { return slices.Contains(v.Bookkeeping, name) })
 	}
@@ -141,46 +138,21 @@ func (s *Set) identify(run *record.Run, v oracle.Verdict) anomaly {
 	if len(v.Difference.Results) > 0 {
 		a.differing = append(a.differing, resultName)
 	}
-	a.route = run.Copies[blamedCopy(run)-1].Route
 	a.fixes = a.fixesOf(run, v)
-	if a.route != "" {
-		a.site = a.siteOf(run, v, s.Logs)
+	if run.Copies[0].Route != "" {
+		a.blame = blameOf(a, run, v, s.Logs)
 	}
 	return a
 }
 
-// blamedCopy returns the first copy that was interrupted, or 1.
-func blamedCopy(run *record.Run) int {
-	if i := slices.IndexFunc(run.Steps, func(s record.Step) bool { return s.Switch }); i > 0 {
-		return run.Steps[i-1].Copy
-	}
-	return 1
-}
-
-// ID returns a name for the anomaly of recorded requests that stays the same in a later recording. It
-// doesn't depend on which route has shown a shared anomaly first.
-func (s *Set) ID(run *record.Run, v oracle.Verdict) string {
-	a := s.identify(run, v)
-	if a.site != "" {
-		return fmt.Sprintf("%s: %s", a.kind, a.site)
-	}
-	var routes []string
-	for _, c := range run.Copies {
-		routes = append(routes, c.Route)
-	}
-	tables := strings.Join(oracle.Tables(oracle.Changes(v.Difference)), ", ")
-	return strings.TrimSuffix(fmt.Sprintf("%s: %s: %s", a.kind, strings.Join(union(routes, nil), " and "), tables), ": ")
-}
-
-// fixesOf returns the value of anomaly.fixes.
-func (a anomaly) fixesOf(run *record.Run, v oracle.Verdict) (fixes []string) {
+// fixesOf returns the value of Anomaly.fixes.
+func (a *Anomaly) fixesOf(run *record.Run, v oracle.Verdict) (fixes []string) {
 	struck := run.Struck()
-	retried := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.ResultIgnored })
 	switch {
-	case a.kind == report.HalfDone, retried && (a.kind == report.WrittenTwice || v.Kind == report.LostWrite && a.route != ""): // one transaction, or one key
+	case lacksAtomicity(run, v): // one transaction, or one key
 		fixes = []string{string(a.kind)}
 		if i := slices.IndexFunc(run.Statements, func(st record.Statement) bool { return st.Wrote() }); i >= 0 {
-			fixes[0] += fmt.Sprint(" from ", run.Statements[i].Shape) // one route may have many operations
+			fixes[0] += fmt.Sprint(" from ", run.Statements[i].Shape)
 		}
 	case a.kind == race: // one lock on the rows
 		changed := v.Difference
@@ -196,9 +168,21 @@ func (a anomaly) fixesOf(run *record.Run, v oracle.Verdict) (fixes []string) {
 	case a.kind == report.WrittenTwice: // one retry loop, which begins with the first repeated write
 		fixes = a.causes
 	case a.kind == ignoredError, a.kind == report.WrongAfterError: // one check of an error
-		fixes = []string{fmt.Sprint("check ", struck[0].Shape, " in ", firstOfTransaction(run, struck[0]))}
+		fixes = []string{checkOf(run, struck[0])}
 	}
 	return fixes
+}
+
+// checkOf returns the fix that checks a statement's error.
+func checkOf(run *record.Run, st *record.Statement) string {
+	return fmt.Sprint("check ", st.Shape, " in ", firstOfTransaction(run, st))
+}
+
+// lacksAtomicity reports whether a program keeps a part of its writes, or can't be repeated after a failure.
+func lacksAtomicity(run *record.Run, v oracle.Verdict) bool {
+	retried := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.ResultIgnored })
+	isRace := v.Reference != nil && (run.Switches() > 0 || run.Plan.Together)
+	return !isRace && (v.Kind == report.HalfDone || retried && (v.Kind == report.WrittenTwice || v.Kind == report.LostWrite && run.Copies[0].Route != ""))
 }
 
 func differsOnlyInTimes(v oracle.Verdict) bool {

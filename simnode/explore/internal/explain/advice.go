@@ -49,10 +49,7 @@ func (a anomaly) advice() advice {
 			"Discard a broken connection and open a new one. Release connections and locks on every error path, and don't cache an error or a rejected promise.",
 		}
 	case report.OpenTransaction:
-		return advice{
-			fmt.Sprintf("No COMMIT or ROLLBACK follows %q. The transaction's writes are lost, and it keeps its connection and its locks.", Short(a.Statement.SQL)),
-			"End the transaction on every path: defer the rollback right after BEGIN, and commit at the end.",
-		}
+		return a.openTransaction()
 	case report.NotRetried:
 		return advice{
 			fmt.Sprintf("The transaction that begins with %q lost a conflict, and the program gave up. On DSQL nothing waits for a lock, so any commit that writes can fail with 40001 (OC000).", Short(a.Statement.SQL)),
@@ -253,6 +250,19 @@ func (a anomaly) notSerial() advice {
 	}
 }
 
+func (a anomaly) openTransaction() advice {
+	harm := "The transaction keeps its connection and its locks."
+	if slices.ContainsFunc(a.run.Statements, func(st record.Statement) bool {
+		return st.Transaction == a.Statement.Transaction && (st.Wrote() || st.HidesWrite)
+	}) {
+		harm = "The transaction's writes are lost, and it keeps its connection and its locks."
+	}
+	return advice{
+		fmt.Sprintf("No COMMIT or ROLLBACK follows %q. %s", Short(a.Statement.SQL), harm),
+		"End the transaction on every path: defer the rollback right after BEGIN, and commit at the end.",
+	}
+}
+
 func (a anomaly) orphan() advice {
 	o, _ := oracle.OrphanOf(a.run, a.changes)
 	cause := fmt.Sprintf("One copy found a row of %s, and inserted a row of %s that refers to it. Meanwhile another copy deleted the row of %[1]s.", o.Parent, o.Child)
@@ -264,12 +274,11 @@ const reportedSuccess = "reported success"
 
 // withRefusal corrects a cause if the copy that it is about has responded with a 4xx.
 func (a anomaly) withRefusal(cause string) string {
-	number := 1
-	if struck := a.run.Struck(); struck != nil {
-		number = struck[0].At.Copy
-	}
-	if c := a.run.Copies[number-1]; c.HasStatus4xx() {
-		return strings.ReplaceAll(cause, reportedSuccess, fmt.Sprintf("responded with %.8s", c.Result))
+	struck := a.run.Struck()
+	for i, c := range a.run.Copies {
+		if c.HasStatus4xx() && (struck == nil || struck[0].At.Copy == i+1) {
+			return strings.ReplaceAll(cause, reportedSuccess, "responded with "+firstLine(c.Result))
+		}
 	}
 	return cause
 }

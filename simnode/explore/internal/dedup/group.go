@@ -1,0 +1,152 @@
+package dedup
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// Effect is an anomaly of recorded requests, with its description.
+type Effect struct {
+	*Anomaly
+	Finding *report.Finding
+}
+
+// Causes returns a key for each cause that the anomaly may have. It is nil unless the copies are recorded requests.
+func (a *Anomaly) Causes() (keys []string) {
+	for _, c := range []cause{a.blame.cause, a.blame.alternative} {
+		if c.key != "" {
+			keys = append(keys, c.key)
+		}
+	}
+	return keys
+}
+
+// Group returns one finding for each cause, the worst first. The effects that a baseline accepts form
+// findings of their own. hide replaces the secrets in a name. The order of the effects doesn't matter.
+func Group(effects []Effect, baseline []string, hide func(string) string) (findings, accepted []*report.Finding) {
+	effects = slices.SortedFunc(slices.Values(effects), compareEffects)
+	groups, ids := groupsOf(effects), newBaseline(baseline, hide)
+	for _, key := range slices.Sorted(maps.Keys(groups)) {
+		g := groups[key]
+		var isNew, isAccepted []Effect
+		for _, e := range g.effects {
+			if ids.accepts(e, g.cause) {
+				isAccepted = append(isAccepted, e)
+			} else {
+				isNew = append(isNew, e)
+			}
+		}
+		if isNew != nil {
+			findings = append(findings, g.finding(isNew, hide))
+		}
+		if isAccepted != nil {
+			accepted = append(accepted, g.finding(isAccepted, hide))
+		}
+	}
+	position := map[string]int{} // by token and title
+	for i, e := range slices.Backward(effects) {
+		position[e.Finding.Token+e.Finding.Title] = i
+	}
+	for _, list := range [][]*report.Finding{findings, accepted} {
+		slices.SortStableFunc(list, func(a, b *report.Finding) int { return position[a.Token+a.Title] - position[b.Token+b.Title] })
+	}
+	return findings, accepted
+}
+
+// compareEffects orders by harm, and then puts the simpler run first.
+func compareEffects(a, b Effect) int {
+	x, y := a.Finding, b.Finding
+	return cmp.Or(a.rank()-b.rank(), len(x.Requests)-len(y.Requests), x.Faults+x.Switches-y.Faults-y.Switches,
+		strings.Compare(a.id(), b.id()), strings.Compare(x.Token, y.Token), strings.Compare(x.Title, y.Title))
+}
+
+func (e Effect) rank() int {
+	if e.blame.logs != nil {
+		return max(rank(e.Finding), rankAfterError)
+	}
+	return rank(e.Finding)
+}
+
+// The ranks of findings, the worst first.
+const (
+	// rankLostData is data that is lost or doubled, although a client was told that it is safe.
+	rankLostData = iota
+	rankWrongData
+	rankUnavailable
+	// rankAfterError is harm that a client knows to expect, or harm to a log.
+	rankAfterError
+	rankWrongResult
+)
+
+func rank(f *report.Finding) int {
+	toldSafe := slices.ContainsFunc(f.Copies, func(c report.Copy) bool { return c.Status == "success" || c.Status == "idle" })
+	is := func(kinds ...report.Kind) bool { return slices.Contains(kinds, f.Kind) }
+	switch {
+	case is(report.Crash, report.Panic, report.Outage, report.Hang):
+		return rankUnavailable
+	case toldSafe && len(f.Rows) > 0 && is(report.LostWrite, report.WrittenTwice, report.LostUpdate, report.Duplicate):
+		return rankLostData
+	case toldSafe && len(f.Rows) > 0 && !is(report.HalfDone), is(report.FailedCheck, report.Invariant):
+		return rankWrongData
+	case len(f.Rows) > 0, is(report.OpenTransaction, report.LostLock, report.NotRetried):
+		return rankAfterError
+	default:
+		return rankWrongResult
+	}
+}
+
+// WorstFirst sorts the findings of one search. Findings of equal rank keep their order.
+func WorstFirst(findings []*report.Finding) {
+	slices.SortStableFunc(findings, func(a, b *report.Finding) int { return rank(a) - rank(b) })
+}
+
+// group is a cause with its effects.
+type group struct {
+	cause   cause
+	effects []Effect
+	// routes has the routes in which the cause was seen. The other route of a pair isn't among them.
+	routes []string
+}
+
+// groupsOf returns the groups by their cause's key. An effect with two possible causes goes to the
+// second only if other effects have shown that one to be a cause, and not the first.
+func groupsOf(effects []Effect) map[string]*group {
+	groups, isCertain := map[string]*group{}, map[string]bool{}
+	for _, e := range effects {
+		isCertain[e.blame.cause.key] = isCertain[e.blame.cause.key] || e.blame.alternative.key == ""
+	}
+	for _, e := range effects {
+		c := e.blame.cause
+		if !isCertain[c.key] && isCertain[e.blame.alternative.key] {
+			c = e.blame.alternative
+		}
+		g := cmp.Or(groups[c.key], &group{cause: c})
+		groups[c.key], g.routes = g, union(g.routes, []string{c.route})
+		// Several experiments may show the same, as with two requests of one route.
+		if !slices.ContainsFunc(g.effects, func(old Effect) bool { return old.id() == e.id() && old.Finding.Kind == e.Finding.Kind }) {
+			g.effects = append(g.effects, e)
+		}
+	}
+	return groups
+}
+
+// finding describes some of the group's effects, by the first.
+func (g *group) finding(effects []Effect, hide func(string) string) *report.Finding {
+	f := *effects[0].Finding
+	f.Cause, f.ID = hide(g.cause.text), hide(effects[0].id())
+	if g.cause.scope == specific && len(g.routes) > 1 {
+		f.ID = hide(g.cause.sharedID())
+	}
+	for _, e := range effects {
+		listed := report.Effect{Requests: e.Finding.Requests, Kind: e.Finding.Kind, Title: e.Finding.Title, ID: hide(e.id()), Token: e.Finding.Token, Replay: e.Finding.Replay}
+		for _, route := range e.blame.routes {
+			listed.Routes = append(listed.Routes, hide(route))
+		}
+		f.Effects = append(f.Effects, listed)
+	}
+	return &f
+}

@@ -1,0 +1,37 @@
+package report
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestTheSummaryOfASweepFitsOnAScreen(t *testing.T) {
+	r := Report{End: OutOfBudget, Runs: 10_000, Points: 2000, PointsTried: 1000, Orders: 500, Accepted: []*Finding{{}}, Harmless: make([]Harmless, 3)}
+	for i := range 100 {
+		name := fmt.Sprint("POST /route/", i)
+		r.Findings = append(r.Findings, &Finding{
+			Requests: []string{name}, Title: strings.Repeat("long ", 50),
+			Effects: []Effect{{Routes: []string{name}}, {Routes: []string{"PUT /other"}, Title: "its effect", ID: "its ID", Token: "its token"}},
+		})
+		r.Routes = append(r.Routes, Route{Route: name, Left: []string{"alone"}})
+	}
+	r.Finding, r.Routes[0].Explored = r.Findings[0], 1
+	r.Routes[1] = Route{Route: "POST /refused", Explored: 1, NotExplored: []string{"it was only refused"}}
+	text := r.String()
+	require.Contains(t, text, "  its effect\n      ID: its ID\n      token: its token\n")
+	require.Equal(t, 98, strings.Count(text, "the budget ran out before its first fault"))
+
+	_, summary, _ := strings.Cut(text, "Findings, the worst first:")
+	height := 0
+	for line := range strings.Lines(summary) {
+		height += 1 + (len(line)-2)/lineWidth
+	}
+	require.LessOrEqual(t, height, 24, summary)
+	require.Contains(t, summary, "... (also in 1 other route)\n")
+	require.Contains(t, summary, "and 85 more findings")
+	require.Contains(t, summary, "Explored only in part: POST /refused\n")
+	require.Regexp(t, `accepts 1 finding. Probably harmless: 3 differences. Not explored: 98 of 100 routes, and parts of 1 more.\n$`, summary)
+}
