@@ -22,6 +22,7 @@ func TestAChildOfADeletedParentIsAnOrphan(t *testing.T) {
 	r, findings := sweep(t, causeConfig("POST /files", "DELETE /folder"))
 	require.Equal(t, []string{"orphan: POST /files, DELETE /folder"}, findings, r.String())
 	require.Equal(t, "orphan: files.folder_id refers to a deleted row of folders", r.Finding.Title)
+	require.Contains(t, r.String(), "** writes files, writes folders")
 	require.Contains(t, r.Finding.Mend, "foreign key from files (folder_id) to folders (id)")
 }
 

@@ -214,7 +214,9 @@ func (b *blame) blameRace(run *record.Run, v oracle.Verdict) {
 	if last := lastOverwrite(run, conflicts); v.Kind == report.LostUpdate && last != nil {
 		b.overwrites, b.place = true, last.Table
 		b.cause = causeAt(string(race), "the outdated read before", last.Statement)
-		b.cause.route = run.Copies[last.Statement.At.Copy-1].Route
+		if b.cause.route = run.Copies[last.Statement.At.Copy-1].Route; len(b.routes) > 1 { // each of the two may overwrite the other
+			b.place += " in " + b.cause.route
+		}
 		return
 	}
 	b.cause, b.place = raceCause(run, conflicts, number, v.Kind)

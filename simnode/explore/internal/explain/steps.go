@@ -53,7 +53,9 @@ func (a anomaly) conflicts(p printer) map[*record.Statement]string {
 	}
 	texts := map[*record.Statement]string{}
 	for _, c := range oracle.Conflicts(a.run, a.changes) {
-		if texts[c.Statement] == "" && len(texts) < max(maxConflicts, 2*len(a.run.Copies)) {
+		if texts[c.Statement] != "" {
+			texts[c.Statement] += ", " + conflictText(c, p)
+		} else if len(texts) < max(maxConflicts, 2*len(a.run.Copies)) {
 			texts[c.Statement] = conflictText(c, p)
 		}
 	}
