@@ -37,9 +37,9 @@ const defaultShallowTime, defaultDeepTime = 10 * time.Minute, time.Minute
 const (
 	// repeatableTrials take about defaultShallowTime at 20 runs a second.
 	repeatableTrials = 500
-	// repeatableMinorTrials and repeatableDeepPlans each take about defaultDeepTime. The trials share those
-	// plans equally.
-	repeatableMinorTrials, repeatableDeepPlans = 60, 2000
+	// repeatableMinorTrials and repeatableDeepPlans each take about defaultDeepTime. The explored
+	// requests share those plans equally, and 30 small ones get all their single faults.
+	repeatableMinorTrials, repeatableDeepPlans = 60, 1200
 	// minDeepPlans is the share below which the clean runs would cost more than the plans.
 	minDeepPlans = 20
 	// minPlansForLeakTest is the share of a sweep that is small enough for the last pass.
@@ -98,7 +98,7 @@ func (s *schedule) makeDeepPasses() error {
 	}
 	passes := []pass{deepPass, lastPass}
 	if s.isRepeatable() {
-		passes = repeatableDeepPasses(len(s.trials))
+		passes = repeatableDeepPasses(len(s.alone))
 	}
 	for _, p := range passes {
 		if err := s.makePass(p, s.tasks(len(s.trials), (*trial).isOpen)); err != nil {
@@ -108,9 +108,9 @@ func (s *schedule) makeDeepPasses() error {
 	return nil
 }
 
-// repeatableDeepPasses returns the passes that give each of some trials its share of repeatableDeepPlans.
-func repeatableDeepPasses(trials int) []pass {
-	p, share := deepPass, repeatableDeepPlans/max(trials, 1)
+// repeatableDeepPasses returns the passes that give each of some requests its share of repeatableDeepPlans.
+func repeatableDeepPasses(requests int) []pass {
+	p, share := deepPass, repeatableDeepPlans/max(requests, 1)
 	if share < minDeepPlans {
 		return nil
 	}
