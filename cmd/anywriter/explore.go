@@ -6,12 +6,14 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/signal"
 	"strings"
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/child"
 	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -88,6 +90,7 @@ func (f exploreFlags) explore(ctx context.Context, p *processes, shown *progress
 	}
 	watch := f.schema.newWatch(nil)
 	friend.Of(cfg).WatchMigrations(&cfg, watch)
+	friend.Of(cfg).WatchSecrets(&cfg, func(known secret.Known) { maps.Copy(f.recorded, known) })
 	if f.schema.isSet() {
 		cfg.Init = func(ctx context.Context, url string) error {
 			shown.clear()

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -46,11 +47,13 @@ type exploreFlags struct {
 	json       bool
 	html       string
 	command    []string
+	// recorded gets the secrets of a recording, which the command line may have under no name.
+	recorded secret.Known
 }
 
 // parseExplore returns the flags as far as it has read them, also with an error.
 func parseExplore(args []string, help io.Writer) (exploreFlags, error) {
-	var f exploreFlags
+	f := exploreFlags{recorded: secret.Known{}}
 	cfg, flags := &f.config, flag.NewFlagSet("explore", flag.ContinueOnError)
 	f.schema.define(flags)
 	flags.BoolVar(&cfg.Worker, "worker", false, "the command is a job worker: it needn't exit, may be killed, and runs again after the faults")

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"maps"
 	"os"
 	"regexp"
@@ -25,8 +26,9 @@ func (f exploreFlags) replayLine(token string) string {
 			}
 		}
 	}
-	variables := secretVariables{}
+	variables := f.newSecretVariables()
 	each, commandLines := quotedBy(shellword.Quote), quotedBy(func(script string) string { return variables.quote("", script) })
+	texts := quotedBy(func(text string) string { return variables.quoteSpans(text, f.recorded.Find(text)) })
 	when := func(on bool, more ...string) {
 		if on {
 			words = append(words, more...)
@@ -39,12 +41,12 @@ func (f exploreFlags) replayLine(token string) string {
 	when(f.config.Worker, "--worker")
 	commandLines("--serve", f.serve)
 	when(f.config.EachRequest, "--each-request")
-	each("--error-pattern", f.config.ErrorPattern)
+	texts("--error-pattern", f.config.ErrorPattern)
 	when(f.config.Retry, "--retry")
 	each("--stub", f.stubs...)
 	when(f.copies > 1, "--copies", strconv.Itoa(f.copies))
 	each("--ignore", strings.Join(f.config.Ignore, ","))
-	each("--invariant", f.invariants...)
+	texts("--invariant", f.invariants...)
 	when(f.config.AllOrNothing, "--all-or-nothing")
 	when(f.config.NoContention, "--no-contention")
 	when(f.config.Lag, "--lag")
@@ -52,7 +54,7 @@ func (f exploreFlags) replayLine(token string) string {
 	when(f.config.Timeout > 0, "--timeout", f.config.Timeout.String())
 	each("--postgres", withoutPassword(f.config.Postgres))
 	each("--replay", token)
-	return strings.Join(words, " ") + " -- " + f.shownCommand()
+	return strings.Join(words, " ") + " -- " + variables.command
 }
 
 // ownName returns how the user has called this program, unless that is a file of go run.
@@ -64,26 +66,39 @@ func ownName() string {
 }
 
 // shownCommand returns the command as the replay line has it.
-func (f exploreFlags) shownCommand() string {
-	variables := secretVariables{}
-	for _, script := range append(slices.Clone(f.schema.setup), f.serve) { // they come first in the replay line
-		variables.quote("", script)
+func (f exploreFlags) shownCommand() string { return f.newSecretVariables().command }
+
+// secretVariables has the shell variable that stands for each secret of a command line.
+type secretVariables struct {
+	byValue  map[string]string
+	recorded secret.Known
+	// command is the quoted command.
+	command string
+}
+
+// newSecretVariables names the secrets of the scripts and the command, in the order of the replay line.
+func (f exploreFlags) newSecretVariables() secretVariables {
+	v := secretVariables{byValue: map[string]string{}, recorded: f.recorded}
+	for _, script := range append(slices.Clone(f.schema.setup), f.serve) {
+		v.quote("", script)
 	}
 	var words []string
 	previous := ""
 	for _, arg := range f.command {
-		words, previous = append(words, variables.quote(previous, arg)), arg
+		words, previous = append(words, v.quote(previous, arg)), arg
 	}
-	return strings.Join(words, " ")
+	v.command = strings.Join(words, " ")
+	return v
 }
-
-// secretVariables has the shell variable that stands for each secret of a command line.
-type secretVariables map[string]string
 
 // quote is shellword.Quote with a variable for each secret. previous is the argument before arg.
 func (v secretVariables) quote(previous, arg string) string {
+	return v.quoteSpans(arg, secret.InArgument(previous, arg, v.recorded))
+}
+
+func (v secretVariables) quoteSpans(arg string, spans []secret.Span) string {
 	word, from := "", 0
-	for _, s := range secret.InArgument(previous, arg) {
+	for _, s := range spans {
 		if s.From > from {
 			word += shellword.Quote(arg[from:s.From])
 		}
@@ -98,17 +113,19 @@ func (v secretVariables) quote(previous, arg string) string {
 // variable returns a name such as API_TOKEN, or API_TOKEN_2 if another secret has that name, or the
 // environment has another value under it.
 func (v secretVariables) variable(name, value string) string {
-	base := strings.TrimLeft(strings.ToUpper(strings.ReplaceAll(name, "-", "_")), "0123456789")
-	for n, candidate := 2, base; v[value] == ""; n, candidate = n+1, base+"_"+strconv.Itoa(n) {
+	base := cmp.Or(strings.Trim(strings.TrimLeft(notInVariable.ReplaceAllString(strings.ToUpper(name), "_"), "0123456789"), "_"), "SECRET")
+	for n, candidate := 2, base; v.byValue[value] == ""; n, candidate = n+1, base+"_"+strconv.Itoa(n) {
 		inherited := os.Getenv(candidate)
-		if (inherited == "" || inherited == value) && !slices.Contains(slices.Collect(maps.Values(v)), candidate) {
-			v[value] = candidate
+		if (inherited == "" || inherited == value) && !slices.Contains(slices.Collect(maps.Values(v.byValue)), candidate) {
+			v.byValue[value] = candidate
 		}
 	}
-	return v[value]
+	return v.byValue[value]
 }
 
 var (
+	notInVariable = regexp.MustCompile(`\W+`)
+
 	passwordInURL     = regexp.MustCompile(`^(\w+://[^:/]*):[^/]*@`)
 	passwordParameter = regexp.MustCompile(`([?&])(?:ssl)?password=[^&]*&?`)
 	passwordKeyword   = regexp.MustCompile(`(?:^|\s+)(?:ssl)?password\s*=\s*(?:'(?:\\.|[^'\\])*'|(?:\\.|\S)*)`)

@@ -1,7 +1,6 @@
 package secret
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -38,26 +37,27 @@ var (
 )
 
 // InArgument returns the secrets in an argument of a command, in order. The argument may be a shell
-// script. previous is the argument before it, which may be its flag.
-func InArgument(previous, arg string) (spans []Span) {
-	found := append(findNamed(arg), findFormats(arg)...)
+// script. previous is the argument before it, which may be its flag. known may be nil.
+func InArgument(previous, arg string, known Known) []Span {
+	if name := known[arg]; name == PasswordName && len(arg) >= minWordLength && arg != "test" { // as in "npm test"
+		return []Span{{0, len(arg), name}}
+	}
+	found := slices.DeleteFunc(append(findNamed(arg), findFormats(arg)...), func(s Span) bool { return !isLiteral(arg, s) })
 	if flagWithoutValue.MatchString(previous) {
 		offset := len(previous) + 1
 		for _, s := range findNamed(previous + "=" + arg) {
-			found = append(found, Span{s.From - offset, s.To - offset, s.Name})
+			if s = (Span{s.From - offset, s.To - offset, s.Name}); s.From >= 0 && isLiteral(arg, s) {
+				found = append(found, s)
+			}
 		}
 	}
-	slices.SortStableFunc(found, func(a, b Span) int { return cmp.Or(a.From-b.From, b.To-a.To) })
-	end := 0
-	for _, s := range found {
-		if s.From < end {
-			continue
-		}
-		if value := arg[s.From:s.To]; value != "" && !notLiteral.MatchString(value) && (isPassword(s.Name) || !IsHarmless(value)) {
-			spans, end = append(spans, s), s.To
-		}
-	}
-	return spans
+	return joinOverlaps(append(found, known.Find(arg)...))
+}
+
+// isLiteral reports whether a named value is written in an argument, and may be a secret.
+func isLiteral(arg string, s Span) bool {
+	value := arg[s.From:s.To]
+	return value != "" && !notLiteral.MatchString(value) && (isPassword(s.Name) || !IsHarmless(value))
 }
 
 // isPassword accepts "pwd" too, so that no secret is named after the shell's PWD or OLDPWD.
@@ -80,7 +80,7 @@ func findNamed(text string) (spans []Span) {
 			s := Span{from + match[len(match)-2], from + match[len(match)-1], text[from+match[2] : from+match[3]]}
 			if form.isSecret(s.Name) && !strings.HasPrefix(s.Name, "no-") {
 				if isPassword(s.Name) || s.Name[0] == '-' {
-					s.Name = "password"
+					s.Name = PasswordName
 				}
 				spans = append(spans, s)
 			}

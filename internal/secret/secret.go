@@ -1,6 +1,7 @@
 package secret
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -68,10 +69,25 @@ func findFormats(text string) (spans []Span) {
 }
 
 // HideFormats replaces the passwords of URLs, password hashes and the tokens of well-known services.
-func HideFormats(text string) string {
+func HideFormats(text string) string { return hideSpans(text, findFormats(text)) }
+
+// joinOverlaps orders spans, and makes one of those that overlap. It has the name of the first.
+func joinOverlaps(spans []Span) (joined []Span) {
+	slices.SortStableFunc(spans, func(a, b Span) int { return cmp.Or(a.From-b.From, b.To-a.To) })
+	for _, s := range spans {
+		if last := len(joined) - 1; last >= 0 && s.From < joined[last].To {
+			joined[last].To = max(joined[last].To, s.To)
+		} else {
+			joined = append(joined, s)
+		}
+	}
+	return joined
+}
+
+func hideSpans(text string, spans []Span) string {
 	var b strings.Builder
 	from := 0
-	for _, s := range findFormats(text) {
+	for _, s := range spans {
 		b.WriteString(text[from:s.From] + Hidden)
 		from = s.To
 	}

@@ -56,7 +56,7 @@ func TestInArgument(t *testing.T) {
 	} {
 		arg := strings.NewReplacer("<", "", ">", "").Replace(c[1])
 		marked, from := "", 0
-		for _, s := range secret.InArgument(c[0], arg) {
+		for _, s := range secret.InArgument(c[0], arg, nil) {
 			marked, from = marked+arg[from:s.From]+"<"+arg[s.From:s.To]+">", s.To
 		}
 		require.Equal(t, c[1], marked+arg[from:])

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/internal/migrationwatch"
+	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
@@ -170,7 +171,8 @@ type Config struct {
 	// several times a second.
 	Progress func(Progress)
 
-	watch *migrationwatch.Watch // may be nil
+	watch      *migrationwatch.Watch // may be nil
+	sawSecrets func(secret.Known)    // may be nil
 }
 
 // Progress is how far an exploration is.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -24,10 +25,10 @@ type senders struct {
 func (t *trial) programs(pattern *regexp.Regexp) []Program {
 	first, last, old := t.requests[0], t.requests[len(t.requests)-1], t.senders.byCopy
 	if old[0] == nil || old[0].request != first || old[1].request != last || t.senders.image != t.image {
-		one := &sender{request: first, pattern: pattern, sawSecrets: t.addSecrets}
+		one := &sender{request: first, pattern: pattern, sawResponse: t.addSecrets}
 		t.senders = senders{byCopy: [2]*sender{one, one}, image: t.image}
 		if last != first {
-			t.senders.byCopy[1] = &sender{request: last, pattern: pattern, sawSecrets: t.addSecrets}
+			t.senders.byCopy[1] = &sender{request: last, pattern: pattern, sawResponse: t.addSecrets}
 		}
 	}
 	return []Program{t.senders.byCopy[0].send, t.senders.byCopy[1].send}[:t.Kind.Copies()]
@@ -35,6 +36,7 @@ func (t *trial) programs(pattern *regexp.Regexp) []Program {
 
 // review reports whether a response of a run has turned out to be a failure, so that the run must be repeated.
 func (t *trial) review(e *executor, run *record.Run) (repeat bool, err error) {
+	run.Passwords = t.recording.secrets.passwords
 	for _, st := range run.Struck() { // after a fault, only a status tells a refusal from an error
 		c := &run.Copies[st.At.Copy-1]
 		c.Refused = c.Refused && strings.HasPrefix(c.Error, "HTTP 4")
@@ -56,15 +58,17 @@ func (s senders) noteLearned(r *report.Report) {
 	}
 }
 
-func (t *trial) addSecrets(secrets []string) {
-	for _, s := range secrets {
+func (t *trial) addSecrets(response traffic.Response) {
+	known := secret.Known{}
+	response.AddSecrets(known)
+	for s := range known {
 		t.secrets.Store(s, true)
 	}
 }
 
 // knownSecrets returns the secrets of the recording and of the responses so far. It is never nil.
 func (t *trial) knownSecrets() []string {
-	secrets := append([]string{}, t.recording.secrets...)
+	secrets := append([]string{}, t.recording.secrets.values...)
 	for s := range t.secrets.Range {
 		secrets = append(secrets, s.(string))
 	}

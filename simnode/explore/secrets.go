@@ -13,28 +13,40 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 )
 
-// secrets has the tokens, cookies and passwords of a recording's requests and responses.
-type secrets []string
+// secrets has the tokens, cookies and passwords of a recording's requests and responses. It is immutable.
+type secrets struct {
+	// values has all of them, and passwords a part. They are for record.Run.
+	values, passwords []string
+	hider             *explain.Hider
+}
 
 // minVariableSecret is the length below which the value of a variable is more likely a setting.
 const minVariableSecret = 8
 
+// collectSecrets returns the secrets of a recording, and passes them to the function of WatchSecrets.
 func (c Config) collectSecrets(exchanges []*traffic.Exchange) secrets {
-	found := map[string]bool{}
+	known := secret.Known{}
 	for _, variable := range os.Environ() { // the service inherits them, and may log them
 		if name, value, _ := strings.Cut(variable, "="); secret.IsParameter(name) && len(value) >= minVariableSecret && !filepath.IsAbs(value) {
-			found[value] = true
+			known.Add(name, value)
 		}
 	}
 	for _, x := range exchanges {
-		for _, s := range append(x.Request.Secrets(), x.Response.Secrets()...) {
-			found[s] = true
-		}
+		x.Request.AddSecrets(known)
+		x.Response.AddSecrets(known)
 	}
-	return slices.Collect(maps.Keys(found))
+	if c.sawSecrets != nil {
+		c.sawSecrets(known)
+	}
+	s := secrets{values: slices.AppendSeq([]string{}, maps.Keys(known))}
+	s.passwords = slices.DeleteFunc(slices.Clone(s.values), func(value string) bool { return known[value] != secret.PasswordName })
+	s.hider = explain.NewHider(&record.Run{Secrets: s.values, Passwords: s.passwords}, traffic.Operations(exchanges))
+	return s
 }
 
+// WatchSecrets makes a sweep call f with the secrets of its recording, before it calls ReplayLine. f must
+// not change them.
+func (simtestAPI) WatchSecrets(cfg *Config, f func(secret.Known)) { cfg.sawSecrets = f }
+
 // hide replaces the secrets in a text.
-func (s secrets) hide(text string) string {
-	return explain.Hide(text, &record.Run{Secrets: append(secret.RandomWords(text), s...)})
-}
+func (s secrets) hide(text string) string { return s.hider.Hide(text) }

@@ -22,8 +22,8 @@ import (
 type sender struct {
 	request *experiment.Request
 	pattern *regexp.Regexp // may be nil
-	// sawSecrets takes the secrets of each response.
-	sawSecrets func([]string)
+	// sawResponse takes each response, for its secrets.
+	sawResponse func(traffic.Response)
 
 	// success has the features of the recorded response and of the first undisturbed one, or is nil until that.
 	success traffic.Features
@@ -45,7 +45,7 @@ func (s *sender) send(ctx context.Context, c Copy) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s.sawSecrets(response.Secrets())
+	s.sawResponse(response)
 	if response.MarkError(s.pattern); !response.Refuses() && !response.Fails() && s.isLearnedFailure(response.String()) {
 		response.Error.Text = response.Body + "\n"
 	}

@@ -3,6 +3,8 @@ package explain
 import (
 	"cmp"
 	"encoding/json"
+	"html"
+	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -27,8 +29,12 @@ func isSecret(column string, v hook.Value) bool {
 	return !v.Null && !secret.IsHarmless(v.Text) && secret.IsName(column[strings.LastIndexByte(column, '.')+1:])
 }
 
-// secrets is the set of values that a report must not show.
+// secrets is the set of values that a report must not show. A password that is hidden in free text too,
+// however short it is, has a second entry that begins with inFreeText.
 type secrets map[string]bool
+
+// inFreeText is in no value of PostgreSQL or of a compared body.
+const inFreeText = "\x00"
 
 // secretsOf collects the secrets that runs have read, sent or written. A run may be nil.
 func secretsOf(runs ...*record.Run) secrets {
@@ -87,10 +93,53 @@ func (s secrets) addCredentials(run *record.Run) {
 			escaped, _ := json.Marshal(value) // a string always encodes
 			s[string(escaped[1:len(escaped)-1])], s[quoteEscaper.Replace(value)] = true, true
 		}
+		if strings.ContainsAny(value, `"'<>&`) {
+			s[html.EscapeString(value)], s[markupEscaper.Replace(value)] = true, true
+		}
+	}
+	for _, password := range run.Passwords {
+		// To hide "admin" where it is a column would give it away, and spoil the statement.
+		isName := slices.ContainsFunc(run.Statements, func(st record.Statement) bool {
+			return strings.Contains(st.SQL, password) && strings.Contains(quotedText.ReplaceAllString(st.SQL, ""), password)
+		})
+		free, seen := s[inFreeText+password]
+		s[inFreeText+password] = !isName && (free || !seen)
+		if escaped := url.QueryEscape(password); escaped != password {
+			s[escaped] = true
+		}
 	}
 }
 
-var quoteEscaper = strings.NewReplacer(`"`, `\"`, `\`, `\\`)
+var (
+	quoteEscaper  = strings.NewReplacer(`"`, `\"`, `\`, `\\`)
+	markupEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", `"`, "&quot;")
+)
+
+// Hider replaces the secrets of a recording in texts that belong to no run. It is safe for concurrent use.
+type Hider struct {
+	secrets secrets
+	// names has the words that look random and aren't.
+	names map[string]bool
+}
+
+// NewHider returns a Hider for the Secrets and Passwords of a run. names are those of operations, such as
+// createOAuth2Client.
+func NewHider(run *record.Run, names []string) *Hider {
+	h := &Hider{secrets: secretsOf(run), names: map[string]bool{}}
+	for _, word := range secret.RandomWords(strings.Join(names, " ")) {
+		h.names[word] = true
+	}
+	return h
+}
+
+// Hide replaces the secrets and the random words in a text.
+func (h *Hider) Hide(text string) string {
+	random := secrets{}
+	for _, word := range secret.RandomWords(text) {
+		random[word] = !h.names[word]
+	}
+	return hide(text, h.secrets, random)
+}
 
 // Hide replaces the secrets of some runs in a text. It must see the text before that is quoted or shortened.
 func Hide(text string, runs ...*record.Run) string { return secretsOf(runs...).hide(text) }
@@ -151,32 +200,57 @@ func (s secrets) addStatement(st *record.Statement) {
 	}
 }
 
-// minUnquotedLength is the length from which a secret is replaced wherever it occurs. A shorter word,
-// such as "test", could be part of any word, and is replaced only where a report shows a value.
-const minUnquotedLength = 8
-
 // hide replaces the secrets in a text.
-func (s secrets) hide(text string) string {
-	if s[text] {
-		return secret.Hidden
-	}
+func (s secrets) hide(text string) string { return hide(text, s) }
+
+// hide replaces a long secret wherever it occurs. A short word, such as "test", could be part of any word,
+// and is replaced only where a report shows a value.
+func hide(text string, sets ...secrets) string {
 	var found []string
-	for value := range s {
-		if strings.Contains(text, value) || strings.Contains(text, strings.ReplaceAll(value, "'", "''")) {
-			found = append(found, value, strings.ReplaceAll(value, "'", "''"))
+	passwords := secret.Known{}
+	for _, s := range sets {
+		if s[text] {
+			return secret.Hidden
+		}
+		for value, isSecret := range s {
+			password, isPassword := strings.CutPrefix(value, inFreeText)
+			switch {
+			case !isSecret:
+			case isPassword:
+				passwords.Add(secret.PasswordName, password)
+			case strings.Contains(text, value) || strings.Contains(text, strings.ReplaceAll(value, "'", "''")):
+				found = append(found, value, strings.ReplaceAll(value, "'", "''"))
+			default:
+				found = append(found, shortenedForms(value, text)...)
+			}
 		}
 	}
 	// One secret may contain another.
 	slices.SortFunc(found, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) })
 	for _, value := range slices.Compact(found) {
 		switch {
-		case len(value) >= minUnquotedLength && value != "password": // hiding that word in routes and SQL would give it away
+		case len(value) >= secret.MinPartLength && value != "password": // hiding that word in routes and SQL would give it away
 			text = strings.ReplaceAll(text, value, secret.Hidden)
 		case len(value) > 3 && !plainWord.MatchString(value):
 			text = regexp.MustCompile(`(^|\W)`+regexp.QuoteMeta(strings.ToValidUTF8(value, ""))+`(\W|$)`).ReplaceAllString(text, "${1}"+secret.Hidden+"${2}")
 		default:
-			text = regexp.MustCompile(`(['"=]| is | instead of )`+regexp.QuoteMeta(strings.ToValidUTF8(value, ""))+`(['"&\s]|$)`).ReplaceAllString(text, "${1}"+secret.Hidden+"${2}")
+			text = regexp.MustCompile(`(['"=>]| is | instead of )`+regexp.QuoteMeta(strings.ToValidUTF8(value, ""))+`(['"&<\s]|$)`).ReplaceAllString(text, "${1}"+secret.Hidden+"${2}")
 		}
 	}
-	return secret.HideFormats(text)
+	return secret.HideFormats(passwords.Hide(text))
+}
+
+// minShortenedLength is how much of a secret must be left before an ellipsis to be recognized.
+const minShortenedLength = 4
+
+// shortenedForms returns the beginnings of a secret that a text has before an ellipsis, each with that.
+func shortenedForms(value, text string) (forms []string) {
+	for n := minShortenedLength; n < len(value) && strings.Contains(text, value[:n]); n++ {
+		for _, form := range []string{value[:n] + "...", value[:n] + "…"} {
+			if strings.Contains(text, form) {
+				forms = append(forms, form)
+			}
+		}
+	}
+	return forms
 }

@@ -40,6 +40,8 @@ type Run struct {
 	// Secrets has the credentials of recorded requests, and is nil for other programs. A report of such a
 	// run hides all random words too, because the service may have made them credentials.
 	Secrets []string
+	// Passwords has those of Secrets that are passwords. They may be short words.
+	Passwords []string
 	// Stalled is set if a copy was passed over because it was silent for too long.
 	Stalled bool
 	// Parallel is set if a copy has sent statements on two connections at once.

@@ -60,6 +60,11 @@ func operationNames(exchanges []*Exchange) (names []string) {
 	return names
 }
 
+// Operations returns the names that the routes of a recording end with.
+func Operations(exchanges []*Exchange) []string {
+	return slices.Compact(slices.Sorted(strings.FieldsFuncSeq(strings.Join(operationNames(exchanges), ","), func(r rune) bool { return r == ',' })))
+}
+
 var (
 	printableName = regexp.MustCompile(`^[\pL\d_./:$-]{1,120}$`)
 	xmlRPCMethod  = regexp.MustCompile(`<methodCall>\s*<methodName>\s*([^<\s]+)`)
@@ -67,33 +72,36 @@ var (
 
 // operations returns nil for a request that is neither GraphQL nor RPC.
 func (r *Request) operations() (operations []operation) {
-	_, query, _ := strings.Cut(r.Target, "?")
-	body := r.plainBody()
-	mediaType, parameters, _ := mime.ParseMediaType(r.header("Content-Type")) // without a type, the body speaks for itself
-	if mediaType == "multipart/form-data" {
-		body = operationsPart(body, parameters["boundary"])
-	}
-	var batch []envelope
-	switch text := bytes.TrimSpace(body); {
-	case mediaType == "application/graphql" && !json.Valid(text):
-		e := formEnvelope(query)
-		e["query"] = string(text)
-		batch = []envelope{e}
-	case bytes.HasPrefix(text, []byte("<")):
-		if m := xmlRPCMethod.FindSubmatch(text); m != nil {
+	if body := bytes.TrimSpace(r.plainBody()); bytes.HasPrefix(body, []byte("<")) {
+		if m := xmlRPCMethod.FindSubmatch(body); m != nil {
 			return []operation{{names: []string{string(m[1])}}}
 		}
-	case json.Valid(text):
-		batch = envelopesOf(text)
-	default:
-		batch = []envelope{formEnvelope(query + "&" + string(text))}
 	}
-	for _, e := range batch {
+	for _, e := range r.envelopes() {
 		if o, ok := e.operation(); ok {
 			operations = append(operations, o)
 		}
 	}
 	return operations
+}
+
+// envelopes returns the members of a request in any form of GraphQL over HTTP.
+func (r *Request) envelopes() []envelope {
+	_, query, _ := strings.Cut(r.Target, "?")
+	body := r.plainBody()
+	mediaType, parameters, _ := mime.ParseMediaType(r.header("Content-Type")) // without a type, the body speaks for itself
+	switch {
+	case mediaType == "multipart/form-data":
+		return envelopesOf(operationsPart(body, parameters["boundary"]))
+	case json.Valid(body):
+		return envelopesOf(body)
+	case mediaType == "application/graphql":
+		e := formEnvelope(query)
+		e["query"] = string(body)
+		return []envelope{e}
+	default:
+		return []envelope{formEnvelope(query + "&" + string(body))}
+	}
 }
 
 // operationsPart returns the JSON of a GraphQL multipart request, or nil. It comes before the files.

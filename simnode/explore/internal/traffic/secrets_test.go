@@ -1,0 +1,62 @@
+package traffic
+
+import (
+	"net/url"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/secret"
+)
+
+func TestSecretsInGraphQLXMLAndMultipart(t *testing.T) {
+	part := func(headers, content string) Request {
+		return post("multipart/form-data; boundary=b", "--b\r\nContent-Disposition: form-data; "+headers+"\r\n\r\n"+content+"\r\n--b--\r\n")
+	}
+	const login = `mutation { login(name: "ann", password: "p&w") }`
+	for name, r := range map[string]Request{
+		"an argument":            graphQL(login, ""),
+		"an input object":        graphQL(`mutation { add(user: {password: "p\u0026w", name: "ann"}) }`, ""),
+		"a block string":         graphQL(`mutation { login(password: """ p&w """ name: """ann""") }`, ""),
+		"a harmless variable":    graphQL(`mutation($a: String, $b: String) { login(password: $a, name: $b) }`, `, "variables": {"a": "p&w", "b": "ann"}`),
+		"a variable's default":   graphQL(`mutation($password: String = "p&w", $name: String = "ann") { login }`, ""),
+		"a batch":                post("application/json", `[{"query": "{ me }"}, {"query": "{ a(password: \"p&w\") }"}]`),
+		"a document alone":       post("application/graphql", login),
+		"a document in the URL":  {Target: "/?query=" + url.QueryEscape(login)},
+		"variables in the URL":   {Target: "/?query=%7Ba%7D&variables=" + url.QueryEscape(`{"password": "p&w"}`)},
+		"an upload":              part(`name="operations"`, `{"query": "mutation { a(password: \"p&w\") }"}`),
+		"an element":             post("text/xml", `<?xml version="1.0" encoding="ISO-8859-1"?><u><name>ann</name><password> p&amp;w </password></u>`),
+		"CDATA":                  post("text/xml", `<u><password><![CDATA[p&w]]></password><login>ann</login></u>`),
+		"an attribute":           post("text/xml", `<u login="ann" password='p&amp;w'/>`),
+		"a name in an attribute": post("text/xml", `<u><f name="password" value="p&amp;w"/><f name="login">ann</f></u>`),
+		"SOAP":                   post("text/xml", `<w:UsernameToken><w:Username>ann</w:Username><w:Password Type="t">p&amp;w</w:Password></w:UsernameToken>`),
+		"XML-RPC": post("text/xml", "<struct><member><name>password</name>\n<value><string>p&amp;w</string></value></member>"+
+			"<member><name>login</name><value>ann</value></member></struct>"),
+		"a part with a type":    part("name=\"password\"\r\nContent-Type: text/plain", "p&w"),
+		"a part without quotes": part("name=password", "p&w"),
+		"XML in a part":         part(`name="user"`, `<u login="ann" password="p&amp;w"/>`),
+	} {
+		known := secret.Known{}
+		r.AddSecrets(known)
+		require.Equal(t, secret.PasswordName, known["p&w"], name)
+		require.NotContains(t, known, "ann", name)
+	}
+}
+
+func TestAPageHasNoSecretsInItsAttributes(t *testing.T) {
+	known := secret.Known{}
+	Response{Body: `<html><a data-key="settings">x</a></html>`}.AddSecrets(known)
+	Response{Body: `<login><sessionId>s-1</sessionId></login>`}.AddSecrets(known)
+	require.Equal(t, secret.Known{"s-1": "sessionId"}, known)
+}
+
+func FuzzRequest(f *testing.F) {
+	f.Add("application/graphql", `mutation { a(password: """, $ b: "`)
+	f.Add("text/xml", `<a name="password"><![CDATA[x]]></a><name>`)
+	f.Add("multipart/form-data; boundary=b", "--b\r\nContent-Disposition: form-data; name=operations\r\n\r\n[{}]")
+	f.Fuzz(func(t *testing.T, contentType, body string) {
+		r := post(contentType, body)
+		require.NotContains(t, r.Secrets(), "")
+		require.NotContains(t, Routes([]*Exchange{{Request: r}})[0], "\n")
+	})
+}
