@@ -5,13 +5,11 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode/explore"
-	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
 const exploreUsage = `usage: anywriter explore [flags] -- COMMAND...
@@ -66,11 +64,7 @@ func parseExplore(args []string, help io.Writer) (exploreFlags, error) {
 	})
 	flags.BoolVar(&cfg.EachRequest, "each-request", false, "run the command once as the service's client, record its requests to $SERVICE_URL, and explore each of them")
 	flags.Func("baseline", "with --each-request: `file` with the output of --json, whose findings are accepted", func(name string) error {
-		text, err := os.ReadFile(name)
-		if err != nil {
-			return err
-		}
-		ids, err := report.ParseBaseline(text)
+		ids, err := readBaseline(name)
 		cfg.Baseline, cfg.Repeatable = slices.Concat(cfg.Baseline, ids), true
 		return err
 	})
