@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/search"
@@ -30,20 +29,15 @@ func (x *examiner) examine(run *record.Run) error {
 	for {
 		s, err := x.judge(run)
 		if err != nil || !x.isNew(s) {
+			x.addHarmless(s)
 			return err
 		}
 		x.claimRunner()
 		runs, began := x.runs, time.Now()
 		x.phase = "confirming"
-		needsLag := x.onlyOnLaggingCluster(s)
 		if s, err = x.confirm(s); err != nil || s.Kind == "" {
+			x.addHarmless(s)
 			return err
-		}
-		if len(s.run.Struck()) > 0 && needsLag || x.onlyOnLaggingCluster(s) {
-			x.staleNoted = true
-			x.addNote("If a node that lags answers %q, the program goes wrong. With %s that is a finding.",
-				explain.Short(s.run.Struck()[0].SQL), x.option("Lag", "--lag"))
-			return nil
 		}
 		if s.Doubt.Reason != oracle.NoDoubt {
 			x.doubts.add(s)
@@ -97,16 +91,6 @@ func (x *examiner) claimRunner() {
 	}
 }
 
-// onlyOnLaggingCluster reports whether a stale read counts only with Lag. One server, or a session that
-// stays on its node, never gives one; and a stale result alone is often accepted.
-func (x *examiner) onlyOnLaggingCluster(s suspect) bool {
-	struck := s.run.Struck()
-	if x.Lag || len(struck) == 0 || struck[0].Fault != record.Lag {
-		return false
-	}
-	return !struck[0].Elsewhere || len(s.Difference.Extra)+len(s.Difference.Missing) == 0
-}
-
 // judge makes the references that the oracle asks for, and returns the first anomaly of a run that
 // hasn't been reported.
 func (x *examiner) judge(run *record.Run) (suspect, error) {
@@ -146,7 +130,7 @@ func (x *examiner) isOrdinary(run *record.Run) bool {
 
 // isNew reports whether a suspect could become a finding or a note.
 func (x *examiner) isNew(s suspect) bool {
-	return s.Kind != "" && !x.doubts.has(s.Doubt) && !(x.staleNoted && x.onlyOnLaggingCluster(s))
+	return s.Kind != "" && !x.doubts.has(s.Doubt)
 }
 
 // confirmations is how often a suspect must come again. A value that is one of two by chance then
@@ -180,6 +164,12 @@ func (x *examiner) confirm(s suspect) (_ suspect, err error) {
 			return s, err
 		}
 		fresh = clean.String()
+		if plan, ok := x.oracle.Unrepeated(s.run); ok {
+			if s, err = x.judgeAfter(plan, s); err != nil || s.Kind == "" {
+				return s, err
+			}
+			fresh = plan.String()
+		}
 	}
 	if !isSelfEvident(s.Kind) && !isRepeat { // after the others the service is restarted anyway
 		if err := x.refreshService(); err != nil {
@@ -260,7 +250,7 @@ func (x *examiner) shrink(confirmed suspect) (suspect, error) {
 
 // isFinding reports whether a suspect is reported once it is confirmed.
 func (x *examiner) isFinding(s suspect) bool {
-	return s.Kind != "" && s.Doubt.Reason == oracle.NoDoubt && !x.onlyOnLaggingCluster(s)
+	return s.Kind != "" && s.Doubt.Reason == oracle.NoDoubt
 }
 
 // preferLostWrite cuts the connection before a write instead of after it, if only the result is wrong. The

@@ -138,7 +138,7 @@ func TestStaleResultNeedsLag(t *testing.T) {
 	})
 	r := run(t, explore.Config{}, program)
 	require.Nil(t, r.Finding)
-	require.Contains(t, r.Notes[0], "With Lag that is a finding")
+	require.Equal(t, "stale read", r.Harmless[0].Rule)
 	require.Equal(t, `stale read: the result is "100" instead of "5"`, run(t, explore.Config{Lag: true}, program).Finding.Title)
 }
 

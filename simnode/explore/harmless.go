@@ -1,42 +1,34 @@
 package explore
 
 import (
+	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
+	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
-// ignores reports whether an anomaly isn't what the trial looks for. Unless clients are known to retry,
-// a retry only has to finish the work.
-func (t *trial) ignores(run *record.Run, v oracle.Verdict) bool {
-	if isSameRefusal(run, v) || t.Kind == experiment.Again && t.onlyLosesSession(v) {
-		return true
+// addHarmless lists the differences of a run that the exemptions have accepted. It makes no run.
+func (x *examiner) addHarmless(s suspect) {
+	for _, e := range s.Exempted {
+		h := explain.Harmless(s.run, e, x.ranges, x.Replay != "")
+		if indexOfHarmless(x.report.Harmless, h) < 0 {
+			x.observer.noteHarmless(&h)
+			h.Replay = x.ReplayLine(h.Token)
+			x.report.Harmless = append(x.report.Harmless, h)
+		}
 	}
-	retried := run.Copies[0].ResultIgnored
-	return t.Kind == experiment.Again && !isSelfEvident(v.Kind) && (!retried || !t.clientsRetry && v.Kind != report.HalfDone && v.Kind != report.LostWrite)
 }
 
-// onlyLosesSession reports whether a run differs only in the table from which the request deletes its own
-// cookie, as a change of password does. A new login repairs that.
-func (t *trial) onlyLosesSession(v oracle.Verdict) bool {
-	cookies := (&traffic.Request{Header: map[string][]string{"Cookie": t.requests[0].Request.Header["Cookie"]}}).Secrets()
-	tables := oracle.Tables(oracle.Changes(v.Difference))
-	return v.Reference != nil && len(tables) == 1 && slices.ContainsFunc(v.Reference.Statements, func(st record.Statement) bool {
-		return strings.HasPrefix(st.Tag, "DELETE") && record.Mentions(st.SQL, tables...) &&
-			slices.ContainsFunc(record.ConditionValues(st.SQL, st.Args), func(value string) bool { return slices.Contains(cookies, value) })
-	})
-}
-
-// isSameRefusal reports whether a run differs only in the wording of a 4xx, as when a constraint takes the
-// place of a check.
-func isSameRefusal(run *record.Run, v oracle.Verdict) bool {
-	return len(v.Difference.Results) > 0 && !v.Difference.InRows() && !slices.ContainsFunc(v.Difference.Results, func(number int) bool {
-		return !run.Copies[number-1].HasStatus4xx()
+// indexOfHarmless finds the difference with the rule and the subject of h, apart from literals.
+func indexOfHarmless(list []report.Harmless, h report.Harmless) int {
+	return slices.IndexFunc(list, func(other report.Harmless) bool {
+		return other.Rule == h.Rule && record.ReadText(other.Subject).Shape == record.ReadText(h.Subject).Shape
 	})
 }
 
@@ -44,9 +36,41 @@ func isSameRefusal(run *record.Run, v oracle.Verdict) bool {
 func collectHarmless(r *report.Report, trials []*trial) {
 	for _, t := range trials {
 		for _, h := range t.harmless {
-			if !slices.ContainsFunc(r.Harmless, func(other report.Harmless) bool { return other.Token == h.Token }) {
-				r.Harmless = append(r.Harmless, h)
+			i := indexOfHarmless(r.Harmless, h)
+			if i < 0 {
+				i, r.Harmless = len(r.Harmless), append(r.Harmless, h)
+			}
+			for _, route := range h.Routes {
+				r.Harmless[i].Routes = appendNew(r.Harmless[i].Routes, route)
 			}
 		}
 	}
+}
+
+// noteHarmless names the trial's requests in a difference.
+func (t *trial) noteHarmless(h *report.Harmless) {
+	h.Token = experiment.Token(t.Kind, t.requests, h.Token)
+	for _, route := range t.routes() {
+		h.Routes = append(h.Routes, t.recording.hide(route))
+	}
+}
+
+// recorded returns what the exemptions need to know of the recording.
+func (t *trial) recorded() oracle.Recording {
+	known := oracle.Recording{ClientsRetry: t.clientsRetry, Refreshed: t.recording.lastUse, Senders: func(shape uint32) []string {
+		return experiment.Senders(t.recording.requests, shape)
+	}}
+	for _, r := range t.requests {
+		_, query, _ := strings.Cut(r.Request.Target, "?")
+		input := query + " " + string(r.Request.Body)
+		unescaped, _ := url.QueryUnescape(input) // "" unless it is a form
+		known.Input += " " + input + " " + unescaped
+		known.Cookies = append(known.Cookies, (&traffic.Request{Header: map[string][]string{"Cookie": r.Request.Header["Cookie"]}}).Secrets()...)
+	}
+	return known
+}
+
+// ignores reports whether another trial judges a run: one of Again in which nothing was sent again is one of Alone.
+func (t *trial) ignores(run *record.Run, v oracle.Verdict) bool {
+	return t.Kind == experiment.Again && !run.Copies[0].ResultIgnored && !isSelfEvident(v.Kind)
 }

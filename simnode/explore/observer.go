@@ -23,6 +23,10 @@ type observer interface {
 	skips(record.Plan) bool
 	// ignores reports whether an anomaly isn't what the search looks for.
 	ignores(*record.Run, oracle.Verdict) bool
+	// recorded returns what the exemptions need to know beyond the runs.
+	recorded() oracle.Recording
+	// noteHarmless completes a difference that an exemption has accepted.
+	noteHarmless(*report.Harmless)
 	// noteAnomaly takes a run whose anomaly has been reported before.
 	noteAnomaly(*record.Run)
 	// noteFinding completes a new finding.
@@ -41,3 +45,5 @@ func (noObserver) ignores(*record.Run, oracle.Verdict) bool    { return false }
 func (noObserver) noteAnomaly(*record.Run)                     {}
 func (noObserver) noteFinding(*report.Finding, *record.Run)    {}
 func (noObserver) checkCredentials(*testbed) error             { return nil }
+func (noObserver) recorded() oracle.Recording                  { return oracle.Recording{} }
+func (noObserver) noteHarmless(*report.Harmless)               {}

@@ -43,7 +43,10 @@ func (r *reference) prepare(sequences []sequence) (clean *record.Run, err error)
 	}
 	counted := r.columns(clean, fromCounter)
 	r.masks.Unmoved = counted
-	r.oracle = &oracle.Oracle{Masks: r.masks, AllOrNothing: r.AllOrNothing, NoContention: r.NoContention, Responses: r.Service != nil}
+	r.oracle = &oracle.Oracle{
+		Masks: r.masks, AllOrNothing: r.AllOrNothing, NoContention: r.NoContention, Lag: r.Lag,
+		Responses: r.Service != nil, Recording: r.observer.recorded(),
+	}
 	if r.Worker {
 		r.oracle.Queue = r.workerProfile.Model()
 	}

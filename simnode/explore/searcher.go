@@ -31,8 +31,6 @@ type searcher struct {
 	sawCrash bool
 	// flakyRuns counts the suspects that didn't come again.
 	flakyRuns int
-	// staleNoted is set once a stale read that is no finding has its note.
-	staleNoted bool
 }
 
 // depth limits a search, whatever its budget. The zero value sets no limit.
@@ -95,7 +93,7 @@ func (s *searcher) search(clean *record.Run) error {
 		s.plans.AddFaults(first, s.profile.OnlyInFirstRequest)
 	}
 	s.plans.SetShallow(s.depth.shallow)
-	s.stalledRuns, s.flakyRuns, s.staleNoted, s.doubts = 0, 0, false, nil
+	s.stalledRuns, s.flakyRuns, s.doubts = 0, 0, nil
 	err := s.tryPlans(clean)
 	if err != nil && (s.report.Finding == nil || s.ctx.Err() != nil) {
 		return err
@@ -237,6 +235,7 @@ func (s *searcher) replay(plan record.Plan) error {
 			found, err = x.confirm(found)
 		}
 		if err != nil || found.Kind == "" {
+			x.addHarmless(found)
 			return err
 		}
 		if found.Doubt.Reason != oracle.NoDoubt {

@@ -44,10 +44,6 @@ func exploreEachRequest(b *testbed) (_ *report.Report, err error) {
 	}
 	s.environment, s.budget = b.environment, newBudget(b.Budget, nil)
 	s.lastUse, s.reported.set.Logs = experiment.TimesOfLastUse(s.requests), experiment.Logs(s.requests)
-	if len(s.lastUse) > 0 {
-		s.ignored.names = append(s.ignored.names, s.lastUse...)
-		s.addNote("These times of last use aren't compared, because a GET or many routes refresh them: %s.", strings.Join(s.lastUse, ", "))
-	}
 	if s.Replay != "" {
 		return &s.report, s.replayExperiment(b)
 	}

@@ -60,6 +60,7 @@ func (r *Report) String() string {
 	if len(r.Routes) > 0 {
 		r.writeRoutes(&b)
 	}
+	r.writeHarmless(&b)
 	if isList {
 		r.writeOverview(&b)
 	}

@@ -9,7 +9,7 @@ import (
 const minRoutesOfLastUse = 3
 
 // TimesOfLastUse returns the columns that a GET or many routes refresh in passing, such as the expiry of
-// a session. The next request repairs any error there.
+// a session. The oracle decides for each value whether it follows the clock.
 func TimesOfLastUse(requests []*Request) (columns []string) {
 	routes := map[string][]string{}
 	for _, r := range requests {
@@ -23,6 +23,16 @@ func TimesOfLastUse(requests []*Request) (columns []string) {
 		}
 	}
 	return columns
+}
+
+// Senders returns the routes that have sent a statement with a shape.
+func Senders(requests []*Request, shape uint32) (routes []string) {
+	for _, r := range requests {
+		if slices.Contains(r.Footprint.Statements, shape) && !slices.Contains(routes, r.Route) {
+			routes = append(routes, r.Route)
+		}
+	}
+	return routes
 }
 
 // minRoutesOfLog keeps the main table of a small API from counting as a log.

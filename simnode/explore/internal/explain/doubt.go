@@ -19,15 +19,12 @@ func Doubt(run *record.Run, v oracle.Verdict, ranges []mask.Range, asFlags bool)
 	accept := "accept it with " + IgnoreOption(v.Doubt.Names, asFlags)
 	switch v.Doubt.Reason {
 	case oracle.MayReportError:
-		remedy := "make the request's function fail on it"
+		remedy := "set ErrorPattern to a regular expression that matches it"
 		if asFlags {
-			remedy = "make the command fail on it, for example by piping it to grep or jq -e"
-		}
-		if run.Copies[0].Route != "" {
-			remedy = "respond with a status of 500 or more, or explore this request alone with a client that fails on it"
+			remedy = "pass --error-pattern with a regular expression that matches it"
 		}
 		result := strings.Join(strings.Fields(p.text(run.Copies[v.Doubt.Copy-1].Result)), " ")
-		return fmt.Sprintf("%s, the request succeeds with another response: %s. If that reports the error, %s. Otherwise the service has ignored the error.",
+		return fmt.Sprintf("%s, the request gets another response: %s. If that reports the error, %s. Otherwise the service has ignored the error.",
 			when, excerpt(strings.Map(graphicOnly, result), 0, 200), remedy)
 	case oracle.MayBeDuration:
 		return fmt.Sprintf("%s, %s. Only its name says that the number is a measured time. If it is, leave it out of the result, or %s",

@@ -137,12 +137,15 @@ func ResultFields(result string) (names []string) {
 
 // withoutIgnoredFields blanks the JSON fields of a result that are named like an ignored column, in
 // snake case or camel case. Many endpoints return the row that they have written.
-func (m *Masks) withoutIgnoredFields(result string) string {
-	if len(m.patterns) == 0 {
+func (m *Masks) withoutIgnoredFields(result string) string { return WithoutFields(result, m.patterns) }
+
+// WithoutFields blanks the JSON fields of a result that are named like some columns, given as table.column.
+func WithoutFields(result string, patterns []string) string {
+	if len(patterns) == 0 {
 		return result
 	}
 	return jsonField.ReplaceAllStringFunc(result, func(text string) string {
-		if name := jsonField.FindStringSubmatch(text)[1]; namesField(m.patterns, name) {
+		if name := jsonField.FindStringSubmatch(text)[1]; namesField(patterns, name) {
 			return `"` + name + `":null`
 		}
 		return text

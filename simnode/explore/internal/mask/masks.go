@@ -58,6 +58,22 @@ func New(data record.Delta, ignored []string) *Masks {
 	return m
 }
 
+// Varies reports whether the times or numbers of a table.column have differed between two runs of one plan.
+func (m *Masks) Varies(name string) bool {
+	c := m.columns[name]
+	return c != nil && (c.varies[instant] || len(c.numbers) > 0)
+}
+
+// Definition returns the type, constraints and default of a table.column of the initial schema, or "".
+func (m *Masks) Definition(name string) string {
+	for _, row := range m.data {
+		if column, definition, ok := row.Defines(); ok && column == name {
+			return definition
+		}
+	}
+	return ""
+}
+
 // Outcome is what a run has left.
 type Outcome struct {
 	// Began is when the run began.

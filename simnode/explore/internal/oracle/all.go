@@ -33,11 +33,10 @@ func (o *Oracle) JudgeExcept(run *record.Run, skip func(Verdict) bool) (_ Verdic
 	case v.Kind == report.Hang, v.Kind == report.OpenTransaction: // the rows aren't final
 		return Verdict{}, nil
 	}
-	if v := (Verdict{Kind: report.Invariant}); run.Broken != "" && !skip(v) {
-		return v, nil
-	}
-	if v := (Verdict{Kind: report.LostLock, Statement: o.unlocked(run)}); v.Statement != nil && !skip(v) {
-		return v, nil
+	for _, other := range o.violations(run) {
+		if other, needed = o.exempt(run, other); needed != nil || other.Kind != "" && !skip(other) {
+			return other, needed
+		}
 	}
 	return Verdict{}, nil
 }

@@ -10,13 +10,33 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
-// withoutCompensations returns the rows of a run without the calls that need no counterpart in a
-// reference. A program may answer a failure with calls that a run without one never makes. Such a
-// call that looks like a refund also takes back one earlier call; any other, such as an alert, doesn't.
-func (o *Oracle) withoutCompensations(run, ref *record.Run, rows record.Delta) record.Delta {
+// dropsNotices accepts the calls with which a program answers a failure, such as an alert.
+func dropsNotices(c *comparison) (subject string, ok bool) { return c.dropCalls(notice) }
+
+// dropsRefunds accepts a refund after a failure, and the call that it takes back.
+func dropsRefunds(c *comparison) (subject string, ok bool) { return c.dropCalls(refund) }
+
+// dropCalls removes the compensations with a purpose from the run's side, and returns the endpoint of the first.
+func (c *comparison) dropCalls(p purpose) (endpoint string, ok bool) {
+	list := c.oracle.compensations(c.run, c.Reference)[p]
+	if len(list) == 0 {
+		return "", false
+	}
+	rows := maps.Clone(c.got.Rows)
+	for _, call := range list {
+		rows.Merge(call.Rows, -1)
+	}
+	c.got.Rows = rows
+	return list[0].endpoint, true
+}
+
+// compensations returns the calls of a run that need no counterpart in a reference. A program may answer
+// a failure with calls that a run without one never makes. Such a call that looks like a refund also
+// takes back one earlier call, which follows it in the list; any other, such as an alert, doesn't.
+func (o *Oracle) compensations(run, ref *record.Run) map[purpose][]call {
 	made := callsOf(run)
 	if len(made) == 0 || !hasFailure(run) {
-		return rows
+		return nil
 	}
 	purposes := make([]purpose, len(made))
 	surplus := map[string]int{} // of work, by endpoint
@@ -28,7 +48,7 @@ func (o *Oracle) withoutCompensations(run, ref *record.Run, rows record.Delta) r
 	for _, c := range callsOf(ref) {
 		surplus[c.endpoint]--
 	}
-	rows = maps.Clone(rows)
+	found := map[purpose][]call{}
 	var worked, refunded [record.MaxCopies + 1]int
 	var open []call // work that no refund has taken back
 	for i, c := range made {
@@ -37,21 +57,21 @@ func (o *Oracle) withoutCompensations(run, ref *record.Run, rows record.Delta) r
 			open = append(open, c)
 			worked[c.Copy]++
 		case notice:
-			rows.Merge(c.Rows, -1)
+			found[notice] = append(found[notice], c)
 		case refund:
 			// One refund may be a precaution. Beyond that, more refunds than calls pay back twice.
 			if refunded[c.Copy]++; refunded[c.Copy] > max(worked[c.Copy], 1) {
 				continue
 			}
-			rows.Merge(c.Rows, -1)
+			found[refund] = append(found[refund], c)
 			if j := o.takenBack(c, open, surplus); j >= 0 {
-				rows.Merge(open[j].Rows, -1)
+				found[refund] = append(found[refund], open[j])
 				surplus[open[j].endpoint]--
 				open = slices.Delete(open, j, j+1)
 			}
 		}
 	}
-	return rows
+	return found
 }
 
 // hasFailure reports whether a program has seen an error or has returned one.

@@ -2,5 +2,6 @@
 // runs in which nothing failed and the copies came one after the other.
 //
 // It is pure: if it lacks such a reference, it returns the plan to run. It says which anomaly a
-// run shows; package explain puts that into words. Open oracle.go first, then references.go.
+// run shows; package explain puts that into words. Every rule that accepts a difference is in the
+// table of exemption.go. Open oracle.go first, then references.go.
 package oracle

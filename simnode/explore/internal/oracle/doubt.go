@@ -141,7 +141,7 @@ func (o *Oracle) withErrorResponses(run *record.Run, v Verdict) (_ Verdict, need
 	if doubt.Reason == NoDoubt {
 		return v, nil
 	}
-	again, needed := o.plain().judgeOutcome(&lenient)
+	again, needed := o.plain().judgeRows(&lenient)
 	if again.Kind == "" {
 		v.Doubt = doubt
 	}

@@ -2,7 +2,6 @@ package oracle
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -20,6 +19,10 @@ type Oracle struct {
 	Responses bool
 	// Queue is nil unless the copies are workers.
 	Queue Queue
+	// Lag refuses every difference that a stale read causes.
+	Lag bool
+	// Recording is the zero value unless the copies are recorded requests.
+	Recording Recording
 
 	// trustsNames makes a call a refund if it is named like one. Only withDoubt sets it.
 	trustsNames bool
@@ -28,6 +31,8 @@ type Oracle struct {
 	// isReported is set during JudgeExcept.
 	isReported func(Verdict) bool
 	references map[string]*record.Run // the latest of each plan
+	// repeated has the plans whose references the masks have learned from.
+	repeated map[string]bool
 	// unordered is set if a copy's commits don't always come in one order, as from goroutines or a map.
 	// Then a copy that fails may leave any of them.
 	unordered bool
@@ -52,13 +57,15 @@ type Verdict struct {
 	Doubt Doubt
 	// Bookkeeping has those of Difference.Names that may only record a worker's attempts.
 	Bookkeeping []string
+	// Exempted has the differences of the run that an Exemption has accepted. It is nil if Kind is set.
+	Exempted []Exempted
 }
 
 // Refer takes a run as the reference for its plan. If there was one before, the masks learn from
 // both, and d is what differs all the same.
 func (o *Oracle) Refer(run *record.Run) (before *record.Run, d mask.Difference) {
 	if o.references == nil {
-		o.references, o.errorResponses = map[string]*record.Run{}, map[string]bool{}
+		o.references, o.repeated, o.errorResponses = map[string]*record.Run{}, map[string]bool{}, map[string]bool{}
 	}
 	key := run.Plan.String()
 	before = o.references[key]
@@ -67,33 +74,32 @@ func (o *Oracle) Refer(run *record.Run) (before *record.Run, d mask.Difference) 
 		return nil, d
 	}
 	o.Masks.Learn(before, run)
-	o.unordered = o.unordered || !slices.EqualFunc(before.Commits, run.Commits, func(a, b record.Commit) bool {
-		return o.Masks.Repeats(mask.Outcome{Rows: a.Rows}, mask.Outcome{Rows: b.Rows}).Size() == 0
+	o.repeated[key] = true
+	// A service may refresh a time of last use only once a minute.
+	repeats := func(a, b mask.Outcome) mask.Difference {
+		return o.Masks.Repeats(withoutRefreshes(a, o.refreshesOf(run, a.Rows)), withoutRefreshes(b, o.refreshesOf(before, b.Rows)))
+	}
+	o.unordered = o.unordered || !slices.EqualFunc(o.commitsOfWork(run), o.commitsOfWork(before), func(a, b record.Commit) bool {
+		return repeats(mask.Outcome{Rows: a.Rows}, mask.Outcome{Rows: b.Rows}).Size() == 0
 	})
-	return before, o.Masks.Repeats(Outcome(run), Outcome(before))
+	return before, repeats(Outcome(run), Outcome(before))
 }
 
 // Forget drops all references.
-func (o *Oracle) Forget() { clear(o.references) }
+func (o *Oracle) Forget() {
+	clear(o.references)
+	clear(o.repeated)
+}
 
 // Judge returns the verdict on a run, or the plan of a reference that it needs for that.
 func (o *Oracle) Judge(run *record.Run) (_ Verdict, needed *record.Plan) {
-	if run.Panicked() {
-		return Verdict{Kind: report.Panic}, nil
-	}
-	if run.Crashed() {
-		return Verdict{Kind: report.Crash}, nil
-	}
-	if run.Hang != "" {
-		return Verdict{Kind: report.Hang}, nil
-	}
-	for _, c := range run.Copies {
-		if c.LeftOpen > 0 {
-			return Verdict{Kind: report.OpenTransaction, Statement: &run.Statements[c.LeftOpen-1]}, nil
+	var exempted []Exempted
+	if v := selfEvident(run); v.Kind != "" {
+		// The rows of such a run aren't final, unless the open transaction has nothing to commit.
+		if v, needed = o.exempt(run, v); v.Kind != "" || needed != nil || v.Exempted[0].Verdict.Kind != report.OpenTransaction {
+			return v, needed
 		}
-	}
-	if run.Outage != "" {
-		return Verdict{Kind: report.Outage}, nil
+		exempted = v.Exempted
 	}
 	v, needed := o.judgeRows(run)
 	if needed == nil {
@@ -102,77 +108,118 @@ func (o *Oracle) Judge(run *record.Run) (_ Verdict, needed *record.Plan) {
 	if v.Kind != "" && v.Doubt.Reason == NoDoubt || needed != nil {
 		return v, needed
 	}
-	if run.Broken != "" {
-		return Verdict{Kind: report.Invariant}, nil
+	exempted = append(exempted, v.Exempted...)
+	for _, other := range o.violations(run) {
+		if other, needed = o.exempt(run, other); other.Kind != "" || needed != nil {
+			return other, needed
+		}
+		exempted = append(exempted, other.Exempted...)
 	}
-	if st := o.unlocked(run); st != nil {
-		return Verdict{Kind: report.LostLock, Statement: st}, nil
-	}
-	if reused := o.reusedKey(run); reused.Kind != "" {
-		return reused, nil
-	}
-	if st := o.notRetried(run); st != nil {
-		return Verdict{Kind: report.NotRetried, Statement: st}, nil
+	if v.Kind == "" {
+		v.Exempted = exempted
 	}
 	return v, nil
+}
+
+// selfEvident returns the anomaly that a run shows without any comparison.
+func selfEvident(run *record.Run) Verdict {
+	switch {
+	case run.Panicked():
+		return Verdict{Kind: report.Panic}
+	case run.Crashed():
+		return Verdict{Kind: report.Crash}
+	case run.Hang != "":
+		return Verdict{Kind: report.Hang}
+	}
+	if open := openTransactions(run); len(open) > 0 {
+		worst := max(0, slices.IndexFunc(open, func(last *record.Statement) bool { return !hasOnlyRead(run, last) }))
+		return Verdict{Kind: report.OpenTransaction, Statement: open[worst]}
+	}
+	if run.Outage != "" {
+		return Verdict{Kind: report.Outage}
+	}
+	return Verdict{}
+}
+
+// violations returns the anomalies of a run that aren't in its rows and results.
+func (o *Oracle) violations(run *record.Run) (list []Verdict) {
+	if run.Broken != "" {
+		list = append(list, Verdict{Kind: report.Invariant})
+	}
+	if st := o.unlocked(run); st != nil {
+		list = append(list, Verdict{Kind: report.LostLock, Statement: st})
+	}
+	if reused := o.reusedKey(run); reused.Kind != "" {
+		list = append(list, reused)
+	}
+	if st := o.notRetried(run); st != nil {
+		list = append(list, Verdict{Kind: report.NotRetried, Statement: st})
+	}
+	return list
 }
 
 // judgeRows returns the verdict on a run's rows, calls and results.
 func (o *Oracle) judgeRows(run *record.Run) (Verdict, *record.Plan) {
 	v, needed := o.judgeOutcome(run)
-	switch {
-	case v.Reference == nil:
-	case run.Recovery != nil: // a job that one copy has passed over is done in a later round
-		v = ofWorker(run, v)
-	default:
-		v, needed = o.judgePeeks(run, v)
+	if v.Kind == "" {
+		return v, needed
 	}
-	return v, needed
+	if v.Reference != nil && run.Recovery != nil {
+		v = ofWorker(run, v)
+	}
+	return o.exempt(run, v)
 }
 
 // plain returns an Oracle with the same references, and without the oracles on request.
 func (o *Oracle) plain() *Oracle {
-	return &Oracle{Masks: o.Masks, references: o.references, unordered: o.unordered, trustsNames: o.trustsNames}
+	plain := *o
+	plain.AllOrNothing, plain.NoContention, plain.isReported = false, false, nil
+	return &plain
 }
 
-// judgeOutcome looks for a reference with the same rows and results.
+// maxCopiesForAllOrders is the number of copies up to which an exemption waits for every serial order.
+const maxCopiesForAllOrders = 3
+
+// judgeOutcome looks for a reference with the same rows and results, and else for one that differs only
+// in what the exemptions accept.
 func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
 	var nearest Verdict
+	var exempted []Exempted
 	var excused report.Kind // the oracle on request that has refused a reference
 	distance := 0
 	for plan := range serialPlans(run) {
 		ref := o.references[plan.String()]
+		if ref == nil && exempted != nil && len(run.Copies) > maxCopiesForAllOrders {
+			break
+		}
 		if ref == nil {
 			return Verdict{}, &plan
 		}
-		got := Outcome(run)
-		got.Rows = o.withoutCompensations(run, ref, got.Rows)
 		for _, commits := range ends(run, ref) {
-			want := expected(run, ref, commits)
-			d := o.Masks.Compare(got, want)
-			far := 2*len(d.Extra) + 2*len(d.Missing) + len(d.Results) + 1000*failures(run, ref)
-			if far > 0 && !d.InRows() && o.isHarmlessRace(run, ref, got, want) {
-				far = 0
+			c := o.compare(run, ref, commits)
+			if c.distance() == 0 {
+				if excused = o.objection(run, ref, commits); excused == "" && c.exempted == nil {
+					return Verdict{}, nil
+				}
+				if excused == "" && (exempted == nil || len(c.exempted) < len(exempted)) {
+					exempted = c.exempted
+				}
+				continue
 			}
-			v := Verdict{Reference: ref, Partial: commits < len(ref.Commits), Difference: d}
 			// A reported anomaly and then an honest error may look like another state of the reference.
-			if far > 0 && o.isReported != nil && run.Failed() && failures(run, ref) == 0 {
+			if v := c.Verdict; o.isReported != nil && exempted == nil && run.Failed() && c.extraSuccesses == 0 {
 				if v.Kind = anomaly(run, v); o.isReported(v) {
 					return v, nil
 				}
 			}
-			if far > 0 && (nearest.Reference == nil || far < distance) {
-				nearest, distance = v, far
-			}
-			if far > 0 {
-				continue
-			}
-			if excused = o.objection(run, ref, commits); excused == "" {
-				return Verdict{}, nil
+			if nearest.Reference == nil || c.distance() < distance {
+				nearest, distance = c.Verdict, c.distance()
 			}
 		}
 	}
 	switch {
+	case exempted != nil:
+		return Verdict{Exempted: exempted}, nil
 	case excused == report.HalfDone:
 		return o.halfDone(run), nil
 	case excused != "":
@@ -181,39 +228,9 @@ func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
 		return Verdict{}, nil
 	case o.staysUnfinished(run, nearest.Reference):
 		return o.halfDone(run), nil
-	case o.unordered && run.Failed() && !o.AllOrNothing && !repeatsWrite(run) && !repeatsCall(run, nearest):
-		return Verdict{}, nil
 	}
 	nearest.Kind = anomaly(run, nearest)
 	return nearest, nil
-}
-
-// judgePeeks withdraws a verdict if a copy has given way to another's lock on purpose, by SKIP LOCKED
-// or a try-lock, which no serial order shows. A copy that has then done nothing counts as absent. If
-// the lock's holder has failed, rows may be left that each serial order would have taken first.
-func (o *Oracle) judgePeeks(run *record.Run, v Verdict) (Verdict, *record.Plan) {
-	if run.Switches() == 0 || run.DSQL { // DSQL has no locks to give way to
-		return v, nil
-	}
-	lenient := *run
-	lenient.Copies = slices.Clone(run.Copies)
-	for _, st := range run.Statements {
-		c := &lenient.Copies[st.At.Copy-1]
-		switch {
-		case !st.Peeks || run.Copies[st.At.Copy-1].Status != record.Succeeded:
-		case run.Failed() && strings.Contains(strings.ToLower(st.SQL), "skip"):
-			return Verdict{}, nil
-		case !o.leavesRows(run.Commits, st.At.Copy) && !updates(run, st.At.Copy):
-			c.Status = record.Failed
-		}
-	}
-	if SameStatuses(run, &lenient) {
-		return v, nil
-	}
-	if again, needed := o.plain().judgeOutcome(&lenient); again.Kind == "" {
-		return again, needed
-	}
-	return v, nil
 }
 
 // objection returns the oracle on request that refuses a reference with the run's outcome, or "".
@@ -228,7 +245,7 @@ func (o *Oracle) objection(run, ref *record.Run, commits int) report.Kind {
 		}
 		made := func(c record.Commit) bool { return c.Copy == i+1 }
 		whole := ref.Copies[i].Status == record.Succeeded && !slices.ContainsFunc(ref.Commits[commits:], made)
-		if !whole && o.leavesRows(ref.Commits[:commits], i+1) {
+		if !whole && o.leavesRows(ref, commits, i+1) {
 			return report.HalfDone
 		}
 	}
@@ -244,13 +261,18 @@ func (o *Oracle) staysUnfinished(run, ref *record.Run) bool {
 	if len(run.Copies) > 1 || !run.Copies[0].RetryRefused || ref.Failed() {
 		return false
 	}
-	repeated, missing := compareEffects(Changes(o.Masks.Compare(Outcome(run), Outcome(ref))), historyOf(run), historyOf(ref))
+	repeated, missing := compareEffects(Changes(o.compare(run, ref, len(ref.Commits)).Difference), historyOf(run), historyOf(ref))
 	return repeated && missing
 }
 
-// leavesRows reports whether the commits of a copy change anything that counts.
-func (o *Oracle) leavesRows(commits []record.Commit, number int) bool {
-	return o.Masks.Compare(mask.Outcome{Rows: rowsOf(commits, number)}, mask.Outcome{}).Size() > 0
+// leavesRows reports whether a copy changes anything that counts in the first commits of a run.
+func (o *Oracle) leavesRows(run *record.Run, commits, number int) bool {
+	return o.changeOf(run, rowsOf(run.Commits[:commits], number)).Size() > 0
+}
+
+// changeOf returns some rows of a run as a difference from the initial rows, without times of last use.
+func (o *Oracle) changeOf(run *record.Run, rows record.Delta) mask.Difference {
+	return o.Masks.Compare(withoutRefreshes(mask.Outcome{Rows: rows}, o.refreshesOf(run, rows)), mask.Outcome{})
 }
 
 func rowsOf(commits []record.Commit, number int) record.Delta {
@@ -267,7 +289,7 @@ func rowsOf(commits []record.Commit, number int) record.Delta {
 // shows what remains to be done.
 func (o *Oracle) halfDone(run *record.Run) Verdict {
 	if clean := o.Reference(record.Clean(1)); len(run.Copies) == 1 && run.Copies[0].RetryRefused && clean != nil && !o.AllOrNothing {
-		return Verdict{Kind: report.HalfDone, Reference: clean, Difference: o.Masks.Compare(Outcome(run), expected(run, clean, len(clean.Commits)))}
+		return Verdict{Kind: report.HalfDone, Reference: clean, Difference: o.compare(run, clean, len(clean.Commits)).Difference}
 	}
 	left := record.Delta{}
 	for i, c := range run.Copies {
@@ -275,7 +297,7 @@ func (o *Oracle) halfDone(run *record.Run) Verdict {
 			left.Merge(rowsOf(run.Commits, i+1), 1)
 		}
 	}
-	return Verdict{Kind: report.HalfDone, Difference: o.Masks.Compare(mask.Outcome{Rows: left}, mask.Outcome{})}
+	return Verdict{Kind: report.HalfDone, Difference: o.changeOf(run, left)}
 }
 
 // unlocked returns a committed write without an advisory lock that its copy has always made with

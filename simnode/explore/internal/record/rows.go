@@ -132,8 +132,12 @@ func (r Row) Defines() (column, definition string, ok bool) {
 	return column, definition, ok && strings.Contains(column, ".")
 }
 
-// OnlyRefreshes reports whether a change does nothing but replace times by other times.
+// OnlyRefreshes reports whether a change does nothing but replace times by other times. A time that is
+// moved by a round span, as when days are added to it, is an amount and isn't refreshed.
 func (d Delta) OnlyRefreshes() bool {
+	if slices.ContainsFunc(d.Updates(), Update.MovesTime) {
+		return false
+	}
 	rest := Delta{}
 	for _, row := range d {
 		values := make([]hook.Value, len(row.Values))
@@ -147,17 +151,28 @@ func (d Delta) OnlyRefreshes() bool {
 
 // UpdatedColumns returns, as table.column, the columns in which a row with a primary key has a new value.
 func (d Delta) UpdatedColumns() (names []string) {
-	versions := map[[2]string]Row{}
-	for _, row := range d {
-		key := [2]string{row.Table.Name, row.Key()}
-		for i, v := range versions[key].Values {
-			if key[1] != "" && i < len(row.Values) && v != row.Values[i] {
-				names = append(names, row.Table.Name+"."+row.Table.Columns[i].Name)
-			}
-		}
-		versions[key] = row
+	for _, u := range d.Updates() {
+		names = append(names, u.Name())
 	}
 	return names
+}
+
+// Updates returns the values that have changed in rows with a primary key.
+func (d Delta) Updates() (updates []Update) {
+	removed := map[[2]string]Row{}
+	for _, row := range d {
+		if row.Count < 0 && row.Key() != "" {
+			removed[[2]string{row.Table.Name, row.Key()}] = row
+		}
+	}
+	for _, row := range d.Sorted() {
+		for i, old := range removed[[2]string{row.Table.Name, row.Key()}].Values {
+			if row.Count > 0 && i < len(row.Values) && old != row.Values[i] {
+				updates = append(updates, Update{Row: row, Column: i, Old: old})
+			}
+		}
+	}
+	return updates
 }
 
 // Changed returns the changes of a commit as a Delta.

@@ -60,7 +60,7 @@ func ReadText(sql string) Text {
 	info := stmtclass.Classify(sql)
 	return Text{
 		Role: roleOf(tidy, info), Shape: shape.Sum32(), Begins: info.Control == stmtclass.ControlBegin && info.Commands == 1,
-		ReadOnly: info.Control == stmtclass.ControlBegin && strings.Contains(tidy, "read only"), Peeks: peek.MatchString(tidy),
+		ReadOnly: info.Control == stmtclass.ControlBegin && strings.Contains(tidy, "read only"), Peeks: peek.MatchString(literal.ReplaceAllString(tidy, "?")),
 		CatalogOnly: info.Class == stmtclass.Read && namesOnlyCatalogs(tidy),
 		HidesWrite:  (info.Commands > 1 || strings.HasPrefix(tidy, "with")) && write.MatchString(tidy),
 	}

@@ -1,0 +1,131 @@
+package oracle
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+)
+
+// dropsDefaults accepts missing rows which hold nothing of the request, and which the program creates
+// wherever it finds none, such as a user's settings.
+func dropsDefaults(c *comparison) (subject string, ok bool) {
+	if !hasFailure(c.run) || c.run.Recovery != nil {
+		return "", false
+	}
+	rows := maps.Clone(c.want.Rows)
+	for key, row := range c.want.Rows {
+		isMissing := !c.got.Rows.HasTable(row.Table.Name) && slices.ContainsFunc(c.Difference.Missing, func(missing record.Row) bool { return missing.Table.Name == row.Table.Name })
+		if isMissing && row.Count > 0 && c.isCreatedAgain(row) {
+			delete(rows, key)
+			subject = max(subject, row.Table.Name)
+		}
+	}
+	c.want.Rows = rows
+	return subject, subject != ""
+}
+
+// minRoutesOfDefaults is how many routes must look for a row until it counts as one that any request needs.
+const minRoutesOfDefaults = 3
+
+// isCreatedAgain reports whether a later request, or a later run of the program, creates a row of the reference.
+func (c *comparison) isCreatedAgain(row record.Row) bool {
+	lookup, insert := creationOnDemand(c.Reference, row.Table.Name)
+	if insert == nil {
+		return false
+	}
+	defaults, onlyDefaults := c.defaultsOf(row, lookup)
+	// The row isn't the purpose of a program that writes other rows too, or that wants its values.
+	isIncidental := slices.ContainsFunc(c.Reference.Rows(len(c.Reference.Commits)).Sorted(), func(other record.Row) bool { return other.Table.Name != row.Table.Name }) ||
+		slices.ContainsFunc(lookup.Sample.Columns, func(column string) bool { return slices.Contains(defaults, column) })
+	recording := c.oracle.Recording
+	if recording.Senders == nil {
+		return onlyDefaults && isIncidental && !c.refersToNewRow(row)
+	}
+	isGET := func(route string) bool { return strings.HasPrefix(route, "GET ") }
+	routes := len(recording.Senders(lookup.Shape))
+	return !c.holdsInput(row) && (slices.ContainsFunc(recording.Senders(insert.Shape), isGET) ||
+		isIncidental && (routes >= minRoutesOfDefaults || routes > 1 && onlyDefaults))
+}
+
+// creationOnDemand returns a read of a table that has found nothing, and the INSERT into that table which
+// follows it. An INSERT that does nothing if the row exists is both. It returns nil if a run has neither.
+func creationOnDemand(run *record.Run, table string) (lookup, insert *record.Statement) {
+	for i := range run.Statements {
+		switch st := &run.Statements[i]; {
+		case !record.Mentions(st.SQL, table):
+		case st.Role == record.Reads && st.Rows == 0:
+			lookup = st
+		case !st.Wrote() || !strings.HasPrefix(st.Tag, "INSERT"):
+		case lookup != nil && lookup.At.Copy == st.At.Copy:
+			return lookup, st
+		case strings.Contains(strings.Join(record.Words(st.SQL), " "), " do nothing"):
+			return st, st
+		}
+	}
+	return nil, nil
+}
+
+// constantDefault matches the default of a column's definition, if that is a constant.
+var constantDefault = regexp.MustCompile(` default (?:'((?:[^']|'')*)'(?:::.*)?|(-?[\d.]+|true|false))$`)
+
+// defaultsOf returns the columns in which a row has the constant default of the schema. only is set if
+// there are some, and each other value is NULL, a key, a time, or a value by which the row was looked up.
+func (c *comparison) defaultsOf(row record.Row, lookup *record.Statement) (columns []string, only bool) {
+	only = true
+	for i, column := range row.Table.Columns {
+		value, m := row.Values[i], constantDefault.FindStringSubmatch(c.oracle.Masks.Definition(row.Table.Name+"."+column.Name))
+		_, isTime := record.ParseTime(value.Text)
+		switch {
+		case m != nil && !value.Null && value.Text == strings.ReplaceAll(m[1], "''", "'")+strings.NewReplacer("true", "t", "false", "f").Replace(m[2]):
+			columns = append(columns, column.Name)
+		case !value.Null && !column.Key && !isTime:
+			only = only && slices.Contains(append(record.ConditionValues(lookup.SQL, lookup.Args), conditionWords(lookup)...), value.Text)
+		}
+	}
+	return columns, only && len(columns) > 0
+}
+
+func conditionWords(st *record.Statement) []string {
+	words := record.Words(st.SQL)
+	if i := slices.Index(words, "where"); i >= 0 {
+		return words[i:]
+	}
+	return nil
+}
+
+// refersToNewRow reports whether a row has the key of a row that the reference has inserted into another
+// table. The next run then creates a row for another key.
+func (c *comparison) refersToNewRow(row record.Row) bool {
+	others, own := record.Delta{}, record.Delta{}
+	for _, other := range c.Reference.Rows(len(c.Reference.Commits)) {
+		if other.Table.Name != row.Table.Name {
+			others.Add(other.Table, other.Values, other.Count)
+		}
+	}
+	keyless := *row.Table // its primary key may be the reference
+	keyless.Columns = slices.Clone(keyless.Columns)
+	for i := range keyless.Columns {
+		keyless.Columns[i].Key = false
+	}
+	own.Add(&keyless, row.Values, 1)
+	return own.DependsOn(others)
+}
+
+var inputWord = regexp.MustCompile(`[\pL\d]+`)
+
+// holdsInput reports whether a row has a value from the query or the body of a request. A key that is a
+// number only says whose row it is.
+func (c *comparison) holdsInput(row record.Row) bool {
+	input := inputWord.FindAllString(strings.ToLower(c.oracle.Recording.Input), -1)
+	for i, value := range row.Values {
+		words := inputWord.FindAllString(strings.ToLower(value.Text), -1)
+		isGiven := len(words) > 0 && !slices.ContainsFunc(words, func(word string) bool { return !slices.Contains(input, word) })
+		if isGiven && (!row.Table.Columns[i].Key || !record.IsNumber(value)) {
+			return true
+		}
+	}
+	return false
+}

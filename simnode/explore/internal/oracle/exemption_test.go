@@ -1,0 +1,283 @@
+package oracle_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/simnode/explore"
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// twins is a program whose difference a rule accepts, and the nearest program with a bug.
+type twins struct {
+	rule, name        string
+	harmless, harmful explore.Config
+	kind              report.Kind
+	long              bool
+}
+
+const (
+	addPoint  = "update users set points = points + 1"
+	addNote   = "insert into notes values ('done')"
+	addDays   = "update users set paid_until = paid_until + interval '30 days'"
+	touch     = "update users set seen_at = now()"
+	findTheme = "lack select theme from settings where owner = 1"
+	takeJob   = "need select id from jobs where not done order by id limit 1 for update skip locked"
+	finishJob = "update jobs set done = true where id = {v}"
+	logOut    = "need delete from sessions where token = '0f8b2c6d41a97e35' returning 'ok'"
+)
+
+// threeRoutes returns an API whose routes all begin with some steps.
+func threeRoutes(steps ...string) explore.Config {
+	return api(route{pattern: "POST /a", script: steps}, route{pattern: "POST /b", script: steps}, route{pattern: "POST /c", script: steps})
+}
+
+func with(cfg explore.Config, change func(*explore.Config)) explore.Config {
+	change(&cfg)
+	return cfg
+}
+
+// inChangingOrder runs two steps, in the other order in the first run of an exploration.
+func inChangingOrder(first, second string) explore.Config {
+	var hasRun atomic.Bool
+	cfg := programs(func(ctx context.Context, c explore.Copy) (string, error) {
+		steps := script{first, second}
+		if !hasRun.Swap(true) {
+			slices.Reverse(steps)
+		}
+		_, a := steps[:1].program(false)(ctx, c)
+		_, b := steps[1:].program(false)(ctx, c)
+		return "", errors.Join(a, b)
+	})
+	load := cfg.Init
+	cfg.Init = func(ctx context.Context, url string) error {
+		hasRun.Store(false)
+		return load(ctx, url)
+	}
+	return cfg
+}
+
+// besideFailure runs a script beside a copy that takes the first job.
+func besideFailure(steps ...string) explore.Config {
+	holder := script{"begin", takeJob, finishJob, "commit"}
+	return with(programs(holder.program(false), script(steps).program(false)), func(cfg *explore.Config) { cfg.Budget.Runs = 200 })
+}
+
+func allTwins() []twins {
+	signUp := func(insert string) explore.Config {
+		ensure := script{findTheme, insert}
+		return api(
+			route{"POST /users", slices.Concat(script{"need insert into invitations values ('bob') on conflict do nothing returning name"}, ensure), []string{"name=dark"}},
+			route{pattern: "GET /a", script: ensure}, route{pattern: "GET /b", script: ensure})
+	}
+	writer := route{pattern: "POST /notes", script: script{addNote}}
+	return []twins{
+		{
+			rule: "time of last use", name: "days that are added twice", kind: report.WrittenTwice,
+			harmless: threeRoutes("try "+touch, addNote), harmful: threeRoutes("retry "+addDays, addNote),
+		},
+		{
+			rule: "time of last use", name: "days that are lost", kind: report.LostWrite, long: true,
+			harmless: api(writer, route{pattern: "GET /a", script: script{"try update users set seen_at = now() + interval '30 days'"}}),
+			harmful:  api(writer, route{pattern: "GET /a", script: script{"try update users set seen_at = greatest(seen_at, now()) + interval '30 days'"}}),
+		},
+		{
+			rule: "time of last use", name: "a time that the request gives", kind: report.LostWrite, long: true,
+			harmless: api(writer, route{pattern: "GET /a", script: script{"try update users set seen_at = date_trunc('second', now())"}}),
+			harmful:  api(writer, route{pattern: "GET /a", script: script{"try update users set seen_at = '2031-05-06 07:00'"}}),
+		},
+		{
+			rule: "call after a failure", kind: report.WrittenTwice,
+			harmless: alone("call /charges", "undo call /alerts", addPoint), harmful: alone("call /charges", "undo call /charges", addPoint),
+		},
+		{
+			rule: "refund", kind: report.WrongAfterError,
+			harmless: alone("call /charges", "undo call /refunds/{v}", "begin", addPoint, "rollback"),
+			harmful:  alone("call /charges", "undo call /refunds/{v}", "undo call /refunds/{v}", "begin", addPoint, "rollback"),
+		},
+		{
+			rule: "result of another moment", kind: report.NotSerial,
+			harmless: twice(addPoint, "select points from users"), harmful: twice("select points from users", addPoint),
+		},
+		{
+			rule: "same write twice", name: "a code for one use", kind: report.LostUpdate,
+			harmless: twice("need select id from users where not used", "update users set used = true", "say admitted"),
+			harmful:  twice("need select points from users where points >= 60", "update users set points = {v} - 60", "say admitted"),
+		},
+		{
+			rule: "same write twice", name: "a soft delete with a Unix time", kind: report.LostUpdate,
+			harmless: twice("need select id from users where removed_millis = 0", "update users set removed_millis = {ms}"),
+			harmful:  twice("need select id from users where removed_millis = 0", "update users set removed_millis = {ms}", addPoint),
+		},
+		{
+			rule: "same write twice", name: "a soft delete with a number as its flag", kind: report.LostUpdate, long: true,
+			harmless: twice("need select id from users where is_removed = 0", "update users set is_removed = 1"),
+			harmful:  twice("need select is_removed from users where is_removed < 1", "update users set is_removed = {v} + 1"),
+		},
+		{
+			rule: "same write twice", name: "a soft delete that stores who has deleted", kind: report.NotSerial, long: true,
+			harmless: api(route{"DELETE /user", script{"need select id from users where removed_at is null", "update users set removed_at = now(), name = '{name}'"}, []string{"name=bob", "name=eve"}}),
+			harmful:  api(route{"POST /claim", script{"need select id from users where removed_at is null", "update users set removed_at = now(), name = '{name}'"}, []string{"name=bob", "name=eve"}}),
+		},
+		{
+			rule: "open transaction that has only read", name: "a write", kind: report.OpenTransaction,
+			harmless: programs(script{addPoint, "begin", "select points from users"}.program(true)),
+			harmful:  programs(script{"begin", addPoint, "select points from users"}.program(true)),
+		},
+		{
+			rule: "open transaction that has only read", name: "a leak after an error", kind: report.OpenTransaction,
+			harmless: programs(script{"begin", "select points from users"}.program(true)),
+			harmful:  programs(script{"begin", "select points from users", "commit"}.program(true)),
+		},
+		{
+			rule: "open transaction that has only read", name: "a lock", kind: report.OpenTransaction, long: true,
+			harmless: programs(script{"begin", "select points from users"}.program(true)),
+			harmful:  programs(script{"begin", "select points from users for update"}.program(true)),
+		},
+		{
+			rule: "stale read", kind: report.StaleRead,
+			harmless: alone(addPoint, "select points from users"),
+			harmful:  with(alone(addPoint, "select points from users"), func(cfg *explore.Config) { cfg.Lag = true }),
+		},
+		{
+			rule: "commits in no fixed order", kind: report.WrittenTwice,
+			harmless: inChangingOrder(addPoint, addNote), harmful: inChangingOrder("retry "+addPoint, addNote),
+		},
+		{
+			rule: "skipped row", kind: report.LostUpdate, long: true,
+			harmless: besideFailure("begin", takeJob, finishJob, "commit"),
+			harmful:  twice("begin", takeJob, finishJob, "select points from users", "update users set points = {v} + 1", "commit"),
+		},
+		{
+			rule: "busy lock", kind: report.LostUpdate,
+			harmless: twice("need select pg_try_advisory_lock(1) as skip_it", "select points from users", "update users set points = {v} + 1"),
+			harmful:  twice("select points, pg_try_advisory_lock(1) as skip_it from users", "update users set points = {v} + 1"),
+		},
+		{
+			rule: "refusal in other words", kind: report.FailedCheck,
+			harmless: api(writer, route{pattern: "POST /a", script: script{"try select name from users", "need select 1 from users where used"}}),
+			harmful:  api(writer, route{pattern: "POST /a", script: script{"say true", "try select used from users", "need select {v} from users"}}),
+		},
+		{
+			rule: "row of defaults", name: "a chosen value", kind: report.LostWrite,
+			harmless: alone(findTheme, "try insert into settings (owner) values (1)", addPoint),
+			harmful:  alone(findTheme, "try insert into settings values (1, 'dark')", addPoint),
+		},
+		{
+			rule: "row of defaults", name: "a row that isn't looked for", kind: report.LostWrite, long: true,
+			harmless: alone("try insert into settings (owner) values (1) on conflict do nothing", addPoint),
+			harmful:  alone("try insert into settings (owner) values (1)", addPoint),
+		},
+		{
+			rule: "row of defaults", name: "a value from the request", kind: report.HalfDone, long: true,
+			harmless: signUp("insert into settings values (1, 'blue')"), harmful: signUp("insert into settings values (1, '{name}')"),
+		},
+		{
+			rule: "lost session", kind: report.HalfDone,
+			harmless: api(route{pattern: "POST /a", script: script{logOut, "insert into sessions values ('another')"}}),
+			harmful:  api(route{pattern: "POST /a", script: script{logOut, addPoint}}),
+		},
+		{
+			rule: "repeated request", kind: report.WrittenTwice,
+			harmless: api(route{pattern: "POST /a", script: script{addNote, addPoint}}),
+			harmful:  with(api(route{pattern: "POST /a", script: script{addNote, addPoint}}), func(cfg *explore.Config) { cfg.Retry = true }),
+		},
+	}
+}
+
+func explored(t *testing.T, cfg explore.Config) *report.Report {
+	t.Helper()
+	r, err := explore.Run(t.Context(), cfg)
+	require.NoError(t, err)
+	return r
+}
+
+// listed returns the only line of a rule.
+func listed(t *testing.T, r *report.Report, rule string) report.Harmless {
+	t.Helper()
+	lines := slices.DeleteFunc(slices.Clone(r.Harmless), func(h report.Harmless) bool { return h.Rule != rule })
+	require.Len(t, lines, 1, "%v\n%+v", r, r.Harmless)
+	return lines[0]
+}
+
+func TestEachExemptionHasTwins(t *testing.T) {
+	for _, e := range oracle.Exemptions() {
+		require.True(t, slices.ContainsFunc(allTwins(), func(pair twins) bool { return pair.rule == e.Name }), "%q has no harmless program with a harmful twin", e.Name)
+	}
+}
+
+func TestExemptions(t *testing.T) {
+	for _, pair := range allTwins() {
+		t.Run(pair.rule+"/"+pair.name, func(t *testing.T) {
+			if pair.long {
+				longtest.Skip(t)
+			}
+			t.Parallel()
+			t.Run("harmless", func(t *testing.T) {
+				r := explored(t, pair.harmless)
+				require.Nil(t, r.Finding, "%v", r)
+				line := listed(t, r, pair.rule)
+				t.Log(line.Line())
+
+				replay := explored(t, with(pair.harmless, func(cfg *explore.Config) { cfg.Replay = line.Token }))
+				require.Nil(t, replay.Finding, "%v", replay)
+				require.NotEmpty(t, listed(t, replay, pair.rule).Steps)
+			})
+			t.Run("harmful", func(t *testing.T) {
+				r := explored(t, pair.harmful)
+				require.NotNil(t, r.Finding, "%v", r)
+				require.Equal(t, pair.kind, r.Finding.Kind, "%v", r)
+			})
+		})
+	}
+}
+
+// The race needs a fault: a copy reads, fails, and so lets the other one through with a value that is too old.
+func TestAnAliasDoesNotExemptALostUpdate(t *testing.T) {
+	t.Parallel()
+	for _, alias := range []string{"ok", "skip_it"} {
+		steps := []string{"select points, pg_try_advisory_lock(1) as " + alias + " from users", "update users set points = {v} + 1"}
+		failing := script(append(steps, "select 1 / (102 - points) / (points - 101 + {c} - 1) from users"))
+		r := explored(t, programs(script(steps).program(false), failing.program(false)))
+		require.NotNil(t, r.Finding, "%s: %v", alias, r)
+		require.Equal(t, report.LostUpdate, r.Finding.Kind, "%v", r)
+	}
+}
+
+func TestOpenReadsAreOneLineAndTheSearchGoesOn(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	cfg := api(
+		route{pattern: "POST /a", script: script{"begin", "select name from users"}},
+		route{pattern: "POST /b", script: script{"try " + addPoint, "begin", "select id from jobs"}})
+	cfg.Budget.Runs = 40
+	r := explored(t, cfg)
+	require.Equal(t, []string{"POST /a", "POST /b"}, listed(t, r, "open transaction that has only read").Routes)
+	require.NotNil(t, r.Finding, "%v", r)
+	require.Equal(t, report.LostWrite, r.Finding.Kind, "%v", r)
+}
+
+func TestARandomCodeOfAnotherOrderIsNoRace(t *testing.T) {
+	t.Parallel()
+	free := "need select count(*) = 0 from invitations"
+	lock := "select pg_advisory_xact_lock(1)"
+	plain, coded := script{"begin", lock, free, "insert into invitations values ('ann')", "commit"},
+		script{"begin", lock, free, "insert into invitations values ('bob', '{code}')", "say true", "commit"}
+	for name, cfg := range map[string]explore.Config{
+		"two programs": programs(plain.program(false), coded.program(false)),
+		"two requests": api(route{pattern: "POST /plain", script: plain}, route{pattern: "POST /coded", script: coded}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := explored(t, cfg)
+			require.Nil(t, r.Finding, "%v", r)
+			require.Greater(t, r.Orders, 1)
+		})
+	}
+}

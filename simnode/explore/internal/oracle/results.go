@@ -1,0 +1,208 @@
+package oracle
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+)
+
+// A race that leaves the rows of a serial order may still give a copy a result that no serial order
+// gives. That is a bug if the copy has only read, or is told of a write that it hasn't got. Two cases
+// are accepted, as they are in nearly every application at READ COMMITTED.
+
+// dropsOtherMoments accepts the results of the copies for which showsAnotherMoment holds.
+func dropsOtherMoments(c *comparison) (subject string, ok bool) {
+	return c.dropResults(func(r race, number int) *record.Statement {
+		if c.Reference.Copies[number-1].Status != record.Succeeded || !r.showsAnotherMoment(c.Reference, number) {
+			return nil
+		}
+		return lastWrite(c.run, number)
+	})
+}
+
+// dropsRepeatedWrites accepts the success of the copies that only repeat the writes of others.
+func dropsRepeatedWrites(c *comparison) (subject string, ok bool) {
+	return c.dropResults(func(r race, number int) *record.Statement {
+		return r.repeatedWrite(c.oracle.Masks, c.Reference, number)
+	})
+}
+
+// dropResults removes the result of each copy of a race for which accepted returns a statement. It returns
+// the text of the last such statement.
+func (c *comparison) dropResults(accepted func(r race, number int) *record.Statement) (subject string, ok bool) {
+	if c.Difference.InRows() || c.run.Switches() == 0 && !c.run.Plan.Together {
+		return "", false
+	}
+	r := race{run: c.run, got: historyOf(c.run), want: historyOf(c.Reference)}
+	c.got.Results, c.want.Results = maps.Clone(c.got.Results), maps.Clone(c.want.Results)
+	for i, own := range c.run.Copies {
+		isExtra := own.Status == record.Succeeded && c.Reference.Copies[i].Status != record.Succeeded
+		if !isExtra && !slices.Contains(c.Difference.Results, i+1) {
+			continue
+		}
+		if st := accepted(r, i+1); st != nil {
+			delete(c.got.Results, i+1)
+			delete(c.want.Results, i+1)
+			if subject, ok = st.SQL, true; isExtra {
+				c.extraSuccesses--
+			}
+		}
+	}
+	return subject, ok
+}
+
+// lastWrite returns the last write that a copy has committed, or nil.
+func lastWrite(run *record.Run, number int) (last *record.Statement) {
+	for st := range run.StatementsOf(number) {
+		if st.Committed && (st.Wrote() || st.HidesWrite) {
+			last = st
+		}
+	}
+	return last
+}
+
+// showsAnotherMoment reports whether a copy has made its writes of the reference, so that its result
+// only shows the rows a little earlier or later. A number or a count that both copies change must be
+// read back: a result from its old value may give the same number to both.
+func (r race) showsAnotherMoment(ref *record.Run, number int) bool {
+	tags := writeTags(r.run, number)
+	if len(tags) == 0 || !maps.Equal(tags, writeTags(ref, number)) {
+		return false
+	}
+	for e, isAmount := range r.got.amounts {
+		if isAmount && r.got.shared[e] && !readsBack(r.run, number, e.table) {
+			return false
+		}
+	}
+	for e := range r.got.writers {
+		if e.column == inserted && r.findsOrCreates(e.table) && !readsBack(r.run, number, e.table) {
+			return false
+		}
+	}
+	return true
+}
+
+// writeTags returns the command tag of each committed write of a copy, by its shape.
+func writeTags(run *record.Run, number int) map[uint32]string {
+	tags := map[uint32]string{}
+	for st := range run.StatementsOf(number) {
+		if st.Committed && (st.Wrote() || st.HidesWrite) {
+			tags[st.Shape] = st.Tag
+		}
+	}
+	return tags
+}
+
+// readsBack reports whether a copy's last statement on a table is a read.
+func readsBack(run *record.Run, number int, table string) (isRead bool) {
+	for st := range run.StatementsOf(number) {
+		if record.Mentions(st.SQL, table) {
+			isRead = st.Role == record.Reads
+		}
+	}
+	return isRead
+}
+
+// repeatedWrite returns a write that a copy doesn't make in the reference, if each such write is another
+// copy's, as when both delete a row. Two equal writes of an amount that both have read are a lost update.
+func (r race) repeatedWrite(masks *mask.Masks, ref *record.Run, number int) (repeated *record.Statement) {
+	usual := writeTags(ref, number)
+	for st := range r.run.StatementsOf(number) {
+		if !st.Committed || !st.TriesToWrite() || usual[st.Shape] == st.Tag {
+			continue
+		}
+		if !slices.ContainsFunc(slices.Concat(r.run.Statements, ref.Statements), func(other record.Statement) bool {
+			return other.At.Copy != number && other.Committed && (r.isSameWrite(masks, ref, st, &other) || r.hasDeletedRowOf(&other, st))
+		}) {
+			return nil
+		}
+		repeated = st
+	}
+	if repeated == nil || !r.isOneDeletion() && r.spendsTwice() {
+		return nil
+	}
+	return repeated
+}
+
+// isOneDeletion reports whether all copies are DELETE requests of one route. A client may repeat such a
+// request (RFC 9110, section 9.2.2), so its success doesn't say that it came first.
+func (r race) isOneDeletion() bool {
+	route := r.run.Copies[0].Route
+	return strings.HasPrefix(route, "DELETE ") && !slices.ContainsFunc(r.run.Copies, func(c record.Copy) bool { return c.Route != route })
+}
+
+// spendsTwice reports whether the update of an amount is lost. A Unix time is no amount, nor is a flag
+// that goes from 0 to 1 and whose value no statement has returned.
+func (r race) spendsTwice() bool {
+	for _, commit := range r.run.Commits {
+		for _, c := range changesOf(commit) {
+			for _, i := range c.Columns {
+				e, before, after := effect{table: c.New.Table.Name, column: c.New.Table.Columns[i].Name}, c.Old.Values[i].Text, c.New.Values[i].Text
+				_, isTime := record.ParseTime(after)
+				isFlag := before == "0" && after == "1" && !returnsColumn(r.run, e.column)
+				if r.got.amounts[e] && !isTime && !isFlag && r.losesUpdate(e) {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// returnsColumn reports whether a statement of a run has returned a column, or an expression of it.
+func returnsColumn(run *record.Run, column string) bool {
+	return slices.ContainsFunc(run.Statements, func(st record.Statement) bool {
+		words := record.Words(st.SQL)
+		selected := words[:max(0, slices.Index(words, "from"))]
+		return st.Rows > 0 && (slices.Contains(st.Sample.Columns, column) || slices.Contains(selected, strings.ToLower(column)))
+	})
+}
+
+// isSameWrite reports whether a statement has the values of another copy's. A value that the other copy
+// changes from run to run, such as a salted hash, may differ. Two copies that have equally updated a row,
+// and get different results, may each have claimed it.
+func (r race) isSameWrite(masks *mask.Masks, ref *record.Run, st, other *record.Statement) bool {
+	if st.Shape != other.Shape || r.isOneDeletion() {
+		return st.Shape == other.Shape
+	}
+	resultOf := func(st *record.Statement) mask.Outcome {
+		return mask.Outcome{Results: map[int]string{1: record.WithoutTimes(r.run.Copies[st.At.Copy-1].Result)}}
+	}
+	if !strings.HasPrefix(st.Tag, "DELETE") && masks.Compare(resultOf(st), resultOf(other)).Size() > 0 {
+		return false
+	}
+	got, want, wantBefore := valuesOf(st), valuesOf(other), valuesOf(other)
+	if i := slices.IndexFunc(ref.Statements, func(s record.Statement) bool { return s.At == other.At }); i >= 0 {
+		wantBefore = valuesOf(&ref.Statements[i])
+	}
+	for i := range min(len(got), len(want), len(wantBefore)) {
+		if want[i] != wantBefore[i] {
+			got[i] = want[i]
+		}
+	}
+	return slices.Equal(got, want)
+}
+
+// valuesOf returns the parameters of a statement, and the parts of its text between quotes, without times.
+func valuesOf(st *record.Statement) []string {
+	values := strings.Split(record.WithoutTimes(st.SQL), "'")
+	for _, arg := range st.Args {
+		values = append(values, record.WithoutTimes(fmt.Sprint(arg)))
+	}
+	return values
+}
+
+// hasDeletedRowOf reports whether a statement has deleted from the table in which a write has then found
+// no row. The write would have been deleted with its row.
+func (r race) hasDeletedRowOf(deletion, write *record.Statement) bool {
+	for e, writers := range r.got.writers {
+		if e.column == deleted && writers.has(deletion.At.Copy) && !write.Wrote() && record.Mentions(write.SQL, e.table) {
+			return true
+		}
+	}
+	return false
+}
