@@ -14,9 +14,6 @@ const idVersion = "v2 "
 
 // id names an anomaly in a baseline, as in "v2 race: PUT /users/{id}: users".
 func (a *Anomaly) id() string {
-	if a.blame.cause.scope == global {
-		return a.blame.cause.sharedID()
-	}
 	return strings.TrimSuffix(fmt.Sprintf("%s%s: %s: %s", idVersion, a.kind, strings.Join(a.blame.routes, " and "), a.blame.place), ": ")
 }
 
@@ -43,7 +40,7 @@ func newBaseline(ids []string, hide func(string) string) baseline {
 }
 
 func (b baseline) accepts(e Effect, c cause) bool {
-	return b.ids[b.hide(e.id())] || c.scope == specific && b.ids[b.hide(c.sharedID())] ||
+	return b.ids[b.hide(e.id())] || c.isSpecific && b.ids[b.hide(c.sharedID())] ||
 		slices.ContainsFunc(b.v1, func(id []string) bool { return b.matchesV1(e, report.Kind(id[0]), id[1], id[2]) })
 }
 

@@ -37,20 +37,10 @@ type cause struct {
 	key, text string
 	// route is the one in which the cause was seen.
 	route string
-	scope scope
+	// isSpecific is set if only shared code gives the cause to several routes, as with a statement's text. It
+	// isn't set for a mistake that each handler may make on its own, such as an unchecked COMMIT.
+	isSpecific bool
 }
-
-// scope says what it proves that several routes have a cause.
-type scope uint8
-
-const (
-	// common is a cause that any handler may have on its own, such as an unchecked COMMIT.
-	common scope = iota
-	// specific is a cause that only shared code gives to several routes, such as a statement's text.
-	specific
-	// global is a state of the whole service. The search looks for it only until one route has shown it.
-	global
-)
 
 // excludes reports whether two anomalies are lost updates of which each has its own route and statement.
 func (b *blame) excludes(other blame) bool {
@@ -60,7 +50,7 @@ func (b *blame) excludes(other blame) bool {
 // refine takes another fault with an unchecked error. If a statement before the COMMIT has one too, the
 // program ignores how that transaction ends, which other transactions have no part in.
 func (b *blame) refine(other blame) {
-	if b.transaction != 0 && b.transaction == other.transaction && b.cause.scope == common && other.cause.scope == specific {
+	if b.transaction != 0 && b.transaction == other.transaction && !b.cause.isSpecific && other.cause.isSpecific {
 		b.cause = other.cause
 	}
 }
@@ -80,7 +70,7 @@ func blameOf(a *Anomaly, run *record.Run, v oracle.Verdict, logs []string) blame
 	case lacksAtomicity(run, v):
 		b.cause = writesOf(cmp.Or(v.Reference, run), v.Kind == report.WrittenTwice)
 	case slices.Contains(a.fixes, driverResends):
-		b.place, b.cause = driverResends, cause{key: "written twice: " + driverResends, text: "a driver that sends a write again", scope: specific}
+		b.place, b.cause = driverResends, cause{key: "written twice: " + driverResends, text: "a driver that sends a write again", isSpecific: true}
 	case a.kind == report.WrittenTwice && v.Reference != nil:
 		b.blameRetry(run, v.Reference)
 	case (a.kind == ignoredError || a.kind == report.WrongAfterError) && struck != nil:
@@ -88,12 +78,12 @@ func blameOf(a *Anomaly, run *record.Run, v oracle.Verdict, logs []string) blame
 	case a.kind == report.Crash, a.kind == report.Panic:
 		b.blameCrash(run, a.causes)
 	case a.kind == report.Outage && run.LostConnection():
-		b.place, b.cause = "after a lost connection", cause{key: "outage: after a lost connection", text: "a connection that isn't replaced", scope: global}
+		b.place, b.cause = "after a lost connection", cause{key: "outage: after a lost connection", text: "a connection that isn't replaced", isSpecific: true}
 	case a.kind == report.Invariant:
 		b.place = digest(a.causes...)
 		if run.Plan.IsSerial() {
 			b.place = "without a fault " + b.place
-			b.cause = cause{key: "invariant: " + b.place, text: "an invariant that fails without a fault", scope: specific}
+			b.cause = cause{key: "invariant: " + b.place, text: "an invariant that fails without a fault", isSpecific: true}
 		}
 	case v.Statement != nil:
 		b.place, b.cause = record.TargetOf(v.Statement.SQL).String(), causeAt(string(a.kind), "the "+string(a.kind)+" at", v.Statement)
@@ -102,7 +92,7 @@ func blameOf(a *Anomaly, run *record.Run, v oracle.Verdict, logs []string) blame
 	}
 	if b.logs != nil && (a.kind == race || a.kind == report.HalfDone) {
 		names := strings.Join(b.logs, ", ")
-		b.cause, b.alternative = cause{key: fmt.Sprintf("%s: only in %s", a.kind, names), text: "the way in which most routes add to " + names, scope: specific}, cause{}
+		b.cause, b.alternative = cause{key: fmt.Sprintf("%s: only in %s", a.kind, names), text: "the way in which most routes add to " + names, isSpecific: true}, cause{}
 	}
 	b.cause.route = cmp.Or(b.cause.route, b.routes[0])
 	if b.cause.key == "" {
@@ -114,11 +104,7 @@ func blameOf(a *Anomaly, run *record.Run, v oracle.Verdict, logs []string) blame
 // causeAt blames a statement for a class of anomalies. what begins the cause's text.
 func causeAt(class, what string, st *record.Statement) cause {
 	target := record.TargetOf(st.SQL) // a shape doesn't tell t1 from t2
-	c := cause{key: fmt.Sprintf("%s: %s %08x", class, target, st.Shape), text: fmt.Sprintf("%s %q", what, target)}
-	if st.UsesData() {
-		c.scope = specific
-	}
-	return c
+	return cause{key: fmt.Sprintf("%s: %s %08x", class, target, st.Shape), text: fmt.Sprintf("%s %q", what, target), isSpecific: st.UsesData()}
 }
 
 // blameError blames the statement whose error the program hasn't checked.
@@ -194,9 +180,9 @@ func writesOf(run *record.Run, areRepeated bool) cause {
 	case keys == nil:
 		return cause{}
 	case areRepeated:
-		return cause{key: "written twice: writes " + digest(keys...), text: "the same writes without an idempotency key", scope: specific}
+		return cause{key: "written twice: writes " + digest(keys...), text: "the same writes without an idempotency key", isSpecific: true}
 	default:
-		return cause{key: "half done: writes " + digest(keys...), text: "the same writes without a common transaction", scope: specific}
+		return cause{key: "half done: writes " + digest(keys...), text: "the same writes without a common transaction", isSpecific: true}
 	}
 }
 
@@ -206,7 +192,7 @@ func (b *blame) blameRace(run *record.Run, v oracle.Verdict) {
 	changes := oracle.Changes(v.Difference)
 	if o, ok := oracle.OrphanOf(run, changes); ok {
 		b.place = o.Child
-		b.cause = cause{fmt.Sprintf("orphan: %s.%s", o.Child, o.Column), fmt.Sprintf("the missing foreign key from %s to %s", o.Child, o.Parent), run.Copies[o.Copy-1].Route, specific}
+		b.cause = cause{fmt.Sprintf("orphan: %s.%s", o.Child, o.Column), fmt.Sprintf("the missing foreign key from %s to %s", o.Child, o.Parent), run.Copies[o.Copy-1].Route, true}
 		return
 	}
 	conflicts := oracle.Conflicts(run, changes)
@@ -282,9 +268,9 @@ func (b *blame) blameCrash(run *record.Run, stacks []string) {
 	case ownError.MatchString(run.ServiceCrash):
 		return
 	case len(stacks) > 0:
-		b.place, b.cause = "stack "+digest(lineNumber.ReplaceAllString(stacks[0], "")), cause{text: "a panic with the same stack trace", scope: specific}
+		b.place, b.cause = "stack "+digest(lineNumber.ReplaceAllString(stacks[0], "")), cause{text: "a panic with the same stack trace", isSpecific: true}
 	case run.LostConnection():
-		b.place, b.cause = "after a lost connection", cause{text: "a lost connection that nothing handles", scope: specific}
+		b.place, b.cause = "after a lost connection", cause{text: "a lost connection that nothing handles", isSpecific: true}
 	case len(run.Struck()) > 0:
 		b.place, b.cause = "after an error", cause{text: "an SQL error that nothing catches"}
 	default:
