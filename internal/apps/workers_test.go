@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
 	watermillsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
@@ -27,7 +28,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/simtest"
 )
 
-// The workers use their libraries with the default settings, and never exit.
+// The workers use their libraries with the default settings, and never exit unless a test says so.
 
 // handlerStyle is where a handler writes.
 type handlerStyle string
@@ -82,7 +83,15 @@ var riverQueue = goQueue{
 		}
 		return err
 	},
-	work: func(ctx context.Context, pool *pgxpool.Pool, style handlerStyle) error {
+	work: riverWorker(func(ctx context.Context, _ *river.Client[pgx.Tx]) error {
+		<-ctx.Done()
+		return nil
+	}),
+}
+
+// riverWorker returns a worker that calls serve once it has started.
+func riverWorker(serve func(context.Context, *river.Client[pgx.Tx]) error) func(context.Context, *pgxpool.Pool, handlerStyle) error {
+	return func(ctx context.Context, pool *pgxpool.Pool, style handlerStyle) error {
 		workers := river.NewWorkers()
 		river.AddWorker(workers, river.WorkFunc(func(ctx context.Context, job *river.Job[creditArgs]) error {
 			if style != inTransaction {
@@ -105,9 +114,23 @@ var riverQueue = goQueue{
 		if err := client.Start(ctx); err != nil {
 			return err
 		}
-		<-ctx.Done()
-		return nil
-	},
+		return serve(ctx, client)
+	}
+}
+
+// stopWhenIdle stops a worker after a second without a job.
+func stopWhenIdle(ctx context.Context, client *river.Client[pgx.Tx]) error {
+	events, cancel := client.Subscribe(river.EventKindJobCompleted, river.EventKindJobFailed)
+	defer cancel()
+	for {
+		select {
+		case <-events:
+		case <-ctx.Done():
+			return nil
+		case <-time.After(time.Second):
+			return client.Stop(ctx)
+		}
+	}
 }
 
 var gueQueue = goQueue{
@@ -242,6 +265,20 @@ func TestWorkersInGo(t *testing.T) {
 		t.Run(name+"/two copies", func(t *testing.T) {
 			t.Parallel()
 			requireVerdict(t, withKey, q.explore(t, withKey, 2))
+		})
+	}
+}
+
+// River's rescuer and scheduler start at random times in the first second of a leader, so this worker
+// runs them only in some of its starts.
+func TestRiverWorkerThatExitsWhenIdle(t *testing.T) {
+	skipUnlessProofs(t)
+	q := riverQueue
+	q.work = riverWorker(stopWhenIdle)
+	for _, style := range []handlerStyle{inTransaction, withKey, outside} {
+		t.Run(string(style), func(t *testing.T) {
+			t.Parallel()
+			requireVerdict(t, style, q.explore(t, style, 1))
 		})
 	}
 }

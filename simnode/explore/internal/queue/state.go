@@ -18,6 +18,11 @@ type State struct {
 	All, Jobs uint64
 }
 
+// IsQueueStepAfter reports whether only the job tables differ from an earlier State.
+func (s State) IsQueueStepAfter(earlier State) bool {
+	return s.Jobs != earlier.Jobs && s.All-s.Jobs == earlier.All-earlier.Jobs
+}
+
 // stateHasher computes the State of a run. Rows that differ only in values which look generated are
 // told apart by the order in which they appear: a cursor that has moved twice gives the third version
 // of its row, whatever its value is.

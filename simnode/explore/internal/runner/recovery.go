@@ -33,6 +33,15 @@ const (
 // to rescue a job and one to schedule it, and each escalation takes one.
 const extraRounds = 6
 
+// A worker that exits when it is idle can't be waited for, and its timers may fire only in some of its
+// starts: River's rescuer and scheduler do so in about one of three. So a job is left for good only after
+// idleStarts such starts in a row, which miss a timer like River's once in 3,000 times.
+const idleStarts = 20
+
+// maxFreeRounds bounds the rounds that don't count against extraRounds: those idle starts, and the rounds in
+// which only the queue has moved a job on.
+const maxFreeRounds = 3 * idleStarts
+
 // recovery is one run of workers, with all its rounds.
 type recovery struct {
 	ctx     context.Context
@@ -48,6 +57,7 @@ type recovery struct {
 	escalation escalation
 	rows       record.Delta // that the next round begins with
 	rounds     []*workerRound
+	freeRounds int                  // see maxFreeRounds
 	states     map[queue.State]bool // that the run has passed through
 
 	counts   map[int]map[uint32]int  // see copyState.counts
@@ -114,6 +124,12 @@ func (rec *recovery) recover(plan record.Plan) (_ *workerRound, settled bool, er
 	state := rec.tracker.State()
 	changed := len(round.newStates) > 0 || state != before
 	rec.worker.Profile.noteRecovery(isPatient, released && changed, round.longestGap)
+	if changed {
+		rec.worker.Profile.noteAdvance(before)
+	}
+	if len(round.newStates) > 0 && state.IsQueueStepAfter(before) {
+		rec.freeRounds++
+	}
 	switch {
 	case len(round.execution.run.Struck()) > 0:
 	case rec.known.goals[state.All], rec.known.final[state.All]:
@@ -122,6 +138,9 @@ func (rec *recovery) recover(plan record.Plan) (_ *workerRound, settled bool, er
 	case rec.escalation == jumpClock:
 		if rec.known.drained[state.Jobs] {
 			rec.worker.Profile.addFinal(state)
+		} else if round.hasExit() && rec.worker.Profile.addIdleStart(state) < idleStarts {
+			rec.freeRounds++
+			return round, false, nil
 		}
 		return round, true, nil
 	case rec.escalation == expireTimes && !rec.known.releases && rec.hasClaims():
@@ -132,7 +151,9 @@ func (rec *recovery) recover(plan record.Plan) (_ *workerRound, settled bool, er
 	return round, false, err
 }
 
-func (rec *recovery) roundsLeft() int { return rec.known.rounds + extraRounds - len(rec.rounds) }
+func (rec *recovery) roundsLeft() int {
+	return rec.known.rounds + extraRounds + min(rec.freeRounds, maxFreeRounds) - len(rec.rounds)
+}
 
 func (rec *recovery) hasClaims() bool { return len(rec.tracker.Release(rec.rowsAfterRound())) > 0 }
 

@@ -29,6 +29,8 @@ type WorkerProfile struct {
 	known workerKnowledge
 	// leftOut has what any run has changed and not compared.
 	leftOut queue.ColumnSet
+	// idleStarts counts, for each state with a job left, the starts that have changed nothing since one last did.
+	idleStarts map[queue.State]int
 }
 
 // workerKnowledge is a snapshot of a WorkerProfile. Its maps are never changed.
@@ -93,6 +95,25 @@ func (p *WorkerProfile) addFinal(state queue.State) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.known.final = withState(p.known.final, state.All)
+}
+
+// addIdleStart notes a start that has left a state as it was, and returns how many in a row have. The count
+// spans runs, so that the repetitions of a suspect needn't show again that its job is left.
+func (p *WorkerProfile) addIdleStart(state queue.State) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.idleStarts == nil {
+		p.idleStarts = map[queue.State]int{}
+	}
+	p.idleStarts[state]++
+	return p.idleStarts[state]
+}
+
+// noteAdvance notes that a start has changed a state.
+func (p *WorkerProfile) noteAdvance(from queue.State) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.idleStarts, from)
 }
 
 // withState returns a copy of a set with one more state.

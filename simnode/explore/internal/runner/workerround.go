@@ -134,6 +134,11 @@ func (r *workerRound) noteNewState(now time.Time) {
 	}
 }
 
+// hasExit reports whether a copy has ended by itself, before the round had waited for its timers.
+func (r *workerRound) hasExit() bool {
+	return slices.ContainsFunc(r.execution.run.Copies, func(c record.Copy) bool { return c.Status == record.Succeeded })
+}
+
 // isIdle reports whether a running copy only polls or listens.
 func (r *workerRound) isIdle(c *copyState) bool {
 	e, w := r.execution, r.workers[c.number]
