@@ -18,7 +18,9 @@ type call struct {
 	recorder *Recorder
 	exchange *traffic.Exchange
 	// ended gets the first argument of end.
-	ended       chan string
+	ended chan string
+	// noted is closed when the call's turn is over. It is nil for a call without a turn.
+	noted       chan struct{}
 	requestBody *capture
 	response    atomic.Pointer[capturedResponse]
 }
@@ -34,6 +36,15 @@ func (c *call) end(unusable string) {
 	select {
 	case c.ended <- unusable:
 	default:
+	}
+}
+
+// finish ends the call's turn, and keeps the end of the response from the client until the turn is over.
+// A test cleans the database as soon as it has its response, and that must not count as the request's work.
+func (c *call) finish() {
+	c.end("")
+	if c.noted != nil {
+		<-c.noted
 	}
 }
 
@@ -75,7 +86,7 @@ func (c *call) readResponse(r *http.Response) {
 		c.end(reasonStream)
 		return
 	}
-	body := &capture{source: r.Body, limitBytes: traffic.MaxComparedBytes}
+	body := &capture{source: r.Body, limitBytes: traffic.MaxComparedBytes, atEOF: c.finish}
 	c.response.Store(&capturedResponse{r.StatusCode, r.Header.Clone(), body})
 	r.Body = body
 	if rest, ok := strings.CutPrefix(r.Header.Get("Location"), c.recorder.config.ServiceURL); ok {
@@ -119,6 +130,8 @@ func (c *call) conclude(unusable string) {
 type capture struct {
 	source     io.ReadCloser
 	limitBytes int
+	// atEOF, if not nil, is called before Read returns the body's end.
+	atEOF func()
 
 	mu    sync.Mutex
 	kept  []byte
@@ -128,9 +141,12 @@ type capture struct {
 func (c *capture) Read(p []byte) (int, error) {
 	n, err := c.source.Read(p)
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	c.kept = append(c.kept, p[:min(n, c.limitBytes+1-len(c.kept))]...)
 	c.whole = c.whole || err == io.EOF
+	c.mu.Unlock()
+	if err == io.EOF && c.atEOF != nil {
+		c.atEOF()
+	}
 	return n, err
 }
 

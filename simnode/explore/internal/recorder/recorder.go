@@ -152,13 +152,15 @@ func (r *Recorder) serve(w http.ResponseWriter, request *http.Request) {
 	if r.add(c.exchange) {
 		end = r.config.Begin()
 	}
+	c.noted = make(chan struct{})
 	r.running.Go(func() { // ends with the request at the latest
 		c.conclude(r.awaitEnd(c))
 		r.writer.Store(nil)
 		end(c.exchange)
+		close(c.noted)
 		<-r.turn
 	})
-	defer c.end("") // also if the proxy aborts the handler
+	defer c.finish() // also if the proxy aborts the handler
 	c.proxy().ServeHTTP(w, request)
 }
 

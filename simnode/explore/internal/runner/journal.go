@@ -164,7 +164,7 @@ type lateRequest struct {
 	writes []uint32
 }
 
-// watch keeps the next request waiting while this one may still write. The client has its response.
+// watch keeps the next request waiting while this one may still write.
 func (j *Journal) watch(x *traffic.Exchange, silence time.Duration) {
 	ended := j.awaitSilence(silence, maxWatch, func() bool { return j.watches.isComplete(x, j.footprint()) })
 	var b footprintBuilder
