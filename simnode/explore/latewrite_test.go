@@ -126,7 +126,7 @@ func TestHeartbeatAfterAResponseBelongsToNoRequest(t *testing.T) {
 	cfg := routedConfig(func(s routedService) {
 		addLateRoutes(s)
 		go func() { // ends with the service
-			select { // the first beat comes after the first response
+			select { // the first beat comes while the second request is watched
 			case <-beat:
 			case <-s.ctx.Done():
 			}
@@ -145,5 +145,7 @@ func TestHeartbeatAfterAResponseBelongsToNoRequest(t *testing.T) {
 	})
 	cfg.Budget.Runs = 45
 	r, _ := sweep(t, cfg)
-	require.Equal(t, "writes nothing", routeOf(t, r, reads[0]).Covered(), r.String())
+	for _, line := range reads {
+		require.Equal(t, "writes nothing", routeOf(t, r, line).Covered(), r.String())
+	}
 }
