@@ -95,6 +95,9 @@ func (s inProcessSample) check(t *testing.T) {
 		}
 	}
 	require.Subset(t, explored, []string{"POST /accounts", "POST /deposits"}, r.String())
+
+	out, err = run(r.Finding.Replay).CombinedOutput()
+	require.EqualError(t, err, "exit status 1", "the replay: %s", out)
 }
 
 // installRecipe writes the files of the sample's section into dir, and returns the section's command.
@@ -127,6 +130,6 @@ func postgresVariables(t *testing.T) []string {
 	require.NoError(t, err)
 	return []string{
 		"DATABASE_URL=" + dsn, "PGHOST=" + server.Host, fmt.Sprint("PGPORT=", server.Port),
-		"PGUSER=" + server.User, "PGPASSWORD=" + server.Password,
+		"PGUSER=" + server.User, "PGPASSWORD=" + server.Password, "PGDATABASE=" + server.Database,
 	}
 }
