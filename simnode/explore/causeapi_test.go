@@ -82,6 +82,12 @@ var causeRoutes = map[string]func(apiCall) string{
 	"DELETE /folder": func(c apiCall) string {
 		return c.query("with gone as (delete from files where folder_id = 1) delete from folders where id = 1")
 	},
+	"POST /exit/{table}": func(c apiCall) string {
+		if _, err := c.pool.Exec(c.Context(), "insert into "+c.PathValue("table")+" values (0)"); err != nil {
+			_ = c.Context().Value(http.ServerContextKey).(*http.Server).Close()
+		}
+		return ""
+	},
 	"POST /denied": func(c apiCall) string {
 		_, _ = c.pool.Exec(c.Context(), "insert into log values ('denied')")
 		panic(status(http.StatusForbidden))

@@ -1,10 +1,12 @@
 package explore_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -69,6 +71,30 @@ func TestOneCauseIsOneFinding(t *testing.T) {
 			require.ElementsMatch(t, test.want, routesByFinding(r), r.String())
 		})
 	}
+}
+
+func TestEachRouteShowsACrashAtAFaultThatIsKnownToBeFatal(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	cfg := causeConfig("POST /exit/t1", "POST /exit/t2", "POST /exit/t3") // their statements have one shape
+	cfg.Budget.Runs = 70
+	r, _ := sweep(t, cfg)
+	require.Equal(t, []string{"POST /exit/t1, POST /exit/t2, POST /exit/t3"}, routesByFinding(r), r.String())
+}
+
+func TestAKnownCauseCostsNoRestart(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	starts := func(requests ...string) int32 {
+		var n atomic.Int32
+		cfg := causeConfig(requests...)
+		serve := cfg.Service
+		cfg.Service = func(ctx context.Context, c explore.Copy) error { n.Add(1); return serve(ctx, c) }
+		r, _ := sweep(t, cfg)
+		require.Len(t, r.Finding.Effects, len(requests))
+		return n.Load()
+	}
+	require.Equal(t, starts("POST /commit/t1"), starts("POST /commit/t1", "POST /commit/t2", "POST /commit/t3"))
 }
 
 var mixedRequests = []string{

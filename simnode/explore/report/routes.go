@@ -80,7 +80,11 @@ func (r *Report) writeRoutes(b *strings.Builder) {
 		}
 	}
 	for _, f := range r.Accepted {
-		paragraph(b, "Accepted by the baseline: "+f.Heading())
+		text := "Accepted by the baseline: " + heading(f.Requests, f.Title)
+		if f.otherRoutes() != "" {
+			text += " (in " + strings.Join(f.Routes(), ", ") + ")"
+		}
+		paragraph(b, text)
 	}
 }
 

@@ -32,7 +32,9 @@ func Write(w io.Writer, p Page) error {
 	t, err := template.New("page").Funcs(template.FuncMap{
 		"text": visible, "count": count, "next": func(i int) int { return i + 1 }, "suffix": idSuffix,
 		"previous": func(i int) int { return i - 1 },
-		"runOf":    func(r *report.Report) *report.Finding { return &report.Finding{Steps: r.Steps, Copies: r.Copies} },
+		"runOf": func(steps []report.Step, copies []report.Copy) *report.Finding {
+			return &report.Finding{Steps: steps, Copies: copies}
+		},
 	}).Parse(source)
 	if err != nil {
 		return err
