@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -188,7 +187,7 @@ func onlyRefused(requests []*experiment.Request) string {
 		if !r.Response.Refuses() {
 			return ""
 		}
-		statuses = appendNew(statuses, strconv.Itoa(r.Response.Status))
+		statuses = appendNew(statuses, strings.TrimPrefix(r.Response.StatusText(), "HTTP "))
 	}
 	return "it was only refused, with status " + strings.Join(statuses, " and ")
 }
