@@ -155,7 +155,8 @@ type Config struct {
 	// token. 0 means 1. Each job has its own Service and Stubs.
 	Jobs int
 	// Timeout is how long a run may make no progress until it counts as hung; a whole run may take
-	// three times that. 0 means 10 s, twice the pause of tools that poll for a migration lock.
+	// three times that, and the start of a Service 13 times. 0 means 10 s, twice the pause of tools that poll
+	// for a migration lock.
 	Timeout time.Duration
 	// Processes says that the programs are processes: their end closes their connections, and errors
 	// name the flags of the command.

@@ -165,7 +165,7 @@ func TestErrorInsideStatus200IsARefusal(t *testing.T) {
 	for name, d := range map[string]dialect{"GraphQL": graphQL, "a form of its own": ownJSON} {
 		t.Run(name+", for the loser of a race", func(t *testing.T) {
 			t.Parallel()
-			r, _ := sweep(t, d.config("claim", "claim", "refuse"))
+			r, _ := sweep(t, d.config("claim", "claim"))
 			require.Empty(t, markedRoutes(t, r), r.String())
 			claim := routeOf(t, r, "POST /api/2.0 claim")
 			require.Equal(t, 2, claim.Explored)
@@ -178,6 +178,24 @@ func TestErrorInsideStatus200IsARefusal(t *testing.T) {
 			require.Equal(t, report.HalfDone, r.Finding.Kind)
 		})
 	}
+}
+
+func TestRouteWithOnlyGraphQLErrorsIsNamedAsRefused(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	r, findings := sweep(t, graphQL.config("create", "refuse"))
+	require.Empty(t, findings)
+	require.Len(t, routeOf(t, r, "POST /api/2.0 refuse").NotExplored, 1)
+	require.Contains(t, routeOf(t, r, "POST /api/2.0 refuse").NotExplored[0], "only refused")
+}
+
+func TestFailureOfARequestThatOnlyReadsIsLearned(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	d := ownJSON
+	d.noLogin = `{"ok": false, "why": "login"}`
+	r, _ := sweep(t, d.config("create", "refuse"))
+	require.Empty(t, markedRoutes(t, r), r.String())
 }
 
 func TestAcceptedBugAcceptsNoneInAnotherMutation(t *testing.T) {

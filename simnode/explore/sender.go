@@ -129,24 +129,26 @@ func (s *sender) noteSuccess(run *record.Run, number int) {
 	maps.Copy(s.success, traffic.FeaturesOf(s.request.Response.String()))
 }
 
-// faultsToLearnFrom returns faults after which nothing is stored. The handler and the authentication may
+// faultsToLearnFrom returns faults after which nothing may be stored. The handler and the authentication may
 // fail with different responses, and an error's text varies with the fault, so those of the run come too.
 func (s *sender) faultsToLearnFrom(run *record.Run, number int) []record.Fault {
 	faults := []record.Fault{{Kind: record.Timeout, At: s.firstWrite}, {Kind: record.Timeout, At: s.firstQuery}}
 	for st := range run.StatementsOf(number) {
 		fault := record.Fault{Kind: st.Fault, At: st.At, Ending: st.Ending}
-		switch st.Fault {
-		case record.NoFault, record.Lag:
+		if st.Fault == record.NoFault || st.Fault == record.Lag {
 			continue
-		case record.CutAfter, record.CutWithin:
-			fault.Kind = record.CutBefore
-		case record.UnavailableAfter:
-			fault.Kind = record.Unavailable
 		}
 		if fault.At.Copy = s.firstWrite.Copy; !slices.Contains(s.unstored, fault.At) {
 			fault.At = s.firstWrite
 		}
-		faults = append(faults, fault)
+		before := fault
+		switch st.Fault {
+		case record.CutAfter, record.CutWithin:
+			before.Kind = record.CutBefore
+		case record.UnavailableAfter:
+			before.Kind = record.Unavailable
+		}
+		faults = append(faults, before, fault)
 	}
 	return faults
 }
@@ -154,6 +156,7 @@ func (s *sender) faultsToLearnFrom(run *record.Run, number int) []record.Fault {
 // learnFrom makes all statements fail, from that of a fault on. It does so twice, to leave out what is random.
 func (s *sender) learnFrom(e *executor, fault record.Fault) error {
 	var responses []traffic.Features
+	leavesWork := s.request.Footprint.Effects > 0
 	for range 2 {
 		run, err := failFrom(e, fault)
 		if err != nil {
@@ -165,8 +168,9 @@ func (s *sender) learnFrom(e *executor, fault record.Fault) error {
 			return nil
 		}
 		responses = append(responses, response)
+		leavesWork = leavesWork || fault.At != s.firstWrite && len(run.Struck()) == 1 // it has left later queries out
 	}
-	if form, ok := traffic.NewFailureForm(s.success, responses[0], responses[1], s.request.Footprint.Effects > 0); ok {
+	if form, ok := traffic.NewFailureForm(s.success, responses[0], responses[1], leavesWork); ok {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.forms = append(slices.Clip(s.forms), form)

@@ -77,6 +77,10 @@ func mayVary(word string) bool {
 	return len(word) >= minTokenLength && word != strings.ToLower(word) || strings.ContainsAny(word, "0123456789")
 }
 
+func (f Features) some(matches func(feature) bool) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(f)), matches)
+}
+
 // Without returns the features that others lacks.
 func (f Features) Without(others Features) Features {
 	rest := maps.Clone(f)
@@ -93,27 +97,39 @@ func (f Features) Beyond(success Features) Features {
 }
 
 // FailureForm is how a request's response differs from its success when its statements fail.
-type FailureForm struct{ gained, lost Features }
+type FailureForm struct{ success, gained, lost Features }
 
 // NewFailureForm compares two responses to the same failure with a success. It reports false if they don't
-// tell the client of the failure, because they only lack data. writes says whether the success has written.
-func NewFailureForm(success, failure, again Features, writes bool) (_ FailureForm, ok bool) {
+// tell the client of the failure, because they only lack data. leavesWork says that the failure has left a
+// write or a query out.
+func NewFailureForm(success, failure, again Features, leavesWork bool) (_ FailureForm, ok bool) {
 	gained := failure.Beyond(success)
-	form := FailureForm{gained: gained.Without(gained.Without(again)), lost: success.Without(failure)}
-	some := func(f Features, matches func(feature) bool) bool {
-		return slices.ContainsFunc(slices.Collect(maps.Keys(f)), matches)
-	}
+	form := FailureForm{success: success, gained: gained.Without(gained.Without(again)), lost: success.Without(failure)}
 	// A struct that was never filled has all fields of the success, each with its zero value.
-	isEmptyStruct := !some(form.gained, func(f feature) bool { return f.word != "false" }) &&
-		!some(form.lost, func(f feature) bool { return f.word == "" }) && len(form.lost) > len(form.gained)
-	// If a request only reads, one other value may be its answer, as in {"allowed": true}.
-	isAnswer := !writes && len(form.gained) == 1
+	isEmptyStruct := !form.gained.some(func(f feature) bool { return f.word != "false" }) &&
+		!form.lost.some(func(f feature) bool { return f.word == "" }) && len(form.lost) > len(form.gained)
+	// If a request has nothing left to do, one other value may be its answer, as in {"allowed": true}.
+	isAnswer := !leavesWork && len(form.gained) == 1
 	return form, len(form.gained) > 0 && !isEmptyStruct && !isAnswer
 }
 
-// Matches reports whether a response has something that only the failure had, and lacks most of what only
-// the success had.
+// Matches reports whether a response lacks most of what only the success had, and has something that only
+// the failure had, or another message in its place.
 func (form FailureForm) Matches(response Features) bool {
 	sharesGain := len(form.gained.Without(response)) < len(form.gained)
-	return sharesGain && (len(form.lost) == 0 || 2*len(form.lost.Without(response)) > len(form.lost))
+	if len(form.lost) == 0 {
+		return sharesGain
+	}
+	return 2*len(form.lost.Without(response)) > len(form.lost) && (sharesGain || form.hasOtherMessage(response))
+}
+
+// hasOtherMessage reports whether a response has a new word in a JSON field in which the failure had several.
+func (form FailureForm) hasOtherMessage(response Features) bool {
+	words := map[string]int{}
+	for f := range form.gained {
+		if strings.HasPrefix(f.place, ".") && f.word != "" {
+			words[f.place]++
+		}
+	}
+	return response.Beyond(form.success).some(func(f feature) bool { return words[f.place] > 1 })
 }
