@@ -43,7 +43,7 @@ func (o *Oracle) JudgeExcept(run *record.Run, skip func(Verdict) bool) (_ Verdic
 
 // JudgeAlone returns the anomaly that a run shows without any reference.
 func JudgeAlone(run *record.Run) Verdict {
-	v, _ := new(Oracle).Judge(run)
+	v, _ := (&Oracle{Lag: true}).Judge(run) // a token with a stale read asks for it
 	if v.Kind == "" && run.Broken != "" {
 		v.Kind = report.Invariant
 	}

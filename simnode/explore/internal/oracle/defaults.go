@@ -82,18 +82,10 @@ func (c *comparison) defaultsOf(row record.Row, lookup *record.Statement) (colum
 		case m != nil && !value.Null && value.Text == strings.ReplaceAll(m[1], "''", "'")+strings.NewReplacer("true", "t", "false", "f").Replace(m[2]):
 			columns = append(columns, column.Name)
 		case !value.Null && !column.Key && !isTime:
-			only = only && slices.Contains(append(record.ConditionValues(lookup.SQL, lookup.Args), conditionWords(lookup)...), value.Text)
+			only = only && slices.Contains(conditionOf(lookup), value.Text)
 		}
 	}
 	return columns, only && len(columns) > 0
-}
-
-func conditionWords(st *record.Statement) []string {
-	words := record.Words(st.SQL)
-	if i := slices.Index(words, "where"); i >= 0 {
-		return words[i:]
-	}
-	return nil
 }
 
 // refersToNewRow reports whether a row has the key of a row that the reference has inserted into another

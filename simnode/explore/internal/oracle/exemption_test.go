@@ -78,6 +78,10 @@ func allTwins() []twins {
 			route{pattern: "GET /a", script: ensure}, route{pattern: "GET /b", script: ensure})
 	}
 	writer := route{pattern: "POST /notes", script: script{addNote}}
+	keepOneJob := script{
+		"need select count(*) > 1 from jobs where not done",
+		"update jobs set done = true where id = {name} and (select count(*) from jobs where not done) > 1",
+	}
 	return []twins{
 		{
 			rule: "time of last use", name: "days that are added twice", kind: report.WrittenTwice,
@@ -125,6 +129,15 @@ func allTwins() []twins {
 			rule: "same write twice", name: "a soft delete that stores who has deleted", kind: report.NotSerial, long: true,
 			harmless: api(route{"DELETE /user", script{"need select id from users where removed_at is null", "update users set removed_at = now(), name = '{name}'"}, []string{"name=bob", "name=eve"}}),
 			harmful:  api(route{"POST /claim", script{"need select id from users where removed_at is null", "update users set removed_at = now(), name = '{name}'"}, []string{"name=bob", "name=eve"}}),
+		},
+		{
+			rule: "same write twice", name: "a token for each", kind: report.NotSerial, long: true,
+			harmless: twice("need select id from users where not used", "update users set used = true"),
+			harmful:  twice("need select id from users where not used", "update users set used = true", "say {code}"),
+		},
+		{
+			rule: "same write twice", name: "a deletion of another row that doesn't happen", kind: report.NotSerial, long: true,
+			harmless: api(route{"DELETE /job", keepOneJob, []string{"name=1"}}), harmful: api(route{"DELETE /job", keepOneJob, []string{"name=1", "name=2"}}),
 		},
 		{
 			rule: "open transaction that has only read", name: "a write", kind: report.OpenTransaction,
@@ -216,7 +229,7 @@ func TestEachExemptionHasTwins(t *testing.T) {
 func TestExemptions(t *testing.T) {
 	for _, pair := range allTwins() {
 		t.Run(pair.rule+"/"+pair.name, func(t *testing.T) {
-			if pair.long {
+			if pair.long || pair.harmless.EachRequest { // a sweep takes seconds
 				longtest.Skip(t)
 			}
 			t.Parallel()
@@ -239,7 +252,7 @@ func TestExemptions(t *testing.T) {
 	}
 }
 
-// The race needs a fault: a copy reads, fails, and so lets the other one through with a value that is too old.
+// The second copy fails after its write, if that has overwritten the first copy's.
 func TestAnAliasDoesNotExemptALostUpdate(t *testing.T) {
 	t.Parallel()
 	for _, alias := range []string{"ok", "skip_it"} {
@@ -275,6 +288,9 @@ func TestARandomCodeOfAnotherOrderIsNoRace(t *testing.T) {
 		"two requests": api(route{pattern: "POST /plain", script: plain}, route{pattern: "POST /coded", script: coded}),
 	} {
 		t.Run(name, func(t *testing.T) {
+			if cfg.EachRequest {
+				longtest.Skip(t)
+			}
 			r := explored(t, cfg)
 			require.Nil(t, r.Finding, "%v", r)
 			require.Greater(t, r.Orders, 1)

@@ -48,10 +48,11 @@ func (o *Oracle) followsClock(run *record.Run, u record.Update) bool {
 	addsToOld := slices.ContainsFunc(run.Statements, func(st record.Statement) bool {
 		return record.Assigns(st.SQL, table, column) && !record.Overwrites(st.SQL, table, column) && t.Sub(run.Began) > maxZoneOffset
 	})
-	// A time in whole seconds may have been equal in all runs so far. Lifetimes and zones are round.
+	// A time in whole seconds may have been equal in all runs so far. Its distance from the clock is
+	// round, as lifetimes and zones are. A time that a person has chosen is round itself.
 	const round, slack = 5 * time.Minute, 3 * time.Second
 	offset := t.Sub(run.Began)
-	isRound := (offset - offset.Round(round)).Abs() < slack
+	isRound := t.Second() != 0 && (offset-offset.Round(round)).Abs() < slack
 	return isTime && !u.MovesTime() && !addsToOld && (isRound || o.Masks.Varies(u.Name()))
 }
 

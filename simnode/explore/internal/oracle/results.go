@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 )
 
@@ -27,7 +26,7 @@ func dropsOtherMoments(c *comparison) (subject string, ok bool) {
 // dropsRepeatedWrites accepts the success of the copies that only repeat the writes of others.
 func dropsRepeatedWrites(c *comparison) (subject string, ok bool) {
 	return c.dropResults(func(r race, number int) *record.Statement {
-		return r.repeatedWrite(c.oracle.Masks, c.Reference, number)
+		return r.repeatedWrite(c.Reference, number)
 	})
 }
 
@@ -109,14 +108,14 @@ func readsBack(run *record.Run, number int, table string) (isRead bool) {
 
 // repeatedWrite returns a write that a copy doesn't make in the reference, if each such write is another
 // copy's, as when both delete a row. Two equal writes of an amount that both have read are a lost update.
-func (r race) repeatedWrite(masks *mask.Masks, ref *record.Run, number int) (repeated *record.Statement) {
+func (r race) repeatedWrite(ref *record.Run, number int) (repeated *record.Statement) {
 	usual := writeTags(ref, number)
 	for st := range r.run.StatementsOf(number) {
 		if !st.Committed || !st.TriesToWrite() || usual[st.Shape] == st.Tag {
 			continue
 		}
 		if !slices.ContainsFunc(slices.Concat(r.run.Statements, ref.Statements), func(other record.Statement) bool {
-			return other.At.Copy != number && other.Committed && (r.isSameWrite(masks, ref, st, &other) || r.hasDeletedRowOf(&other, st))
+			return other.At.Copy != number && other.Committed && (r.isSameWrite(ref, st, &other) || r.hasDeletedRowOf(&other, st))
 		}) {
 			return nil
 		}
@@ -165,14 +164,14 @@ func returnsColumn(run *record.Run, column string) bool {
 // isSameWrite reports whether a statement has the values of another copy's. A value that the other copy
 // changes from run to run, such as a salted hash, may differ. Two copies that have equally updated a row,
 // and get different results, may each have claimed it.
-func (r race) isSameWrite(masks *mask.Masks, ref *record.Run, st, other *record.Statement) bool {
-	if st.Shape != other.Shape || r.isOneDeletion() {
-		return st.Shape == other.Shape
-	}
-	resultOf := func(st *record.Statement) mask.Outcome {
-		return mask.Outcome{Results: map[int]string{1: record.WithoutTimes(r.run.Copies[st.At.Copy-1].Result)}}
-	}
-	if !strings.HasPrefix(st.Tag, "DELETE") && masks.Compare(resultOf(st), resultOf(other)).Size() > 0 {
+func (r race) isSameWrite(ref *record.Run, st, other *record.Statement) bool {
+	resultOf := func(st *record.Statement) string { return record.WithoutTimes(r.run.Copies[st.At.Copy-1].Result) }
+	switch {
+	case st.Shape != other.Shape:
+		return false
+	case r.isOneDeletion() && slices.Equal(conditionOf(st), conditionOf(other)):
+		return true
+	case !strings.HasPrefix(st.Tag, "DELETE") && resultOf(st) != resultOf(other):
 		return false
 	}
 	got, want, wantBefore := valuesOf(st), valuesOf(other), valuesOf(other)
@@ -185,6 +184,15 @@ func (r race) isSameWrite(masks *mask.Masks, ref *record.Run, st, other *record.
 		}
 	}
 	return slices.Equal(got, want)
+}
+
+// conditionOf returns the words and the values that follow a statement's first WHERE.
+func conditionOf(st *record.Statement) []string {
+	words := record.Words(st.SQL)
+	if i := slices.Index(words, "where"); i >= 0 {
+		return append(words[i:], record.ConditionValues(st.SQL, st.Args)...)
+	}
+	return nil
 }
 
 // valuesOf returns the parameters of a statement, and the parts of its text between quotes, without times.
