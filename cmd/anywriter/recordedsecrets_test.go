@@ -54,3 +54,18 @@ func TestARecordedSecretIsHiddenEverywhere(t *testing.T) {
 		})
 	}
 }
+
+func TestAHarmlessLineHasNoRecordedSecret(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	w := newWorkplace(t, map[string]string{
+		"s.sql": "create table log (v text)",
+		// A request with two commits is repeated after a failure, and its duplicates are accepted.
+		"tests.sh": `curl -s -u "ann:$1" "$SERVICE_URL/a" --data-urlencode "sql=begin; insert into log values ('sent $1 now'); commit; insert into log values ('$1')"`,
+	})
+	requireCurl(t)
+	_, r := w.explore("--init s.sql --serve shop --each-request --budget 60 --html page.html -- sh tests.sh sesame")
+	require.NotEmpty(t, r.Harmless, "%s%s", &r.Report, r.Error)
+	require.Contains(t, r.Harmless[0].Replay, `tests.sh "$PASSWORD"`)
+	require.NotContains(t, string(outcome{report: &r.Report}.json())+r.String()+w.read("page.html"), "sesame")
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -196,6 +197,15 @@ func TestFailureOfARequestThatOnlyReadsIsLearned(t *testing.T) {
 	d.noLogin = `{"ok": false, "why": "login"}`
 	r, _ := sweep(t, d.config("create", "refuse"))
 	require.Empty(t, markedRoutes(t, r), r.String())
+}
+
+func TestFailuresAreLearnedOnPostgreSQL(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	cfg := ownJSON.config("create", "swallow")
+	cfg.Postgres, cfg.Budget.Runs = pgtest.Start(t, pgtest.Options{}).DSN(), 150
+	r, _ := sweep(t, cfg)
+	require.Equal(t, []string{"swallow"}, markedRoutes(t, r), r.String())
 }
 
 func TestAcceptedBugAcceptsNoneInAnotherMutation(t *testing.T) {
