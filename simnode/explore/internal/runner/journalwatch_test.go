@@ -1,0 +1,60 @@
+package runner
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
+)
+
+func exchangeOf(line string) *traffic.Exchange {
+	method, target, _ := strings.Cut(line, " ")
+	return &traffic.Exchange{Request: traffic.Request{Method: method, Target: target}, Response: traffic.Response{Status: 200}}
+}
+
+func TestEachShapeOfRequestIsWatchedOnce(t *testing.T) {
+	var (
+		reads       = record.Footprint{Statements: []uint32{1}}
+		writes      = record.Footprint{Statements: []uint32{1, 2}, Effects: 1}
+		writesTwice = record.Footprint{Statements: []uint32{1, 2, 3}, Effects: 2}
+	)
+	w := newWatchPolicy()
+	for i, step := range []struct {
+		line          string
+		before, after record.Footprint
+		want          time.Duration
+	}{
+		{"PUT /books/1", writes, writes, shortWatch},
+		{"PUT /books/2", writes, writes, 0},
+		{"GET /books/1", reads, reads, shortWatch},
+		{"GET /books/2", reads, reads, 0},
+		{"POST /search", reads, reads, longWatch},
+		{"POST /search", reads, reads, shortWatch},
+		{"POST /orders", writes, writesTwice, shortWatch},
+		{"POST /orders", writes, writes, longWatch},
+		{"POST /orders", writes, writesTwice, shortWatch}, // one request without late work doesn't speak for all
+		{"PUT /books/3", writes, writes, 0},
+	} {
+		x := exchangeOf(step.line)
+		require.Equal(t, step.want, w.silence(x, step.before), "step %d", i)
+		w.saw(x, step.before, step.after)
+	}
+	require.False(t, w.isComplete(exchangeOf("POST /orders"), writes))
+	require.True(t, w.isComplete(exchangeOf("POST /orders"), writesTwice))
+}
+
+func TestManyFilesAreNotAllWatched(t *testing.T) {
+	w, watched := newWatchPolicy(), 0
+	for i := range 3 * maxOptionalWatches {
+		if w.silence(exchangeOf(fmt.Sprint("GET /", i, "x.js")), record.Footprint{}) > 0 {
+			watched++
+		}
+	}
+	require.Equal(t, maxOptionalWatches, watched)
+	require.Positive(t, w.silence(exchangeOf("POST /orders"), record.Footprint{Effects: 1}))
+}
