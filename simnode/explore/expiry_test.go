@@ -1,7 +1,9 @@
 package explore_test
 
 import (
+	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -72,4 +74,21 @@ func TestExpiryOfAJWTIsGivenExactly(t *testing.T) {
 	outcome := outcomeOf(t, expiringConfig(strings.Join(parts, "."), 1, unauthorized))
 	require.Contains(t, outcome, "its token has expired at 01:46:40 UTC")
 	require.NotContains(t, outcome, parts[1])
+}
+
+func TestExpiredTokenOfASingleRequestIsNoOutage(t *testing.T) {
+	t.Parallel()
+	var expired atomic.Bool
+	cfg := serviceConfig(1, new(atomic.Int32), func(ctx context.Context, s *testService) (string, error) {
+		if expired.Load() {
+			return "", errors.New("please log in")
+		}
+		_, err := s.Exec(ctx, "update accounts set balance = 90")
+		expired.Store(err != nil)
+		return "", err
+	})
+	cfg.Timeout = 500 * time.Millisecond
+	_, err := explore.Run(t.Context(), cfg)
+	require.ErrorContains(t, err, "credentials have expired")
+	require.ErrorContains(t, err, "please log in")
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
@@ -281,7 +282,7 @@ func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSour
 		return true, nil
 	}
 	if run.Outage != "" {
-		if invalid, err = s.failsWithoutFaults(ctx, r, source, served+1); invalid || err != nil {
+		if invalid, err = s.failsWithoutFaults(ctx, r, source, run, served+1); invalid || err != nil {
 			return invalid, err
 		}
 	}
@@ -334,7 +335,7 @@ var ErrNoLongerServed = errors.New("the request has succeeded before, but now fa
 
 // failsWithoutFaults reports whether a new process stops serving within so many clean runs, as one
 // with a rate limit does. Processes are then replaced before that.
-func (s *Service) failsWithoutFaults(ctx context.Context, r *Runner, source ServiceSource, runs int) (bool, error) {
+func (s *Service) failsWithoutFaults(ctx context.Context, r *Runner, source ServiceSource, outage *record.Run, runs int) (bool, error) {
 	if s.profile.CanServe(runs) { // but the request's credentials may have expired since
 		runs = 1
 	}
@@ -352,9 +353,9 @@ func (s *Service) failsWithoutFaults(ctx context.Context, r *Runner, source Serv
 		}
 	}
 	if served == 0 {
-		failure, err := s.probe(ctx, r, source, r.Timeout)
+		failure, err := s.probe(ctx, r, source, r.Timeout) // the new process may not have been ready
 		if failure != "" {
-			err = fmt.Errorf("%w, as it does when its credentials have expired: %s", ErrNoLongerServed, failure)
+			err = fmt.Errorf("%w, as it does when its credentials have expired: %s", ErrNoLongerServed, explain.Hide(failure, outage))
 		}
 		if err != nil {
 			return false, errors.Join(err, s.close())
