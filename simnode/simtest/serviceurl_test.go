@@ -40,6 +40,6 @@ func TestServiceAndClientSeeTheSameURL(t *testing.T) {
 		})
 	})
 	require.NotContains(t, test.log.String(), "The client has failed")
-	require.NotContains(t, test.log.String(), "Not explored")
+	require.Contains(t, test.log.String(), "Not explored: 0 of 2 routes")
 	require.Contains(t, test.log.String(), "POST /second")
 }
