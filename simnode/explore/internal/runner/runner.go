@@ -57,6 +57,8 @@ type Runner struct {
 	cleanLength int
 	// repeats is how often the clean run sends one request, by its shape.
 	repeats map[uint32]int
+	// openReads has the shapes of the reads after which the clean run leaves a transaction open.
+	openReads map[uint32]bool
 	// silence is the longest time for which each copy was silent while no other copy ran.
 	silence [record.MaxCopies + 1]time.Duration
 	// silentPoints has the points, as copy and step, at which a copy has exceeded silenceLimit.
@@ -105,7 +107,7 @@ func (r *Runner) Open() (err error) {
 
 // SetPrograms replaces the programs by at most as many others, and forgets what it has learned of them.
 func (r *Runner) SetPrograms(programs []Program) {
-	r.Programs, r.cleanLength, r.repeats = programs, 0, nil
+	r.Programs, r.cleanLength, r.repeats, r.openReads = programs, 0, nil, nil
 	clear(r.silence[:])
 	clear(r.stalls[:])
 	clear(r.silentPoints)
@@ -116,6 +118,12 @@ func (r *Runner) Expect(clean *record.Run) {
 	r.cleanLength, r.repeats = max(1, len(clean.Statements)), map[uint32]int{}
 	for _, st := range clean.Statements {
 		r.repeats[st.Shape] = max(r.repeats[st.Shape], st.Repeats)
+	}
+	r.openReads = map[uint32]bool{}
+	for _, c := range clean.Copies {
+		if c.LeftOpen > 0 && clean.Statements[c.LeftOpen-1].Role == record.Reads {
+			r.openReads[clean.Statements[c.LeftOpen-1].Shape] = true
+		}
 	}
 }
 

@@ -196,14 +196,17 @@ func (e *execution) stopFinished() {
 	}
 }
 
-// isSettled reports whether a copy has neither a statement nor a transaction in progress.
+// isSettled reports whether a copy has neither a statement in progress, nor a transaction that it may still end.
 func (e *execution) isSettled(c *copyState) bool {
 	for _, s := range e.sessions {
 		if s.copyState == c && s.busy {
 			return false
 		}
 	}
-	return e.openTransactions(c) == nil
+	return !slices.ContainsFunc(e.openTransactions(c), func(s *session) bool {
+		last := &e.run.Statements[s.transaction[len(s.transaction)-1]]
+		return s.wrote || last.Failed() || !e.openReads[last.Shape]
+	})
 }
 
 func (e *execution) openTransactions(c *copyState) (open []*session) {

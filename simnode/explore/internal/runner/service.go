@@ -186,8 +186,12 @@ func (s *Service) chooseProcess(ctx context.Context, r *Runner, source ServiceSo
 	if err := s.prepare(ctx, r, source); err != nil || needsNew || s.process.runs > 0 {
 		return needsNew, err
 	}
-	if _, err := s.execute(ctx, r, source, oneRequest); err != nil {
+	warmUp, err := s.execute(ctx, r, source, oneRequest)
+	if err != nil {
 		return false, err
+	}
+	if warmUp.Copies[0].LeftOpen > 0 {
+		s.process.gate.abandonRequests()
 	}
 	if err := s.prepare(ctx, r, source); err != nil {
 		return false, err

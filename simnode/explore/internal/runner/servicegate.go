@@ -266,6 +266,15 @@ func (g *backgroundGate) waitUntilInactive(ctx context.Context) {
 	}
 }
 
+// abandonRequests keeps drain from waiting for the transactions that finished requests have left open.
+func (g *backgroundGate) abandonRequests() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, s := range g.sessions {
+		s.longLived = s.longLived || s.request
+	}
+}
+
 // anyActive reports whether drain has to wait. With giveUp it marks the active sessions as long-lived.
 func (g *backgroundGate) anyActive(giveUp bool) (active bool) {
 	g.mu.Lock()
