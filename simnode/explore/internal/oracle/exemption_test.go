@@ -252,13 +252,12 @@ func TestExemptions(t *testing.T) {
 	}
 }
 
-// The second copy fails after its write, if that has overwritten the first copy's.
+// One copy always fails at its last statement, so each run has a failure.
 func TestAnAliasDoesNotExemptALostUpdate(t *testing.T) {
 	t.Parallel()
 	for _, alias := range []string{"ok", "skip_it"} {
-		steps := []string{"select points, pg_try_advisory_lock(1) as " + alias + " from users", "update users set points = {v} + 1"}
-		failing := script(append(steps, "select 1 / (102 - points) / (points - 101 + {c} - 1) from users"))
-		r := explored(t, programs(script(steps).program(false), failing.program(false)))
+		r := explored(t, twice("select points, pg_try_advisory_xact_lock(1) as "+alias+" from users",
+			"update users set points = {v} + 10 * {c}", "insert into sessions values ('first')"))
 		require.NotNil(t, r.Finding, "%s: %v", alias, r)
 		require.Equal(t, report.LostUpdate, r.Finding.Kind, "%v", r)
 	}
@@ -268,32 +267,39 @@ func TestOpenReadsAreOneLineAndTheSearchGoesOn(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
 	cfg := api(
-		route{pattern: "POST /a", script: script{"begin", "select name from users"}},
-		route{pattern: "POST /b", script: script{"try " + addPoint, "begin", "select id from jobs"}})
-	cfg.Budget.Runs = 40
+		route{pattern: "POST /a", script: script{"begin", addNote, "commit", "begin", "select name from users"}},
+		route{pattern: "POST /b", script: script{"begin", addPoint, "try commit", "begin", "select id from jobs"}})
+	cfg.Budget.Runs = 80
 	r := explored(t, cfg)
-	require.Equal(t, []string{"POST /a", "POST /b"}, listed(t, r, "open transaction that has only read").Routes)
-	require.NotNil(t, r.Finding, "%v", r)
+	require.Equal(t, []string{"POST /a", "POST /b"}, listed(t, r, "open transaction that has only read").Routes, "%v", r)
+	require.Len(t, r.Findings, 1, "%v", r)
 	require.Equal(t, report.LostWrite, r.Finding.Kind, "%v", r)
 }
 
+// The clean run refuses the invitation, so only the other order shows that its code varies.
 func TestARandomCodeOfAnotherOrderIsNoRace(t *testing.T) {
 	t.Parallel()
-	free := "need select count(*) = 0 from invitations"
-	lock := "select pg_advisory_xact_lock(1)"
-	plain, coded := script{"begin", lock, free, "insert into invitations values ('ann')", "commit"},
-		script{"begin", lock, free, "insert into invitations values ('bob', '{code}')", "say true", "commit"}
-	for name, cfg := range map[string]explore.Config{
-		"two programs": programs(plain.program(false), coded.program(false)),
-		"two requests": api(route{pattern: "POST /plain", script: plain}, route{pattern: "POST /coded", script: coded}),
+	closing := script{"update users set used = true"}
+	for name, code := range map[string]string{
+		"letters":   "'{code}'",
+		"digits":    "floor(100000 + random() * 900000)::text",
+		"hex":       "substr(md5(random()::text), 1, 4)",
+		"two parts": "upper(substr(md5(random()::text), 1, 3) || '-' || substr(md5(random()::text), 1, 3))",
 	} {
-		t.Run(name, func(t *testing.T) {
-			if cfg.EachRequest {
-				longtest.Skip(t)
-			}
-			r := explored(t, cfg)
-			require.Nil(t, r.Finding, "%v", r)
-			require.Greater(t, r.Orders, 1)
-		})
+		inviting := script{"begin", "need select not used from users for update", "insert into invitations values ('bob', " + code + ") returning code", "commit"}
+		for kind, cfg := range map[string]explore.Config{
+			"programs": programs(closing.program(false), inviting.program(false)),
+			"requests": api(route{pattern: "POST /close", script: closing}, route{pattern: "POST /invite", script: inviting}),
+		} {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				if cfg.EachRequest {
+					longtest.Skip(t)
+				}
+				t.Parallel()
+				r := explored(t, cfg)
+				require.Nil(t, r.Finding, "%v", r)
+				require.Greater(t, r.Orders, 1)
+			})
+		}
 	}
 }

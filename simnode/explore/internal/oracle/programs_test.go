@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,6 +43,7 @@ insert into sessions values ('0f8b2c6d41a97e35');`
 //	need SQL     ends with errRefused unless the statement returns a row, and that isn't false
 //	lack SQL     leaves the next statement out if this one returns a row
 //	undo STEP    runs the step only if a later statement fails
+//	begin        begins a transaction, unless one is open
 //	say TEXT     makes the text the result
 //	call PATH    calls the stub, and reads the ID of its response
 type script []string
@@ -82,6 +82,10 @@ func (in *interpreter) run(ctx context.Context, s script) (_ string, err error) 
 			}
 		case "undo":
 			undo = append(undo, rest)
+		case "begin":
+			if in.conn == nil || in.conn.Conn().PgConn().TxStatus() != 'T' {
+				_, err = in.query(ctx, step)
+			}
 		case "say":
 			in.value = rest
 		case "call":
@@ -213,13 +217,24 @@ func serve(ctx context.Context, c explore.Copy, routes []route) error {
 		return err
 	}
 	defer pool.Close()
+	// open has the connections that a request has left in a transaction. The next request goes on with one.
+	open := make(chan *pgxpool.Conn, pool.Config().MaxConns)
+	defer func() {
+		for len(open) > 0 {
+			(<-open).Release()
+		}
+	}()
 	mux := http.NewServeMux()
 	for _, r := range routes {
 		mux.HandleFunc(r.pattern, func(w http.ResponseWriter, request *http.Request) {
 			in := &interpreter{Copy: c, pool: pool, name: request.FormValue("name")}
+			select {
+			case in.conn = <-open:
+			default:
+			}
 			result, err := in.run(ctx, r.script)
-			if slices.Contains(r.script, "begin") && !slices.Contains(r.script, "commit") {
-				context.AfterFunc(ctx, in.release)
+			if in.conn != nil && err == nil && in.conn.Conn().PgConn().TxStatus() == 'T' {
+				open <- in.conn
 			} else {
 				in.release()
 			}

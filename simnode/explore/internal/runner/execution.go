@@ -148,6 +148,11 @@ func (s *session) pass(sql string) {
 	}
 }
 
+// isLeftOver reports whether the session is in a transaction in which a copy that has ended has only read.
+func (s *session) isLeftOver() bool {
+	return s.status == hook.InTransaction && s.stopped && !s.halted && !s.wrote
+}
+
 // noteTransaction attributes the next commit of a copy to the session's transaction.
 func (s *session) noteTransaction() {
 	if len(s.transaction) > 0 {

@@ -46,12 +46,13 @@ func (e *execution) with(client hook.Session, f func(*session)) {
 
 func (e *execution) opened(client hook.Session) { e.assign(client, "", record.Text{}) }
 
-// assign decides which copy a session belongs to. A transaction stays with the copy that began it.
+// assign decides which copy a session belongs to. A transaction stays with the copy that began it, unless
+// that copy has only read and has ended. A service may then use the transaction for its next request.
 func (e *execution) assign(client hook.Session, sql string, text record.Text) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	s := e.sessions[client.PID]
-	if e.over || s != nil && (s.busy || s.status != hook.NoTransaction || s.passed == sql) {
+	if e.over || s != nil && (s.busy || s.passed == sql || s.status != hook.NoTransaction && !s.isLeftOver()) {
 		return
 	}
 	switch c := e.Subject.owner(e, client, text); {
@@ -61,6 +62,9 @@ func (e *execution) assign(client hook.Session, sql string, text record.Text) {
 		e.sessions[client.PID] = &session{copyState: c, status: hook.NoTransaction}
 		c.record.Connected = true
 	default:
+		if s.isLeftOver() && s.copyState != c {
+			s.transaction, s.firstStep, s.reads = nil, 0, nil
+		}
 		s.copyState, c.record.Connected = c, true
 	}
 }
