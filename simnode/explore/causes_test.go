@@ -77,7 +77,7 @@ func TestEachRouteShowsACrashAtAFaultThatIsKnownToBeFatal(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
 	cfg := causeConfig("POST /exit/t1", "POST /exit/t2", "POST /exit/t3") // their statements have one shape
-	cfg.Budget.Runs = 45 // too few for the deep pass
+	cfg.Budget.Runs = 45                                                  // too few for the deep pass
 	r, _ := sweep(t, cfg)
 	require.Equal(t, []string{"POST /exit/t1, POST /exit/t2, POST /exit/t3"}, routesByFinding(r), r.String())
 }
