@@ -24,6 +24,8 @@ const (
 	setupLimitBytes = 1 << 30
 	// serviceStopGrace lets an idle server remove its PID file. Explore waits 2 s for the end of a service.
 	serviceStopGrace = time.Second
+	// maxSlowStops tells a service that ignores SIGTERM from a busy machine. Later restarts don't wait for it.
+	maxSlowStops = 3
 )
 
 // processes runs the user's commands: those of --setup, and the copies and the service of an exploration.
@@ -36,8 +38,8 @@ type processes struct {
 
 	family   child.Family
 	printing atomic.Bool // a copy was still printing when it was stopped
-	// stopsSlowly is set once the service has outlasted serviceStopGrace. Later restarts don't wait for it.
-	stopsSlowly atomic.Bool
+	// slowStops counts how often in a row the service has outlasted serviceStopGrace.
+	slowStops atomic.Int32
 }
 
 // runCopy is an explore.Program.
@@ -90,12 +92,16 @@ func (p *processes) runService(ctx context.Context, c explore.Copy) error {
 	command := shellCommand("the service", p.serviceLine, append(p.environment(c.URL, c.StubURL), "PORT="+address.Port(), "SERVICE_URL="+c.PublicURL))
 	command.Limit, command.Console = child.Limit{Bytes: child.ResultLimitBytes, BytesPerSecond: serviceBytesPerSecond}, p.console
 	command.NeverExits = true
-	if !p.stopsSlowly.Load() {
+	if p.slowStops.Load() < maxSlowStops {
 		command.StopGrace = serviceStopGrace
 	}
 	_, err = p.family.Capture(ctx, command)
 	failure := redactedFailure(err, c.URL)
-	p.stopsSlowly.CompareAndSwap(false, failure != nil && failure.Killed)
+	if failure != nil && failure.Killed {
+		p.slowStops.Add(1)
+	} else if command.StopGrace > 0 {
+		p.slowStops.Store(0)
+	}
 	switch {
 	case failure == nil:
 		return explore.Abort(err)

@@ -15,7 +15,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 )
 
-// recording is what one run of an API's client has shown. It is immutable.
+// recording is what one run of an API's client has shown.
 type recording struct {
 	requests []*experiment.Request
 	history  *runner.History

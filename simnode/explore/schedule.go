@@ -32,19 +32,27 @@ var (
 // The default budget of a sweep after its first round. The shallow pass of a large API may take minutes.
 const defaultShallowTime, defaultDeepTime = 10 * time.Minute, time.Minute
 
-// The default budget of a repeatable sweep after its first round. What a trial gets depends only on the
-// recording, so that neither timing nor another trial changes it.
+// The default budget of a repeatable sweep after its first round. It counts trials and plans, so that neither
+// timing nor another trial changes what a trial gets.
 const (
-	// repeatableTrials take about defaultShallowTime at 20 runs a second.
-	repeatableTrials = 500
-	// repeatableMinorTrials and repeatableDeepPlans each take about defaultDeepTime. The explored
-	// requests share those plans equally, and 30 small ones get all their single faults.
-	repeatableMinorTrials, repeatableDeepPlans = 60, 1200
-	// minDeepPlans is the share below which the clean runs would cost more than the plans.
-	minDeepPlans = 20
-	// minPlansForLeakTest is the share of a sweep that is small enough for the last pass.
-	minPlansForLeakTest = 200
+	// repeatableTrials take about defaultShallowTime at 10 runs a second.
+	repeatableTrials = 200
+	// repeatableMinorTrials take about defaultDeepTime.
+	repeatableMinorTrials = 30
+	// repeatableDeepRequests get repeatableDeepPass.
+	repeatableDeepRequests = 40
+	// maxRequestsForLeakTest is the size of an API for which that test takes about defaultDeepTime.
+	maxRequestsForLeakTest = 6
 )
+
+var (
+	// repeatableDeepPass has room for all single faults of about six statements.
+	repeatableDeepPass = pass{name: deepPass.name, depth: depth{maxPlans: 40}}
+	repeatableLastPass = pass{name: lastPass.name, depth: deepPass.depth, exhaustsPool: true}
+)
+
+// maxFailedStarts is how often the service of the last job may fail to start. Each failure can take minutes.
+const maxFailedStarts = 3
 
 // schedule shares the budget of a sweep among its trials, in passes of growing depth. Each job makes one
 // search at a time, on a process of its own.
@@ -55,8 +63,9 @@ type schedule struct {
 	// alone has the trial of each request that is explored under faults.
 	alone  map[*experiment.Request]*trial
 	budget *budget
-	// startErr says why a job was dropped, or is nil.
-	startErr error
+	// startErr is that of the latest start that has failed. failedStarts counts those of the last job.
+	startErr     error
+	failedStarts int
 }
 
 func newSchedule(env environment, jobs []*testbed, trials []*trial, spent *budget) *schedule {
@@ -96,27 +105,30 @@ func (s *schedule) makeDeepPasses() error {
 	if err := s.makePass(shallowPass, s.tasks(repeatableMinorTrials, func(t *trial) bool { return t.Minor })); err != nil {
 		return err
 	}
-	passes := []pass{deepPass, lastPass}
-	if s.isRepeatable() {
-		passes = repeatableDeepPasses(len(s.alone))
-	}
-	for _, p := range passes {
-		if err := s.makePass(p, s.tasks(len(s.trials), (*trial).isOpen)); err != nil {
+	switch {
+	case !s.isRepeatable():
+		if err := s.makePass(deepPass, s.tasks(0, (*trial).isOpen)); err != nil {
 			return err
 		}
+		return s.makePass(lastPass, s.tasks(0, (*trial).isOpen))
+	case len(s.alone) <= maxRequestsForLeakTest:
+		return s.makePass(repeatableLastPass, s.tasks(repeatableTrials, (*trial).isOpen))
+	default:
+		return s.makePass(repeatableDeepPass, s.tasks(repeatableDeepRequests, func(t *trial) bool { return t.Kind == experiment.Alone && t.requests[0].HasWritten() }))
 	}
-	return nil
 }
 
-// repeatableDeepPasses returns the passes that give each of some requests its share of repeatableDeepPlans.
-func repeatableDeepPasses(requests int) []pass {
-	p, share := deepPass, repeatableDeepPlans/max(requests, 1)
-	if share < minDeepPlans {
-		return nil
+// depthFor returns a pass as it applies to a trial. A run on a new process takes seconds, so the default
+// budget of a repeatable sweep gives such a trial no more than the first round does.
+func (s *schedule) depthFor(t *trial, p pass) pass {
+	if s.isRepeatable() && (t.state == needsNewProcess || t.profile.Restarts()) {
+		return firstRound
 	}
-	p.maxPlans, p.exhaustsPool = share, share >= minPlansForLeakTest
-	return []pass{p}
+	return p
 }
+
+// hasStopped reports whether the service no longer starts, which ends the sweep.
+func (s *schedule) hasStopped() bool { return s.failedStarts >= maxFailedStarts }
 
 // task has trials that one job makes in order.
 type task []*trial
@@ -176,10 +188,10 @@ func inTurns(tasks []task, group func(task) string) []task {
 // makePass makes the searches of some tasks, until the budget ends. A trial that needs a new process, or whose
 // job was dropped, waits for the next stage. So the slow restarts come last.
 func (s *schedule) makePass(p pass, tasks []task) error {
-	for s.budget.runsLeft() > 0 {
+	for s.budget.runsLeft() > 0 && !s.hasStopped() {
 		var ready []task
 		for _, t := range tasks {
-			t = slices.DeleteFunc(slices.Clone(t), func(t *trial) bool { return !t.needs(p) })
+			t = slices.DeleteFunc(slices.Clone(t), func(t *trial) bool { return !t.needs(s.depthFor(t, p)) })
 			if len(t) > 0 && t[0].inheritProfiles(s.alone) {
 				ready = append(ready, t)
 			}
@@ -197,7 +209,8 @@ func (s *schedule) makePass(p pass, tasks []task) error {
 // progressInterval is how often a sweep calls Config.Progress.
 const progressInterval = 100 * time.Millisecond
 
-// makeStage gives some tasks to the jobs, and drops the jobs whose service doesn't start, except for one.
+// makeStage gives some tasks to the jobs, and drops the jobs whose service doesn't start. If the service calls
+// itself, only one job goes on, because such a call can't be led to the right process.
 func (s *schedule) makeStage(p pass, tasks []task) error {
 	type ending struct {
 		job *testbed
@@ -205,16 +218,16 @@ func (s *schedule) makeStage(p pass, tasks []task) error {
 	}
 	var started atomic.Int64
 	var first error
-	ended, isOnlyJob := make(chan ending, len(s.jobs)), len(s.jobs) == 1
-	for _, job := range s.jobs {
+	ended := make(chan ending, len(s.jobs))
+	for n, job := range s.jobs {
 		go func() { // ends after the last task; the loop below waits for it
 			var err error
-			for err == nil && s.budget.runsLeft() > 0 {
+			for err == nil && s.budget.runsLeft() > 0 && (n == 0 || !s.front.HasGuessed()) {
 				i := int(started.Add(1)) - 1
 				if i >= len(tasks) {
 					break
 				}
-				err = s.makeTask(job, p, tasks[i], isOnlyJob)
+				err = s.makeTask(job, p, tasks[i])
 			}
 			ended <- ending{job, err}
 		}()
@@ -239,14 +252,12 @@ func (s *schedule) makeStage(p pass, tasks []task) error {
 	return first
 }
 
-func (s *schedule) makeTask(job *testbed, p pass, trials task, isOnlyJob bool) error {
+func (s *schedule) makeTask(job *testbed, p pass, trials task) error {
 	for i, t := range trials {
 		if i > 0 && (s.budget.runsLeft() <= 0 || !t.inheritProfiles(s.alone)) {
 			continue
 		}
-		if err := t.run(*job, p, s.budget); errors.Is(err, runner.ErrServiceStart) && isOnlyJob {
-			t.giveUp(err)
-		} else if err != nil {
+		if err := t.run(*job, s.depthFor(t, p), s.budget); err != nil {
 			return err
 		}
 	}
@@ -255,7 +266,10 @@ func (s *schedule) makeTask(job *testbed, p pass, trials task, isOnlyJob bool) e
 
 // drop removes a job, unless it is the last one. With a PID file, any job may be the one that fails.
 func (s *schedule) drop(job *testbed, err error) {
-	if len(s.jobs) > 1 {
-		s.jobs, s.startErr = slices.DeleteFunc(slices.Clone(s.jobs), func(other *testbed) bool { return other == job }), err
+	s.startErr = err
+	if len(s.jobs) == 1 {
+		s.failedStarts++
+		return
 	}
+	s.jobs = slices.DeleteFunc(slices.Clone(s.jobs), func(other *testbed) bool { return other == job })
 }

@@ -91,3 +91,49 @@ func TestRequestsWithTheSameStatementsAndOtherInputAreBothRaced(t *testing.T) {
 	r, findings := sweep(t, cfg)
 	require.Equal(t, []string{"duplicate: POST /bad/codes"}, findings, r.String())
 }
+
+func TestNoVerdictIfTheServiceNoLongerStarts(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	// The recording takes two starts, and the first finding two more.
+	const goodStarts = 4
+	var starts atomic.Int32
+	cfg := apiConfig(send("POST /bad/echo", "POST /bad/tickets", "POST /bad/quote", "POST /long/a"))
+	cfg.Service = func(ctx context.Context, c explore.Copy) error {
+		if starts.Add(1) > goodStarts {
+			return errors.New("stale PID file")
+		}
+		return serveAPI(ctx, c)
+	}
+	r, findings := sweep(t, cfg)
+	require.Equal(t, []string{"lost write: POST /bad/echo"}, findings)
+	require.Equal(t, report.Incomplete, r.End)
+	require.Equal(t, []string{"the service no longer starts"}, routeOf(t, r, "POST /long/a").NotExplored)
+	require.EqualValues(t, goodStarts+3, starts.Swap(0))
+
+	cfg.Baseline = []string{r.Finding.ID}
+	_, err := explore.Run(t.Context(), cfg)
+	require.ErrorContains(t, err, "the service no longer starts")
+	require.ErrorContains(t, err, "stale PID file")
+}
+
+func TestALaterPassKnowsOfAReportedCrash(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	cfg := apiConfig(send("POST /bad/fatal"))
+	cfg.Budget.Runs = 150
+	r, findings := sweep(t, cfg)
+	require.Equal(t, []string{"crash: POST /bad/fatal"}, findings)
+	require.Empty(t, r.Routes[0].NotExplored)
+}
+
+func TestRepeatableSweepGivesLessToARequestThatNeedsRestarts(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	cfg := apiConfig(send("POST /memory/once"))
+	cfg.Repeatable = true
+	r, _ := sweep(t, cfg)
+	require.Contains(t, fmt.Sprint(r.Notes), "restarted for each run")
+	require.Equal(t, report.OutOfBudget, r.End)
+	require.LessOrEqual(t, r.PointsTried, 6)
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/internal/search"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -95,7 +96,8 @@ func (s *searcher) search(clean *record.Run) error {
 	s.plans.SetShallow(s.depth.shallow)
 	s.stalledRuns, s.flakyRuns, s.doubts = 0, 0, nil
 	err := s.tryPlans(clean)
-	if err != nil && (s.report.Finding == nil || s.ctx.Err() != nil) {
+	mayRepeat := s.EachRequest && errors.Is(err, runner.ErrServiceStart) // on another job; the trial keeps its findings
+	if err != nil && (s.report.Finding == nil || s.ctx.Err() != nil || mayRepeat) {
 		return err
 	}
 	if err != nil { // the findings hold all the same

@@ -121,6 +121,9 @@ func (s *searcher) explainExit() error {
 			s.report.End = report.Found
 			return err
 		}
+		if s.sawCrash {
+			return nil
+		}
 	}
 	return fmt.Errorf("the service has died during the search, and no fault repeats that: %s", text)
 }

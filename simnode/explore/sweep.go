@@ -24,7 +24,9 @@ type sweep struct {
 	trials []*trial
 	damage damage
 	budget *budget
-	report report.Report
+	// stopReason says why the sweep has ended before its budget did, or is "".
+	stopReason string
+	report     report.Report
 }
 
 // exploreEachRequest records the client, and explores its requests.
@@ -71,12 +73,15 @@ func exploreEachRequest(b *testbed) (_ *report.Report, err error) {
 	if err := passes.makeDeepPasses(); err != nil {
 		return nil, err
 	}
-	if passes.startErr != nil {
+	if passes.hasStopped() {
+		s.stopReason = "the service no longer starts"
+		s.addNote("The search has stopped early: %s", s.hide(passes.startErr.Error()))
+	} else if len(passes.jobs) < len(jobs) {
 		s.addNote("Only %d of %d jobs were used, because the service doesn't start beside another one: %s",
 			len(passes.jobs), len(jobs), s.hide(passes.startErr.Error()))
 	}
 	if s.front.HasGuessed() {
-		s.addNote("The service sends requests to its own URL, which may reach the process of another job. Use one job.")
+		s.addNote("The service sends requests to its own URL, which may reach the process of another job, so the search went on with one job.")
 	}
 	return &s.report, s.conclude()
 }
@@ -133,6 +138,8 @@ func (s *sweep) conclude() error {
 		r.Faults, r.Points, r.PointsTried, r.Orders = r.Faults+t.report.Faults, r.Points+t.report.Points, r.PointsTried+t.report.PointsTried, r.Orders+t.orders()
 	}
 	switch {
+	case s.stopReason != "":
+		r.End = report.Incomplete
 	case slices.ContainsFunc(s.trials, (*trial).isOpen):
 		r.End = report.OutOfBudget
 	case s.incomplete, slices.ContainsFunc(s.trials, func(t *trial) bool { return t.hasGaps }),
@@ -144,6 +151,8 @@ func (s *sweep) conclude() error {
 	collectFindings(r, s.trials, s.Baseline)
 	collectHarmless(r, s.trials)
 	switch {
+	case s.stopReason != "" && r.Finding == nil:
+		return s.noVerdict(s.stopReason)
 	case slices.ContainsFunc(s.trials, (*trial).hasVerdict):
 		s.collectNotes()
 		s.noteRoutesWithoutWrite()
@@ -160,7 +169,9 @@ func (s *sweep) routes() (routes []report.Route) {
 	for name, requests := range experiment.ByRoute(s.requests) {
 		route := report.Route{Route: s.hide(name), Requests: len(requests)}
 		for _, r := range requests {
-			route.NotExplored = appendNew(route.NotExplored, s.hide(r.Skipped()))
+			if reason := r.Skipped(); reason != "" {
+				route.NotExplored = appendNew(route.NotExplored, s.hide(reason))
+			}
 		}
 		route.NotExplored = appendNew(route.NotExplored, onlyRefused(requests))
 		for _, t := range s.trials {
@@ -169,7 +180,7 @@ func (s *sweep) routes() (routes []report.Route) {
 			}
 		}
 		if route.Explored == 0 && len(route.Left) > 0 && len(route.NotExplored) == 0 {
-			route.NotExplored = []string{"the budget ran out before its first fault"}
+			route.NotExplored = []string{cmp.Or(s.stopReason, "the budget ran out before its first fault")}
 		}
 		routes = append(routes, route)
 	}

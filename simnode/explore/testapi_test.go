@@ -215,6 +215,20 @@ var apiRoutes = map[string]func(apiCall) string{
 		}
 		return ""
 	},
+	"POST /bad/fatal": func(c apiCall) string {
+		if _, err := c.pool.Exec(c.Context(), "insert into lists default values"); err != nil {
+			if strings.Contains(err.Error(), "40001") {
+				_ = c.Context().Value(http.ServerContextKey).(*http.Server).Close()
+			}
+			panic(status(http.StatusInternalServerError))
+		}
+		return c.query("select count(*)::text from bans") + c.query("select count(*)::text from items")
+	},
+	"POST /memory/once": func(c apiCall) string {
+		_, used := c.memory.LoadOrStore("used", true)
+		refuseIf(used, http.StatusConflict)
+		return c.query("select count(*)::text from bans") + c.query("insert into lists default values")
+	},
 	"POST /memory/login": func(c apiCall) string {
 		session := rand.Text()
 		c.memory.Store("Bearer "+session, true)

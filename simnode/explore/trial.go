@@ -37,6 +37,8 @@ type trial struct {
 
 	// plans is continued by each search. It is nil before the first one, and after the last.
 	plans *search.Search
+	// sawCrash is that of the latest searcher.
+	sawCrash bool
 	// lastPass is the pass of the latest search that has ended properly.
 	lastPass pass
 	// report has the coverage and the notes of all searches. hasGaps is set if one was incomplete.
@@ -97,7 +99,7 @@ func (t *trial) routes() (routes []string) {
 }
 
 // inheritProfiles takes over what is known about the trial's requests alone. It reports whether they have
-// been explored. No job may be running.
+// been explored, and marks the trial as unneeded if they can't be. No other job may be using their trials.
 func (t *trial) inheritProfiles(alone map[*experiment.Request]*trial) bool {
 	if t.Kind == experiment.Alone || t.state != untried {
 		return true
@@ -143,13 +145,13 @@ func (t *trial) run(job testbed, p pass, parent *budget) error {
 		t.report.Points, t.report.PointsTried, t.report.Orders = s.report.Points, s.report.PointsTried, s.report.Orders
 	}
 	t.hasGaps = t.hasGaps || s.report.End == report.Incomplete
-	t.plans = nil
+	t.plans, t.sawCrash = nil, s.sawCrash
 	switch abort := (*runner.Abort)(nil); {
 	case s.ctx.Err() != nil:
 		return context.Cause(s.ctx)
 	case errors.As(err, &abort):
 		return errors.New(t.recording.hide(abort.Error()))
-	case errors.Is(err, runner.ErrServiceStart) && s.report.End == "":
+	case errors.Is(err, runner.ErrServiceStart):
 		t.state = untried
 		return err
 	case errors.Is(err, errNoCommonImage):
@@ -197,7 +199,7 @@ func (t *trial) newSearcher(job *testbed, p pass, parent *budget) *searcher {
 	t.profile.NeverReconnects = t.damage.neverReconnects.Load()
 	job.service.Switch(t.profile, job.Retry)
 	s := newSearcher(job, newBudget(Budget{}, parent), t, search.Options{Lag: job.Lag, NoLagAlone: true, OnlyOrders: t.Kind.Copies() > 1})
-	s.plans, s.depth = t.plans, p.depth
+	s.plans, s.sawCrash, s.depth = t.plans, t.sawCrash, p.depth
 	s.skipsLeakTest, s.keepsProcess = !p.exhaustsPool || t.Kind != experiment.Alone, t.state != needsNewProcess
 	return s
 }
