@@ -53,14 +53,6 @@ func (r Route) Remaining() string {
 	return strings.Join(r.Left, ", ")
 }
 
-// reasons returns NotExplored. If the budget has ended before the route's turn, it says that.
-func (r Route) reasons() []string {
-	if r.Explored == 0 && len(r.NotExplored) == 0 && len(r.Left) > 0 {
-		return []string{"the budget ran out before its first fault"}
-	}
-	return r.NotExplored
-}
-
 // routeRunes limits a route in the table.
 const routeRunes = 60
 
@@ -74,17 +66,30 @@ func (r *Report) writeRoutes(b *strings.Builder) {
 	}
 	_ = table.Flush() // a Builder never fails
 	b.WriteString("\n")
-	for _, route := range r.Routes {
-		for _, reason := range route.reasons() {
-			paragraph(b, "Not explored: "+route.Route+": "+reason)
-		}
-	}
+	r.writeReasons(b)
 	for _, f := range r.Accepted {
 		text := "Accepted by the baseline: " + heading(f.Requests, f.Title)
 		if f.otherRoutes() != "" {
 			text += " (in " + strings.Join(f.Routes(), ", ") + ")"
 		}
 		paragraph(b, text)
+	}
+}
+
+// writeReasons writes a paragraph for each reason why something wasn't explored, with its routes.
+func (r *Report) writeReasons(b *strings.Builder) {
+	var reasons []string
+	routes := map[string][]string{} // by reason
+	for _, route := range r.Routes {
+		for _, reason := range route.NotExplored {
+			if routes[reason] == nil {
+				reasons = append(reasons, reason)
+			}
+			routes[reason] = append(routes[reason], route.Route)
+		}
+	}
+	for _, reason := range reasons {
+		paragraph(b, "Not explored: "+strings.Join(routes[reason], ", ")+": "+reason)
 	}
 }
 

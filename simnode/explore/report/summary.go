@@ -34,7 +34,7 @@ func (r *Report) Summary() string {
 func (r *Report) unexplored() (whole, inPart []string) {
 	for _, route := range r.Routes {
 		switch {
-		case len(route.reasons()) == 0:
+		case len(route.NotExplored) == 0:
 		case route.Explored == 0:
 			whole = append(whole, route.Route)
 		default:

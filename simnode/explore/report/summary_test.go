@@ -16,13 +16,13 @@ func TestTheSummaryOfASweepFitsOnAScreen(t *testing.T) {
 			Requests: []string{name}, Title: strings.Repeat("long ", 50),
 			Effects: []Effect{{Routes: []string{name}}, {Routes: []string{"PUT /other"}, Title: "its effect", ID: "its ID", Token: "its token"}},
 		})
-		r.Routes = append(r.Routes, Route{Route: name, Left: []string{"alone"}})
+		r.Routes = append(r.Routes, Route{Route: name, Left: []string{"alone"}, NotExplored: []string{"timeout"}})
 	}
-	r.Finding, r.Routes[0].Explored = r.Findings[0], 1
+	r.Finding, r.Routes[0].Explored, r.Routes[0].NotExplored = r.Findings[0], 1, nil
 	r.Routes[1] = Route{Route: "POST /refused", Explored: 1, NotExplored: []string{"it was only refused"}}
 	text := r.String()
 	require.Contains(t, text, "  its effect\n      ID: its ID\n      token: its token\n")
-	require.Equal(t, 98, strings.Count(text, "the budget ran out before its first fault"))
+	require.Equal(t, 1, strings.Count(text, "timeout"))
 
 	_, summary, _ := strings.Cut(text, "Findings, the worst first:")
 	height := 0
