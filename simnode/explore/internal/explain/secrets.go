@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -120,6 +121,9 @@ type Hider struct {
 	secrets secrets
 	// names has the words that look random and aren't.
 	names map[string]bool
+	// results has each text that Hide has seen, with its result. A search takes a step for each secret, and
+	// a sweep hides the same few texts for each request.
+	results sync.Map
 }
 
 // NewHider returns a Hider for the Secrets and Passwords of a run. names are those of operations, such as
@@ -134,11 +138,16 @@ func NewHider(run *record.Run, names []string) *Hider {
 
 // Hide replaces the secrets and the random words in a text.
 func (h *Hider) Hide(text string) string {
+	if result, ok := h.results.Load(text); ok {
+		return result.(string)
+	}
 	random := secrets{}
 	for _, word := range secret.RandomWords(text) {
 		random[word] = !h.names[word]
 	}
-	return hide(text, h.secrets, random)
+	result := hide(text, h.secrets, random)
+	h.results.Store(text, result)
+	return result
 }
 
 // Hide replaces the secrets of some runs in a text. It must see the text before that is quoted or shortened.
@@ -204,7 +213,7 @@ func (s secrets) addStatement(st *record.Statement) {
 func (s secrets) hide(text string) string { return hide(text, s) }
 
 // hide replaces a long secret wherever it occurs. A short word, such as "test", could be part of any word,
-// and is replaced only where a report shows a value.
+// and is replaced only where a report shows it as a value: not as the first of several words in quotes.
 func hide(text string, sets ...secrets) string {
 	var found []string
 	passwords := secret.Known{}
@@ -217,7 +226,7 @@ func hide(text string, sets ...secrets) string {
 			switch {
 			case !isSecret:
 			case isPassword:
-				passwords.Add(secret.PasswordName, password)
+				passwords[password] = secret.PasswordName
 			case strings.Contains(text, value) || strings.Contains(text, strings.ReplaceAll(value, "'", "''")):
 				found = append(found, value, strings.ReplaceAll(value, "'", "''"))
 			default:
@@ -234,7 +243,9 @@ func hide(text string, sets ...secrets) string {
 		case len(value) > 3 && !plainWord.MatchString(value):
 			text = regexp.MustCompile(`(^|\W)`+regexp.QuoteMeta(strings.ToValidUTF8(value, ""))+`(\W|$)`).ReplaceAllString(text, "${1}"+secret.Hidden+"${2}")
 		default:
-			text = regexp.MustCompile(`(['"=>]| is | instead of )`+regexp.QuoteMeta(strings.ToValidUTF8(value, ""))+`(['"&<\s]|$)`).ReplaceAllString(text, "${1}"+secret.Hidden+"${2}")
+			word := regexp.QuoteMeta(strings.ToValidUTF8(value, ""))
+			asValue := regexp.MustCompile(`(['"])` + word + `(['"&<]|$)|([=>]| is | instead of )` + word + `(['"&<\s]|$)`)
+			text = asValue.ReplaceAllString(text, "${1}${3}"+secret.Hidden+"${2}${4}")
 		}
 	}
 	return secret.HideFormats(passwords.Hide(text))

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -28,4 +29,27 @@ func TestAPasswordThatIsAColumnStaysInStatements(t *testing.T) {
 	passwords := []string{"admin", "sesame"}
 	run := &record.Run{Secrets: passwords, Passwords: passwords, Statements: []record.Statement{{SQL: sql}}}
 	require.Equal(t, "update users set admin = true, word = '(hidden)', note = 'say (hidden) now'", Hide(sql, run))
+}
+
+func TestAShortWordIsHiddenOnlyAsAWholeValue(t *testing.T) {
+	h := NewHider(&record.Run{Secrets: []string{"update"}}, nil) // as in {"key": "update"}
+	for text, want := range map[string]string{
+		`the outdated read before "update hosts"`: `the outdated read before "update hosts"`,
+		`{"key": "update"}, key = 'update'`:       `{"key": "(hidden)"}, key = '(hidden)'`,
+		`key=update n=1 "?key=update"`:            `key=(hidden) n=1 "?key=(hidden)"`,
+		`it is update instead of x: "update`:      `it is (hidden) instead of x: "(hidden)`,
+	} {
+		require.Equal(t, want, h.Hide(text))
+	}
+}
+
+func TestHiderSearchesATextOnlyOnce(t *testing.T) {
+	var secrets []string
+	for i := range 1000 {
+		secrets = append(secrets, fmt.Sprint("it's secret ", i))
+	}
+	h := NewHider(&record.Run{Secrets: secrets}, nil)
+	for _, text := range []string{"", "POST /users"} { // a sweep hides these for each request
+		require.Less(t, testing.AllocsPerRun(3, func() { h.Hide(text) }), 5.0)
+	}
 }
