@@ -139,14 +139,14 @@ func TestEachEffectReplays(t *testing.T) {
 	}
 }
 
-func TestABaselineAcceptsANewRouteOnlyForASharedCause(t *testing.T) {
+func TestABaselineAcceptsNoNewRouteForAStatement(t *testing.T) {
 	longtest.Skip(t)
 	for name, test := range map[string]struct {
 		prefix       string
 		before, want []string
 	}{
 		"a statement of one route":  {"POST /logged/", []string{"t1"}, []string{"POST /logged/t2, POST /logged/t3"}},
-		"a statement of two routes": {"POST /logged/", []string{"t1", "t2"}, []string{}},
+		"a statement of two routes": {"POST /logged/", []string{"t1", "t2"}, []string{"POST /logged/t3"}},
 		"COMMIT, which all send":    {"POST /commit/", []string{"t1", "t2"}, []string{"POST /commit/t3"}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -40,7 +40,7 @@ func newBaseline(ids []string, hide func(string) string) baseline {
 }
 
 func (b baseline) accepts(e Effect, c cause) bool {
-	return b.ids[b.hide(e.id())] || c.isSpecific && b.ids[b.hide(c.sharedID())] ||
+	return b.ids[b.hide(e.id())] || c.isShared && b.ids[b.hide(c.sharedID())] ||
 		slices.ContainsFunc(b.v1, func(id []string) bool { return b.matchesV1(e, report.Kind(id[0]), id[1], id[2]) })
 }
 

@@ -37,9 +37,11 @@ type cause struct {
 	key, text string
 	// route is the one in which the cause was seen.
 	route string
-	// isSpecific is set if only shared code gives the cause to several routes, as with a statement's text. It
-	// isn't set for a mistake that each handler may make on its own, such as an unchecked COMMIT.
-	isSpecific bool
+	// namesData is set if the cause is a statement that reads or writes data, unlike a COMMIT.
+	namesData bool
+	// isShared is set if the cause lies outside the handlers: in the driver, the pool or the code that writes a
+	// log. It isn't set for a statement, since a new handler may send the same one and make its own mistake.
+	isShared bool
 }
 
 // excludes reports whether two anomalies are lost updates of which each has its own route and statement.
@@ -50,7 +52,7 @@ func (b *blame) excludes(other blame) bool {
 // refine takes another fault with an unchecked error. If a statement before the COMMIT has one too, the
 // program ignores how that transaction ends, which other transactions have no part in.
 func (b *blame) refine(other blame) {
-	if b.transaction != 0 && b.transaction == other.transaction && !b.cause.isSpecific && other.cause.isSpecific {
+	if b.transaction != 0 && b.transaction == other.transaction && !b.cause.namesData && other.cause.namesData {
 		b.cause = other.cause
 	}
 }
@@ -70,20 +72,20 @@ func blameOf(a *Anomaly, run *record.Run, v oracle.Verdict, logs []string) blame
 	case lacksAtomicity(run, v):
 		b.cause = writesOf(cmp.Or(v.Reference, run), v.Kind == report.WrittenTwice)
 	case slices.Contains(a.fixes, driverResends):
-		b.place, b.cause = driverResends, cause{key: "written twice: " + driverResends, text: "a driver that sends a write again", isSpecific: true}
+		b.place, b.cause = driverResends, cause{key: "written twice: " + driverResends, text: "a driver that sends a write again", isShared: true}
 	case a.kind == report.WrittenTwice && v.Reference != nil:
 		b.blameRetry(run, v.Reference)
 	case (a.kind == ignoredError || a.kind == report.WrongAfterError) && struck != nil:
-		b.blameError(struck[len(struck)-1], run, cmp.Or(v.Reference, run))
+		b.blameError(struck[len(struck)-1], run, cmp.Or(v.Reference, run), logs)
 	case a.kind == report.Crash, a.kind == report.Panic:
 		b.blameCrash(run, a.causes)
 	case a.kind == report.Outage && run.LostConnection():
-		b.place, b.cause = "after a lost connection", cause{key: "outage: after a lost connection", text: "a connection that isn't replaced", isSpecific: true}
+		b.place, b.cause = "after a lost connection", cause{key: "outage: after a lost connection", text: "a connection that isn't replaced", isShared: true}
 	case a.kind == report.Invariant:
 		b.place = digest(a.causes...)
 		if run.Plan.IsSerial() {
 			b.place = "without a fault " + b.place
-			b.cause = cause{key: "invariant: " + b.place, text: "an invariant that fails without a fault", isSpecific: true}
+			b.cause = cause{key: "invariant: " + b.place, text: "an invariant that fails without a fault"}
 		}
 	case v.Statement != nil:
 		b.place, b.cause = record.TargetOf(v.Statement.SQL).String(), causeAt(string(a.kind), "the "+string(a.kind)+" at", v.Statement)
@@ -92,7 +94,7 @@ func blameOf(a *Anomaly, run *record.Run, v oracle.Verdict, logs []string) blame
 	}
 	if b.logs != nil && (a.kind == race || a.kind == report.HalfDone) {
 		names := strings.Join(b.logs, ", ")
-		b.cause, b.alternative = cause{key: fmt.Sprintf("%s: only in %s", a.kind, names), text: "the way in which most routes add to " + names, isSpecific: true}, cause{}
+		b.cause, b.alternative = cause{key: fmt.Sprintf("%s: only in %s", a.kind, names), text: "the way in which most routes add to " + names, isShared: true}, cause{}
 	}
 	b.cause.route = cmp.Or(b.cause.route, b.routes[0])
 	if b.cause.key == "" {
@@ -104,11 +106,11 @@ func blameOf(a *Anomaly, run *record.Run, v oracle.Verdict, logs []string) blame
 // causeAt blames a statement for a class of anomalies. what begins the cause's text.
 func causeAt(class, what string, st *record.Statement) cause {
 	target := record.TargetOf(st.SQL) // a shape doesn't tell t1 from t2
-	return cause{key: fmt.Sprintf("%s: %s %08x", class, target, st.Shape), text: fmt.Sprintf("%s %q", what, target), isSpecific: st.UsesData()}
+	return cause{key: fmt.Sprintf("%s: %s %08x", class, target, st.Shape), text: fmt.Sprintf("%s %q", what, target), namesData: st.UsesData()}
 }
 
 // blameError blames the statement whose error the program hasn't checked.
-func (b *blame) blameError(st *record.Statement, run, reference *record.Run) {
+func (b *blame) blameError(st *record.Statement, run, reference *record.Run, logs []string) {
 	first := firstWriteBeside(st, reference)
 	if first == nil {
 		first = cmp.Or(firstWriteBeside(st, run), st)
@@ -130,6 +132,7 @@ func (b *blame) blameError(st *record.Statement, run, reference *record.Run) {
 		if b.cause.key = fmt.Sprint(ignoredError, ": ", target); !st.Autocommit {
 			b.cause.key += " in a transaction"
 		}
+		b.cause.isShared = slices.ContainsFunc(logs, target.Is)
 	}
 }
 
@@ -180,9 +183,9 @@ func writesOf(run *record.Run, areRepeated bool) cause {
 	case keys == nil:
 		return cause{}
 	case areRepeated:
-		return cause{key: "written twice: writes " + digest(keys...), text: "the same writes without an idempotency key", isSpecific: true}
+		return cause{key: "written twice: writes " + digest(keys...), text: "the same writes without an idempotency key"}
 	default:
-		return cause{key: "half done: writes " + digest(keys...), text: "the same writes without a common transaction", isSpecific: true}
+		return cause{key: "half done: writes " + digest(keys...), text: "the same writes without a common transaction"}
 	}
 }
 
@@ -192,7 +195,11 @@ func (b *blame) blameRace(run *record.Run, v oracle.Verdict) {
 	changes := oracle.Changes(v.Difference)
 	if o, ok := oracle.OrphanOf(run, changes); ok {
 		b.place = o.Child
-		b.cause = cause{fmt.Sprintf("orphan: %s.%s", o.Child, o.Column), fmt.Sprintf("the missing foreign key from %s to %s", o.Child, o.Parent), run.Copies[o.Copy-1].Route, true}
+		b.cause = cause{
+			key:   fmt.Sprintf("orphan: %s.%s", o.Child, o.Column),
+			text:  fmt.Sprintf("the missing foreign key from %s to %s", o.Child, o.Parent),
+			route: run.Copies[o.Copy-1].Route,
+		}
 		return
 	}
 	conflicts := oracle.Conflicts(run, changes)
@@ -268,9 +275,9 @@ func (b *blame) blameCrash(run *record.Run, stacks []string) {
 	case ownError.MatchString(run.ServiceCrash):
 		return
 	case len(stacks) > 0:
-		b.place, b.cause = "stack "+digest(lineNumber.ReplaceAllString(stacks[0], "")), cause{text: "a panic with the same stack trace", isSpecific: true}
+		b.place, b.cause = "stack "+digest(lineNumber.ReplaceAllString(stacks[0], "")), cause{text: "a panic with the same stack trace"}
 	case run.LostConnection():
-		b.place, b.cause = "after a lost connection", cause{text: "a lost connection that nothing handles", isSpecific: true}
+		b.place, b.cause = "after a lost connection", cause{text: "a lost connection that nothing handles", isShared: true}
 	case len(run.Struck()) > 0:
 		b.place, b.cause = "after an error", cause{text: "an SQL error that nothing catches"}
 	default:

@@ -138,7 +138,7 @@ func groupsOf(effects []Effect) map[string]*group {
 func (g *group) finding(effects []Effect, hide func(string) string) *report.Finding {
 	f := *effects[0].Finding
 	f.Cause, f.ID = hide(g.cause.text), hide(effects[0].id())
-	if g.cause.isSpecific && len(g.routes) > 1 {
+	if g.cause.isShared && len(g.routes) > 1 {
 		f.ID = hide(g.cause.sharedID())
 	}
 	for _, e := range effects {
