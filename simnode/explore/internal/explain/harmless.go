@@ -35,6 +35,9 @@ const maxHarmlessRunes = 200
 
 // acceptedDifference says in a few words what differs.
 func (a anomaly) acceptedDifference(p printer) string {
+	if a.Kind == "" && a.Hint != "" { // nothing differs once the rule is applied
+		return a.Hint
+	}
 	if a.Kind == report.OpenTransaction {
 		return fmt.Sprintf("no COMMIT or ROLLBACK follows %q", Short(p.text(a.Statement.SQL)))
 	}
