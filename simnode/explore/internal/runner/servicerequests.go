@@ -168,6 +168,9 @@ func (q *requests) finished(e *execution, c *copyState) bool {
 		wait = 0
 	}
 	if time.Since(c.lastEvent) < wait {
+		if wait > e.Timeout/2 { // with a short timeout, the wait itself would count as a hang
+			e.progress = time.Now()
+		}
 		return false
 	}
 	if !q.cutShort {
