@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -45,21 +46,31 @@ func (x *examiner) examine(run *record.Run) error {
 		}
 		x.phase = "shrinking"
 		run = s.run // shrinking may drop a second anomaly
-		if s, err = x.shrink(s); err != nil {
-			return err
-		}
-		if s, err = x.preferLostWrite(s); err != nil {
-			return err
-		}
-		if s, err = x.withOrdinaryFaults(s); err != nil {
+		if s, err = x.simplify(s); err != nil && x.voidsConfirmation(err) {
 			return err
 		}
 		x.addFinding(s)
 		x.budget.refund(x.runs-runs, time.Since(began))
-		if !x.canContinue() {
-			return nil
+		if err != nil || !x.canContinue() {
+			return err
 		}
 	}
+}
+
+// simplify returns the variant of a suspect that is reported. After an error that is the last confirmed one.
+func (x *examiner) simplify(confirmed suspect) (_ suspect, err error) {
+	for _, step := range []func(suspect) (suspect, error){x.shrink, x.preferLostWrite, x.withOrdinaryFaults} {
+		if confirmed, err = step(confirmed); err != nil {
+			break
+		}
+	}
+	return confirmed, err
+}
+
+// voidsConfirmation reports whether an error of simplify keeps its suspect from being reported. Clean runs
+// that differ make the comparisons so far doubtful, unless the credentials have expired since confirm checked them.
+func (x *examiner) voidsConfirmation(err error) bool {
+	return x.ctx.Err() != nil || errors.Is(err, errNotRepeatable) && !errors.Is(x.observer.checkCredentials(x.testbed), errExpired)
 }
 
 // canContinue reports whether the search goes on after the findings so far. If the clean run itself
@@ -151,12 +162,9 @@ func confirmationsOf(kind report.Kind) int {
 
 // confirm repeats a suspect and its reference, so that the masks learn what varies by now. It returns
 // the last repetition, whose Kind is "" unless each has had an anomaly. A false alarm is worse than a miss.
-// If another trial has confirmed the same cause, one repetition is enough, and a slow anomaly needs none.
+// If another trial has confirmed the same cause, one repetition is enough.
 func (x *examiner) confirm(s suspect) (_ suspect, err error) {
 	isRepeat := x.reported.hasConfirmedCause(s)
-	if isRepeat && confirmationsOf(s.Kind) == 1 {
-		return s, x.observer.checkCredentials(x.testbed)
-	}
 	var fresh string        // the plan of a reference that has just been repeated
 	if s.Reference != nil { // the oldest reference shows what has changed with time
 		clean := record.Clean(len(x.Programs))
@@ -241,8 +249,11 @@ func (x *examiner) shrink(confirmed suspect) (suspect, error) {
 	}
 	for i := len(chain) - 1; i > 0; i-- {
 		s, err := x.confirm(chain[i])
-		if err != nil || x.isFinding(s) {
-			return s, err
+		if err != nil {
+			return confirmed, err
+		}
+		if x.isFinding(s) {
+			return s, nil
 		}
 	}
 	return confirmed, nil
