@@ -3,13 +3,13 @@ package explore
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/dedup"
 	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
@@ -129,8 +129,8 @@ func (t *trial) noteFinding(f *report.Finding, run *record.Run) {
 	}
 	for _, r := range t.requests {
 		name := t.recording.hide(explain.Hide(r.Request.Method+" "+r.Request.Path(), run))
-		if words := strings.SplitN(r.Route, " ", 3); len(words) == 3 { // the route ends with an operation
-			name += " " + t.recording.hide(words[2])
+		if _, operation := traffic.SplitRoute(r.Route); operation != "" {
+			name += " " + t.recording.hide(operation)
 		}
 		f.Requests = append(f.Requests, name)
 	}

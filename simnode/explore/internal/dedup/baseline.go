@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
@@ -84,8 +85,8 @@ func (b baseline) isSiteV1(site string, e Effect) bool {
 // isRouteV1 reports whether version 1 gave a route the name old. It knew no operations, and took each part
 // of a path such as "2.0" for an ID.
 func isRouteV1(old, route string) bool {
-	words := append(strings.SplitN(route, " ", 3), "")
-	return slices.EqualFunc(strings.Split(old, "/"), strings.Split(words[0]+" "+words[1], "/"), func(old, part string) bool {
+	methodAndPath, _ := traffic.SplitRoute(route)
+	return slices.EqualFunc(strings.Split(old, "/"), strings.Split(methodAndPath, "/"), func(old, part string) bool {
 		return old == part || old == "{id}" && strings.ContainsAny(part, "0123456789")
 	})
 }

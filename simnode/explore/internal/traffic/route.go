@@ -20,6 +20,14 @@ func Routes(exchanges []*Exchange) (routes []string) {
 	return routes
 }
 
+// SplitRoute returns the method and path of a route, and its operation or "".
+func SplitRoute(route string) (methodAndPath, operation string) {
+	if words := strings.SplitN(route, " ", 3); len(words) == 3 {
+		return words[0] + " " + words[1], words[2]
+	}
+	return route, ""
+}
+
 // LegacyRoutes returns the routes as tokens of version e1 have them: without an
 // operation, and with {id} for a version that is a number.
 func LegacyRoutes(exchanges []*Exchange) (routes []string) {
