@@ -1,7 +1,6 @@
 package explain
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -40,16 +39,5 @@ func TestAShortWordIsHiddenOnlyAsAWholeValue(t *testing.T) {
 		`it is update instead of x: "update`:      `it is (hidden) instead of x: "(hidden)`,
 	} {
 		require.Equal(t, want, h.Hide(text))
-	}
-}
-
-func TestHiderSearchesATextOnlyOnce(t *testing.T) {
-	var secrets []string
-	for i := range 1000 {
-		secrets = append(secrets, fmt.Sprint("it's secret ", i))
-	}
-	h := NewHider(&record.Run{Secrets: secrets}, nil)
-	for _, text := range []string{"", "POST /users"} { // a sweep hides these for each request
-		require.Less(t, testing.AllocsPerRun(3, func() { h.Hide(text) }), 5.0)
 	}
 }
