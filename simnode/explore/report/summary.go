@@ -61,7 +61,11 @@ func (r *Report) writeOverview(b *strings.Builder) {
 		b.WriteString("Findings, the worst first:\n")
 	}
 	for i, f := range findings[:min(len(findings), overviewFindings)] {
-		line(fmt.Sprintf("%3d. %s", i+1, heading(f.Requests, f.Title)), f.otherRoutes())
+		requests := f.Requests
+		if requests != nil { // long operations must leave room for the title
+			requests = []string{shortenTo(strings.Join(requests, " beside "), lineWidth/2)}
+		}
+		line(fmt.Sprintf("%3d. %s", i+1, heading(requests, f.Title)), f.otherRoutes())
 	}
 	if len(findings) > overviewFindings {
 		b.WriteString("     ... and " + count(len(findings)-overviewFindings, "more finding") + "\n")

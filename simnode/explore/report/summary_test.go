@@ -35,3 +35,11 @@ func TestTheSummaryOfASweepFitsOnAScreen(t *testing.T) {
 	require.Contains(t, summary, "Explored only in part: POST /refused\n")
 	require.Regexp(t, `accepts 1 finding. Probably harmless: 3 differences. Not explored: 98 of 100 routes, and parts of 1 more.\n$`, summary)
 }
+
+func TestTheSummaryKeepsTheKindAfterLongRoutes(t *testing.T) {
+	route := "POST /rpc " + strings.Repeat("model.", 10)
+	f := &Finding{Requests: []string{route + "create", route + "write"}, Title: "write skew: products.code differs"}
+	text := (&Report{Finding: f, Findings: []*Finding{f, f}}).String()
+	_, summary, _ := strings.Cut(text, "Findings, the worst first:")
+	require.Contains(t, summary, "write skew: products.code differs")
+}

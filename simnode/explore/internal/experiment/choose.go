@@ -80,11 +80,12 @@ func Classify(exchanges []*traffic.Exchange) (requests []*Request) {
 		r.nth, requests = counts[r.routeHash()], append(requests, r)
 	}
 	lastUse := TimesOfLastUse(requests)
+	isData := func(column string) bool { return !slices.Contains(lastUse, column) }
 	for _, r := range requests {
-		if slices.ContainsFunc(r.Footprint.Refreshed, func(column string) bool { return !slices.Contains(lastUse, column) }) {
+		if slices.ContainsFunc(r.Footprint.Refreshed, isData) {
 			x := *r.Exchange // its time is data, such as that of a booking
 			x.Footprint.Effects, x.Footprint.Writes = max(x.Footprint.Effects, 1), slices.Concat(x.Footprint.Writes, x.Footprint.RefreshedKeys)
-			r.Exchange = &x
+			x.Footprint.Refreshed, r.Exchange = slices.DeleteFunc(slices.Clone(x.Footprint.Refreshed), isData), &x
 		}
 		if !r.isCandidate() {
 			continue
@@ -114,7 +115,8 @@ func Choose(requests []*Request, retries bool) (experiments []Experiment) {
 			// Without a write there is no race, and one commit can't be half done.
 			canDiffer := kind == Alone || effects > 1 || effects == 1 && (kind == Twice || retries)
 			onlyRefreshes := effects == 0 && r.Footprint.Refreshes && !r.Response.Refuses()
-			if r.First == r && canDiffer {
+			mayCheckTime := kind == Twice && onlyRefreshes && r.First == r && !r.Request.IsSafe() // as a daily reward does
+			if r.First == r && canDiffer || mayCheckTime {
 				experiments = append(experiments, Experiment{Kind: kind, Instances: [][]*Request{{r}}, Minor: onlyRefreshes})
 			}
 		}

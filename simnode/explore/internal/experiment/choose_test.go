@@ -92,6 +92,25 @@ func TestTimesOfLastUse(t *testing.T) {
 	} {
 		x := exchange(line, 200, "", "")
 		x.Footprint.Refreshed, exchanges = strings.Fields(columns), append(exchanges, x)
+		if line == "POST /a" {
+			x.Footprint.Effects = 1
+		}
+	}
+	for _, line := range []string{"POST /claim/gold", "POST /claim/wood", "POST /claim/stone"} { // the time is all that they write
+		x := exchange(line, 200, "", "")
+		x.Footprint.Refreshed, exchanges = []string{"player.last_claim"}, append(exchanges, x)
 	}
 	require.ElementsMatch(t, []string{"key.used", "session.expiry"}, TimesOfLastUse(Classify(exchanges)))
+}
+
+func TestARequestThatOnlyRefreshesIsRacedUnlessItIsSafe(t *testing.T) {
+	exchanges := []*traffic.Exchange{exchange("GET /a", 200, "", ""), exchange("POST /b", 200, "", "")}
+	for _, x := range exchanges {
+		x.Footprint.Refreshes, x.Footprint.Refreshed = true, []string{"player.seen"}
+	}
+	var got []string
+	for _, x := range Choose(Classify(exchanges), false) {
+		got = append(got, fmt.Sprint(x.Kind, " ", x.Instances[0][0].Route))
+	}
+	require.Equal(t, []string{"alone GET /a", "alone POST /b", "twice POST /b"}, got)
 }

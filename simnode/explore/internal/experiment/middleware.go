@@ -9,15 +9,18 @@ import (
 const minRoutesOfLastUse = 3
 
 // TimesOfLastUse returns the columns that a GET or many routes refresh in passing, such as the expiry of
-// a session. The oracle decides for each value whether it follows the clock.
+// a session. If none of those routes writes anything else, the time is their work. The oracle decides for
+// each value whether it follows the clock.
 func TimesOfLastUse(requests []*Request) (columns []string) {
-	routes := map[string][]string{}
+	routes, besideWork := map[string][]string{}, map[string]bool{}
 	for _, r := range requests {
 		for _, column := range r.Footprint.Refreshed {
+			besideWork[column] = besideWork[column] || r.Footprint.Effects > 0
 			if !slices.Contains(routes[column], r.Route) {
 				routes[column] = append(routes[column], r.Route)
 			}
-			if (r.Request.IsSafe() || len(routes[column]) >= minRoutesOfLastUse) && !slices.Contains(columns, column) {
+			isInPassing := r.Request.IsSafe() || len(routes[column]) >= minRoutesOfLastUse && besideWork[column]
+			if isInPassing && !slices.Contains(columns, column) {
 				columns = append(columns, column)
 			}
 		}
