@@ -4,6 +4,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -27,7 +28,8 @@ func dropsDefaults(c *comparison) (subject string, ok bool) {
 	return subject, subject != ""
 }
 
-// minRoutesOfDefaults is how many routes must look for a row until it counts as one that any request needs.
+// minRoutesOfDefaults is how many routes must look for a row until it counts as one that any request needs,
+// if the schema doesn't show that its values are defaults.
 const minRoutesOfDefaults = 3
 
 // isCreatedAgain reports whether a later request, or a later run of the program, creates a row of the reference.
@@ -44,10 +46,64 @@ func (c *comparison) isCreatedAgain(row record.Row) bool {
 	if recording.Senders == nil {
 		return onlyDefaults && isIncidental && !c.refersToNewRow(row)
 	}
+	if c.holdsInput(row) {
+		return false
+	}
 	isGET := func(route string) bool { return strings.HasPrefix(route, "GET ") }
-	routes := len(recording.Senders(lookup.Shape))
-	return !c.holdsInput(row) && (slices.ContainsFunc(recording.Senders(insert.Shape), isGET) ||
-		isIncidental && (routes >= minRoutesOfDefaults || routes > 1 && onlyDefaults))
+	routes, hasProgramDefaults := len(recording.Senders(lookup.Shape)), c.hasProgramDefaults(row, lookup)
+	if slices.ContainsFunc(recording.Senders(insert.Shape), isGET) {
+		return routes > 1 || onlyDefaults || hasProgramDefaults
+	}
+	return isIncidental && !isLink(row, lookup) && (routes > 1 && onlyDefaults || routes >= minRoutesOfDefaults && hasProgramDefaults)
+}
+
+// hasProgramDefaults reports whether a row's values may be defaults that only the program has, as with an ORM.
+// The program then reads them, and the schema has no other default for a number, as it has for a granted amount.
+func (c *comparison) hasProgramDefaults(row record.Row, lookup *record.Statement) bool {
+	isRead := false
+	for i, column := range row.Table.Columns {
+		value := row.Values[i]
+		if _, isTime := record.ParseTime(value.Text); value.Null || column.Key || isTime || looksUpBy(lookup, column.Name) {
+			continue
+		}
+		if usual, ok := c.schemaDefault(row.Table.Name, column.Name); ok && record.IsNumber(value) && !isSameValue(value.Text, usual) {
+			return false
+		}
+		isRead = isRead || slices.ContainsFunc(c.Reference.Statements, func(st record.Statement) bool {
+			return st.Role == record.Reads && record.Mentions(st.SQL, row.Table.Name) &&
+				(slices.Contains(st.Sample.Columns, column.Name) || record.Mentions(st.SQL, column.Name))
+		})
+	}
+	return isRead
+}
+
+// isLink reports whether several values identify a row, as a user and a team do for a membership. A row of
+// defaults has one owner.
+func isLink(row record.Row, lookup *record.Statement) bool {
+	keys, identifying := 0, 0
+	for i, column := range row.Table.Columns {
+		if column.Key {
+			keys++
+		}
+		if !row.Values[i].Null && looksUpBy(lookup, column.Name) {
+			identifying++
+		}
+	}
+	return max(keys, identifying) > 1
+}
+
+// looksUpBy reports whether a column is in the condition of a lookup, or in the conflict target of an INSERT.
+func looksUpBy(lookup *record.Statement, column string) bool {
+	words := record.Words(lookup.SQL)
+	start := slices.IndexFunc(words, func(word string) bool { return word == "where" || word == "conflict" })
+	if start < 0 {
+		return false
+	}
+	words = words[start:]
+	if end := slices.IndexFunc(words, func(word string) bool { return word == "order" || word == "returning" }); end >= 0 {
+		words = words[:end]
+	}
+	return slices.Contains(words, strings.ToLower(column))
 }
 
 // creationOnDemand returns a read of a table that has found nothing, and the INSERT into that table which
@@ -71,18 +127,35 @@ func creationOnDemand(run *record.Run, table string) (lookup, insert *record.Sta
 // constantDefault matches the default of a column's definition, if that is a constant.
 var constantDefault = regexp.MustCompile(` default (?:'((?:[^']|'')*)'(?:::.*)?|(-?[\d.]+|true|false))$`)
 
+// schemaDefault returns the constant default of a column, in the form of a stored value.
+func (c *comparison) schemaDefault(table, column string) (text string, ok bool) {
+	m := constantDefault.FindStringSubmatch(c.oracle.Masks.Definition(table + "." + column))
+	if m == nil {
+		return "", false
+	}
+	return strings.ReplaceAll(m[1], "''", "'") + strings.NewReplacer("true", "t", "false", "f").Replace(m[2]), true
+}
+
+// isSameValue compares two values, and takes 0.00 for 0.
+func isSameValue(a, b string) bool {
+	x, errA := strconv.ParseFloat(a, 64)
+	y, errB := strconv.ParseFloat(b, 64)
+	return a == b || errA == nil && errB == nil && x == y
+}
+
 // defaultsOf returns the columns in which a row has the constant default of the schema. only is set if
 // there are some, and each other value is NULL, a key, a time, or a value by which the row was looked up.
 func (c *comparison) defaultsOf(row record.Row, lookup *record.Statement) (columns []string, only bool) {
 	only = true
 	for i, column := range row.Table.Columns {
-		value, m := row.Values[i], constantDefault.FindStringSubmatch(c.oracle.Masks.Definition(row.Table.Name+"."+column.Name))
+		value := row.Values[i]
+		usual, hasDefault := c.schemaDefault(row.Table.Name, column.Name)
 		_, isTime := record.ParseTime(value.Text)
 		switch {
-		case m != nil && !value.Null && value.Text == strings.ReplaceAll(m[1], "''", "'")+strings.NewReplacer("true", "t", "false", "f").Replace(m[2]):
+		case hasDefault && !value.Null && isSameValue(value.Text, usual):
 			columns = append(columns, column.Name)
 		case !value.Null && !column.Key && !isTime:
-			only = only && slices.Contains(conditionOf(lookup), value.Text)
+			only = only && (slices.Contains(conditionOf(lookup), value.Text) || looksUpBy(lookup, column.Name))
 		}
 	}
 	return columns, only && len(columns) > 0
