@@ -18,6 +18,11 @@ func leavesReadOpen(s *suspect) (subject string, ok bool) {
 	})
 }
 
+// LeavesOnlyReadsOpen reports whether no transaction that a run leaves open has written or locked anything.
+func LeavesOnlyReadsOpen(run *record.Run) bool {
+	return !slices.ContainsFunc(openTransactions(run), func(last *record.Statement) bool { return !hasOnlyRead(run, last) })
+}
+
 // isUsuallyOpen reports whether a reference leaves a transaction with the same first query open.
 func (o *Oracle) isUsuallyOpen(run *record.Run, last *record.Statement) bool {
 	for _, ref := range o.references {

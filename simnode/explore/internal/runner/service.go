@@ -9,6 +9,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
@@ -186,12 +187,8 @@ func (s *Service) chooseProcess(ctx context.Context, r *Runner, source ServiceSo
 	if err := s.prepare(ctx, r, source); err != nil || needsNew || s.process.runs > 0 {
 		return needsNew, err
 	}
-	warmUp, err := s.execute(ctx, r, source, oneRequest)
-	if err != nil {
+	if _, err := s.execute(ctx, r, source, oneRequest); err != nil {
 		return false, err
-	}
-	if warmUp.Copies[0].LeftOpen > 0 {
-		s.process.gate.abandonRequests()
 	}
 	if err := s.prepare(ctx, r, source); err != nil {
 		return false, err
@@ -215,7 +212,15 @@ func (s *Service) execute(ctx context.Context, r *Runner, source Source, plan re
 	s.process.gate.delays.Store(!s.profile.IsRepeatable() && !plan.MayFail)
 	s.process.gate.setMode(modeRunning)
 	defer s.process.gate.setMode(modeResetting)
-	return r.execute(ctx, source, s.process.sim, plan)
+	run, err := r.execute(ctx, source, s.process.sim, plan)
+	if err == nil && leavesOpen(run) {
+		s.process.gate.abandonRequests()
+	}
+	return run, err
+}
+
+func leavesOpen(run *record.Run) bool {
+	return slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.LeftOpen > 0 })
 }
 
 func (s *Service) start(e *execution, c *copyState) { s.requests.start(e, c) }
@@ -252,7 +257,8 @@ func (s *Service) Record(ctx context.Context, r *Runner, source Source, atFirstR
 // have caused the failure.
 func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSource, run *record.Run) (invalid bool, err error) {
 	p, served := s.process, s.process.runs
-	leftOpen := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.LeftOpen > 0 })
+	leftOpen := leavesOpen(run)
+	isFinding := leftOpen && (len(r.openReads) == 0 || !oracle.LeavesOnlyReadsOpen(run))
 	faulted, maxWait := len(run.Struck()) > 0, r.Timeout
 	isExpected := s.profile.NeverReconnects && run.LostConnection()
 	if isExpected {
@@ -262,7 +268,7 @@ func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSour
 		p.faulted = append(p.faulted, servedPlan{run.Again(), time.Now()})
 	}
 	switch {
-	case run.Hang != "", leftOpen: // the process is replaced in any case
+	case run.Hang != "", isFinding: // the process is replaced in any case
 	case faulted && s.requests.lastSucceeded, !faulted && (!run.Failed() || run.Plan.MayFail): // it works
 	case !s.profile.Health.NeedsProbe(run):
 		p.skippedProbe = true
@@ -274,8 +280,11 @@ func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSour
 	if p.hasExited() {
 		run.ServiceCrash, run.Outage = p.exitError().Error(), ""
 	}
-	if run.Hang == "" && run.Outage == "" && run.ServiceCrash == "" && !leftOpen {
+	if run.Hang == "" && run.Outage == "" && run.ServiceCrash == "" && !isFinding {
 		s.profile.Health.SawHealthy(run)
+		if leftOpen {
+			return false, s.close()
+		}
 		return false, nil
 	}
 	if err := s.close(); err != nil || isExpected && run.Outage != "" {
