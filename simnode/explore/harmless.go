@@ -16,8 +16,12 @@ import (
 // addHarmless lists the differences of a run that the exemptions have accepted. It makes no run.
 func (x *examiner) addHarmless(s suspect) {
 	for _, e := range s.Exempted {
+		// Describing a difference is slow with many secrets, and most runs repeat one.
+		if indexOfHarmless(x.report.Harmless, report.Harmless{Rule: e.Exemption.Name, Subject: explain.Short(e.Subject)}) >= 0 {
+			continue
+		}
 		h := explain.Harmless(s.run, e, x.ranges, x.Replay != "")
-		if indexOfHarmless(x.report.Harmless, h) < 0 {
+		if indexOfHarmless(x.report.Harmless, h) < 0 { // its subject may have had a secret
 			x.observer.noteHarmless(&h)
 			h.Replay = x.ReplayLine(h.Token)
 			x.report.Harmless = append(x.report.Harmless, h)

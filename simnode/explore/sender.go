@@ -36,6 +36,8 @@ type sender struct {
 
 	mu    sync.Mutex
 	forms []traffic.FailureForm
+	// taken has the responses that have matched a form since the last call of takeLearned.
+	taken []record.LearnedFailure
 }
 
 // send is a Program. A refusal is its result if the recording has the same one. Any other refusal tells the
@@ -47,6 +49,7 @@ func (s *sender) send(ctx context.Context, c Copy) (string, error) {
 	}
 	s.sawResponse(response)
 	if response.MarkError(s.pattern); !response.Refuses() && !response.Fails() && s.isLearnedFailure(response.String()) {
+		s.noteTaken(response.String())
 		response.Error.Text = response.Body + "\n"
 	}
 	switch recorded := s.request.Response; {
@@ -57,6 +60,20 @@ func (s *sender) send(ctx context.Context, c Copy) (string, error) {
 		return "", &runner.Refusal{Response: response.String()}
 	}
 	return response.String(), nil
+}
+
+func (s *sender) noteTaken(response string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.taken = append(s.taken, record.LearnedFailure{Outline: traffic.Outline(response, s.success), Response: response})
+}
+
+// takeLearned returns the responses that have counted as learned failures since its last call.
+func (s *sender) takeLearned() (taken []record.LearnedFailure) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	taken, s.taken = s.taken, nil
+	return taken
 }
 
 func (s *sender) isLearnedFailure(response string) bool {
@@ -162,6 +179,7 @@ func (s *sender) learnFrom(e *executor, fault record.Fault) error {
 		if err != nil {
 			return err
 		}
+		s.takeLearned() // the run isn't judged
 		c := run.Copies[fault.At.Copy-1]
 		response := traffic.FeaturesOf(c.Result)
 		if c.Status != record.Succeeded || len(run.Struck()) == 0 || !run.Rows(len(run.Commits)).OnlyRefreshes() || len(response.Beyond(s.success)) == 0 {

@@ -1,12 +1,15 @@
 package oracle
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 )
 
 // Exemption is a rule that accepts a difference. The report lists what it accepts as probably harmless.
-// Each rule has either drops or applies. Both return the subject of the difference: see Exempted.
+// Each rule has one of drops, applies and assumes. The first two return the subject of the difference: see Exempted.
 type Exemption struct {
 	Name string
 	// Reason says why such a difference is usually harmless, and when it isn't.
@@ -17,9 +20,12 @@ type Exemption struct {
 	drops func(*comparison) (subject string, ok bool)
 	// applies accepts the whole anomaly of a run that ends like no reference.
 	applies func(*suspect) (subject string, ok bool)
+	// assumes returns what the rule has accepted before a run was compared. The caller sets Exemption.
+	assumes func(*record.Run) []Exempted
 }
 
-// Exemptions returns every rule that accepts a difference, in the order in which they are tried.
+// Exemptions returns the rules that accept a difference from the references, in the order in which they are
+// tried. What varies without a fault is no difference: see package mask. A Doubt accepts nothing, and forbids a verdict.
 func Exemptions() []Exemption {
 	return []Exemption{
 		{
@@ -36,7 +42,7 @@ func Exemptions() []Exemption {
 		},
 		{
 			Name: "row of defaults", drops: dropsDefaults,
-			Reason: "The missing row has only defaults, and the program creates it where it finds none. It is a bug if other code expects the row.",
+			Reason: "The missing row looks like one of defaults, and the program creates it where it finds none. It is a bug if the row grants something, or other code expects it.",
 		},
 		{
 			Name: "result of another moment", drops: dropsOtherMoments,
@@ -78,14 +84,18 @@ func Exemptions() []Exemption {
 			Name: "repeated request", applies: isRepeatedByExplore,
 			Reason: "A failed request was sent again, and the two have done more than one does. If clients retry, --retry (the field Retry) makes this a finding.",
 		},
+		{
+			Name: "response taken for a failure", assumes: learnedFailures,
+			Reason: "The request responds like this when all its statements fail, so it counts as an error. It is a bug if a client takes this response for a success.",
+		},
 	}
 }
 
 // Exempted is a difference that an Exemption has accepted.
 type Exempted struct {
 	Exemption Exemption
-	// Subject is the statement, column, table or endpoint that tells it from other differences of the same
-	// rule. It is "" if they all have one cause.
+	// Subject is the statement, column, table, endpoint or form of response that tells it from other differences
+	// of the same rule. It is "" if they all have one cause.
 	Subject string
 	// Verdict has the difference.
 	Verdict Verdict
@@ -102,6 +112,20 @@ type Recording struct {
 	// Cookies has the secret values of the requests' cookies, and Input has their queries and bodies.
 	Cookies []string
 	Input   string
+}
+
+// assumed returns what the rules have accepted before a run was compared.
+func assumed(run *record.Run) (list []Exempted) {
+	for _, e := range Exemptions() {
+		if e.assumes == nil {
+			continue
+		}
+		for _, one := range e.assumes(run) {
+			one.Exemption = e
+			list = append(list, one)
+		}
+	}
+	return list
 }
 
 // comparison is that of a run with one state of a reference. Its Verdict has no Kind.
@@ -145,6 +169,11 @@ type suspect struct {
 	run    *record.Run
 	// needed is set by a rule that lacks a reference.
 	needed *record.Plan
+}
+
+// differingTables returns the tables in which the run differs, as a subject.
+func (s *suspect) differingTables() string {
+	return strings.Join(slices.Sorted(slices.Values(Tables(Changes(s.Difference)))), ", ")
 }
 
 // exempt returns a verdict unchanged, or one without a Kind if an exemption accepts it.

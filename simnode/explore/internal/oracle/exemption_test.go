@@ -193,14 +193,34 @@ func allTwins() []twins {
 			harmless: signUp("insert into settings values (1, 'blue')"), harmful: signUp("insert into settings values (1, '{name}')"),
 		},
 		{
+			rule: "row of defaults", name: "a credit that three routes grant", kind: report.LostWrite,
+			harmless: threeRoutes("try insert into settings (owner) values (1) on conflict do nothing", addNote),
+			harmful:  threeRoutes("try insert into wallets values (1, 500) on conflict do nothing", addNote),
+		},
+		{
+			rule: "row of defaults", name: "defaults that only the program has", kind: report.LostWrite,
+			harmless: threeRoutes("lack select * from profiles where owner = 1", "try insert into profiles values (1, 'en', 20)", addNote, "say ok"),
+			harmful:  threeRoutes("lack select * from wallets where owner = 1", "try insert into wallets values (1, 500)", addNote, "say ok"),
+		},
+		{
+			rule: "row of defaults", name: "a membership", kind: report.LostWrite,
+			harmless: threeRoutes("try insert into profiles values (1, 'en', 20) on conflict do nothing", "select language from profiles", addNote, "say ok"),
+			harmful:  threeRoutes("lack select * from members where owner = 7 and team = 8", "try insert into members (owner, team) values (7, 8)", addNote, "say ok"),
+		},
+		{
+			rule: "response taken for a failure", kind: report.LostWrite,
+			harmless: threeRoutes(`say {"ok": false}`, "try "+addNote+` returning '{"ok": true}'`),
+			harmful:  threeRoutes(`say {"ok": true}`, "try "+addNote+` returning '{"ok": true}'`),
+		},
+		{
 			rule: "lost session", kind: report.HalfDone,
 			harmless: api(route{pattern: "POST /a", script: script{logOut, "insert into sessions values ('another')"}}),
 			harmful:  api(route{pattern: "POST /a", script: script{logOut, addPoint}}),
 		},
 		{
 			rule: "repeated request", kind: report.WrittenTwice,
-			harmless: api(route{pattern: "POST /a", script: script{addNote, addPoint}}),
-			harmful:  with(api(route{pattern: "POST /a", script: script{addNote, addPoint}}), func(cfg *explore.Config) { cfg.Retry = true }),
+			harmless: api(route{pattern: "POST /a", script: script{addNote, "insert into notes (text) values ('more')"}}),
+			harmful:  with(api(route{pattern: "POST /a", script: script{addNote, "insert into notes (text) values ('more')"}}), func(cfg *explore.Config) { cfg.Retry = true }),
 		},
 	}
 }

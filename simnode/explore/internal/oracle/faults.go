@@ -14,7 +14,7 @@ func needsLaggingNode(s *suspect) (subject string, ok bool) {
 	if s.oracle.Lag || len(struck) == 0 || struck[0].Fault != record.Lag {
 		return "", false
 	}
-	return "", !struck[0].Elsewhere || !s.Difference.InRows()
+	return struck[0].SQL, !struck[0].Elsewhere || !s.Difference.InRows()
 }
 
 // failsAmongUnorderedCommits accepts any of its usual commits from a failed copy whose commits come in no
@@ -27,5 +27,5 @@ func failsAmongUnorderedCommits(s *suspect) (subject string, ok bool) {
 	isUnusual := func(st record.Statement) bool {
 		return st.Committed && st.Wrote() && !slices.ContainsFunc(s.Reference.Statements, func(usual record.Statement) bool { return usual.Shape == st.Shape })
 	}
-	return "", !repeatsWrite(run) && !repeatsCall(run, s.Verdict) && !slices.ContainsFunc(run.Statements, isUnusual)
+	return s.differingTables(), !repeatsWrite(run) && !repeatsCall(run, s.Verdict) && !slices.ContainsFunc(run.Statements, isUnusual)
 }

@@ -99,6 +99,9 @@ func (o *Oracle) Judge(run *record.Run) (_ Verdict, needed *record.Plan) {
 		if v, needed = o.exempt(run, v); v.Kind != "" || needed != nil || v.Exempted[0].Verdict.Kind != report.OpenTransaction {
 			return v, needed
 		}
+		if run.Outage != "" {
+			return Verdict{Kind: report.Outage}, nil
+		}
 		exempted = v.Exempted
 	}
 	v, needed := o.judgeRows(run)
@@ -116,7 +119,7 @@ func (o *Oracle) Judge(run *record.Run) (_ Verdict, needed *record.Plan) {
 		exempted = append(exempted, other.Exempted...)
 	}
 	if v.Kind == "" {
-		v.Exempted = exempted
+		v.Exempted = append(exempted, assumed(run)...)
 	}
 	return v, nil
 }

@@ -26,6 +26,9 @@ create table users (id int primary key, name text, points int not null default 1
 	removed_at timestamptz, removed_by int, removed_millis bigint not null default 0, is_removed int not null default 0,
 	seen_at timestamptz not null default '2020-01-01', paid_until timestamptz not null default '2040-01-01');
 create table settings (owner int primary key, theme text not null default 'light');
+create table profiles (owner int primary key, language text not null, page_size int not null);
+create table wallets (owner int primary key, credit int not null default 0);
+create table members (id serial primary key, owner int, team int, role text not null default 'member');
 create table jobs (id int primary key, done bool not null default false);
 create table sessions (token text primary key);
 create table notes (text text);

@@ -14,7 +14,10 @@ import (
 // place of a check. A recorded request succeeds with a 4xx only if that is its recorded status.
 func rewordsRefusal(s *suspect) (subject string, ok bool) {
 	d := s.Difference
-	return "", len(d.Results) > 0 && !d.InRows() && !slices.ContainsFunc(d.Results, func(number int) bool {
+	if len(d.Results) == 0 || d.InRows() {
+		return "", false
+	}
+	return s.run.Copies[d.Results[0]-1].Route, !slices.ContainsFunc(d.Results, func(number int) bool {
 		c := s.run.Copies[number-1]
 		return c.Route == "" || !c.HasStatus4xx()
 	})
@@ -41,5 +44,13 @@ func losesSession(s *suspect) (subject string, ok bool) {
 // isRepeatedByExplore accepts what a retry does beyond finishing the work, unless clients are known to retry.
 func isRepeatedByExplore(s *suspect) (subject string, ok bool) {
 	isUnfinished := s.Kind == report.HalfDone || s.Kind == report.LostWrite
-	return "", s.isRetriedRequest() && !s.oracle.Recording.ClientsRetry && !isUnfinished && s.Kind != selfEvident(s.run).Kind
+	return s.differingTables(), s.isRetriedRequest() && !s.oracle.Recording.ClientsRetry && !isUnfinished && s.Kind != selfEvident(s.run).Kind
+}
+
+// learnedFailures returns the responses of a run that count as failures although they report no error in a known way.
+func learnedFailures(run *record.Run) (list []Exempted) {
+	for _, f := range run.LearnedFailures {
+		list = append(list, Exempted{Subject: f.Outline, Verdict: Verdict{Hint: "the response is " + f.Response}})
+	}
+	return list
 }

@@ -42,11 +42,16 @@ type Run struct {
 	Secrets []string
 	// Passwords has those of Secrets that are passwords. They may be short words.
 	Passwords []string
+	// LearnedFailures has the responses that count as failures only because they are like one that was learned.
+	LearnedFailures []LearnedFailure
 	// Stalled is set if a copy was passed over because it was silent for too long.
 	Stalled bool
 	// Parallel is set if a copy has sent statements on two connections at once.
 	Parallel bool
 }
+
+// LearnedFailure is a response with a status below 400. Outline is the same for responses of one form.
+type LearnedFailure struct{ Outline, Response string }
 
 // RepeatedCall is two calls of a stub with one Idempotency-Key, each as a row of CallTable.
 type RepeatedCall struct{ First, Again Delta }

@@ -16,6 +16,11 @@ type Features map[feature]bool
 // feature is a word at a place, or with the word "" the place itself. A place is a path in JSON.
 type feature struct{ place, word string }
 
+// isMark reports whether a feature is more than a word of a message: a status, a location, a field or a flag.
+func (f feature) isMark() bool {
+	return f.place == "status" || f.place == "location" || f.word == "" || f.word == "true" || f.word == "false"
+}
+
 // someNumber is the word for each number but 0.
 const someNumber = "#"
 
@@ -96,12 +101,29 @@ func (f Features) Beyond(success Features) Features {
 	return gained
 }
 
+// confirms reports whether a response still says what a success says, so that its new words may only be a remark,
+// as in "already subscribed". It has no other status, location, field or flag. And it keeps a true flag of
+// the success, or all its words.
+func (f Features) confirms(success Features) bool {
+	gained := f.Beyond(success)
+	if gained.some(func(one feature) bool {
+		isFirstWord := !success.some(func(usual feature) bool { return usual.place == one.place && usual.word != "" })
+		return isFirstWord || one.isMark()
+	}) {
+		return false
+	}
+	keepsFlag := success.some(func(one feature) bool { return one.word == "true" && strings.Count(one.place, ".") == 1 && f[one] })
+	// A page may be that of the success, with an error message added.
+	addsSentence := len(gained) > 1 && gained.some(func(one feature) bool { return one.place == "" })
+	return keepsFlag || len(success.Without(f)) == 0 && !addsSentence
+}
+
 // FailureForm is how a request's response differs from its success when its statements fail.
 type FailureForm struct{ success, gained, lost Features }
 
 // NewFailureForm compares two responses to the same failure with a success. It reports false if they don't
-// tell the client of the failure, because they only lack data. leavesWork says that the failure has left a
-// write or a query out.
+// tell the client of the failure, because they only lack data or confirm the success. leavesWork says that the
+// failure has left a write or a query out.
 func NewFailureForm(success, failure, again Features, leavesWork bool) (_ FailureForm, ok bool) {
 	gained := failure.Beyond(success)
 	form := FailureForm{success: success, gained: gained.Without(gained.Without(again)), lost: success.Without(failure)}
@@ -110,12 +132,15 @@ func NewFailureForm(success, failure, again Features, leavesWork bool) (_ Failur
 		!form.lost.some(func(f feature) bool { return f.word == "" }) && len(form.lost) > len(form.gained)
 	// If a request has nothing left to do, one other value may be its answer, as in {"allowed": true}.
 	isAnswer := !leavesWork && len(form.gained) == 1
-	return form, len(form.gained) > 0 && !isEmptyStruct && !isAnswer
+	return form, len(form.gained) > 0 && !isEmptyStruct && !isAnswer && !failure.confirms(success)
 }
 
 // Matches reports whether a response lacks most of what only the success had, and has something that only
 // the failure had, or another message in its place.
 func (form FailureForm) Matches(response Features) bool {
+	if response.confirms(form.success) {
+		return false
+	}
 	sharesGain := len(form.gained.Without(response)) < len(form.gained)
 	if len(form.lost) == 0 {
 		return sharesGain

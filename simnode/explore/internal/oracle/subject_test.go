@@ -1,0 +1,44 @@
+package oracle_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
+)
+
+func TestOtherDifferencesOfOneRuleHaveTheirOwnLines(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	refusing := script{"try select name from users", "need select 1 from users where used"}
+	cfg := api(
+		route{pattern: "POST /note", script: script{addNote, "insert into notes (text) values ('more')"}}, route{pattern: "POST /point", script: script{addPoint, "update users set is_removed = is_removed + 1"}},
+		route{pattern: "POST /a", script: refusing}, route{pattern: "POST /b", script: refusing})
+	cfg.Budget.Runs = 500
+	r := explored(t, cfg)
+	subjects := map[string][]string{}
+	for _, h := range r.Harmless {
+		subjects[h.Rule] = append(subjects[h.Rule], h.Subject)
+	}
+	require.ElementsMatch(t, []string{"notes", "users"}, subjects["repeated request"], "%v", r)
+	require.ElementsMatch(t, []string{"POST /a", "POST /b"}, subjects["refusal in other words"], "%v", r)
+}
+
+func TestALearnedFailureIsOneLineForAllRoutes(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	r := explored(t, threeRoutes(`say {"ok": false}`, "try "+addNote+` returning '{"ok": true}'`))
+	line := listed(t, r, "response taken for a failure")
+	require.Equal(t, []string{"POST /a", "POST /b", "POST /c"}, line.Routes)
+	require.Contains(t, line.Text, `the response is HTTP 200 {"ok": false}`)
+}
+
+func TestAResponseThatStillReportsSuccessIsNoFailure(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	subscribe := script{`say {"ok": true, "status": "already subscribed"}`, "try " + addNote + ` returning '{"ok": true, "status": "subscribed"}'`}
+	r := explored(t, api(route{pattern: "POST /subscribe", script: subscribe}, route{pattern: "POST /point", script: script{addPoint}}))
+	require.Contains(t, r.String(), "no verdict")
+	require.Contains(t, r.String(), "already subscribed")
+}
