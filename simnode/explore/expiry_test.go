@@ -92,3 +92,14 @@ func TestExpiredTokenOfASingleRequestIsNoOutage(t *testing.T) {
 	require.ErrorContains(t, err, "credentials have expired")
 	require.ErrorContains(t, err, "please log in")
 }
+
+func TestTheRecordedResponseIsNoSignOfExpiry(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int32
+	cfg := routedConfig(func(s routedService) {
+		s.HandleFunc("POST /lists", func(w http.ResponseWriter, _ *http.Request) {
+			s.exec(w, fmt.Sprint("insert into lists select where ", requests.Add(1) <= 3))
+		})
+	}, func(c *apiClient) { c.send("POST /lists", "abcdefgh12345678") })
+	require.NotContains(t, outcomeOf(t, cfg), "probably expired")
+}

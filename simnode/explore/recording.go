@@ -105,7 +105,7 @@ func (rec *recording) noteClient(recorded recorder.Recording, clientErr error) {
 	}
 }
 
-// checkRecording stops the service. It returns an error if the recording can't be of the service's database.
+// checkRecording stops the service. It returns an error if nothing was recorded.
 func (b *testbed) checkRecording(rec *recording) error {
 	var connected bool
 	connected, rec.stopErr = b.service.StopAndDiagnose()
@@ -117,11 +117,11 @@ func (b *testbed) checkRecording(rec *recording) error {
 		return fmt.Errorf("the client has sent no request to %s. Tests that call their application in process, as with Rails, Django, "+
 			"supertest or httptest, need a few lines from %s\nThe client has ended with %s",
 			b.option("Copy.ServiceURL", "SERVICE_URL"), inProcessGuide, strings.TrimSpace(rec.client+"\n"+rec.clientOutput))
-	case !connected:
-		return fmt.Errorf("the service has never connected to the database. It must use %s", b.option("the URL that it is given", "DATABASE_URL"))
-	default:
-		return nil
+	case !connected: // it may connect only after a login; the sweep says that nothing was written
+		rec.addNote("The service has never connected to the database. Unless it has refused each request before that, it doesn't use %s.",
+			b.option("the URL that it is given", "DATABASE_URL"))
 	}
+	return nil
 }
 
 // restartAfterRecording starts a process that remembers nothing of the recording. If it can, it starts

@@ -23,6 +23,10 @@ func TestNoVerdictUnlessARequestHasWritten(t *testing.T) {
 			},
 			want: []string{"no recorded request has written", "POST /credit: it was only refused, with status 401", "logging in with (hidden)\n", "FAIL: want 200, got 401"},
 		},
+		"the service hasn't connected yet": {
+			tests: send("POST /memory/lists"),
+			want:  []string{"POST /memory/lists: it was only refused, with status 401", "never connected"},
+		},
 		"the refusal is logged":    {tests: send("POST /locked"), want: []string{"no recorded request has written", "POST /locked: it was only refused"}},
 		"the fixtures are missing": {tests: send("POST /search", "DELETE /lists/1"), want: []string{"rolled back", "docs/guides/in-process-tests.md"}},
 		"the tests run in process": {tests: send(), want: []string{"the client has sent no request", "docs/guides/in-process-tests.md"}},
@@ -56,6 +60,7 @@ func TestReportNamesTheRoutesThatHaveNotWritten(t *testing.T) {
 	r, _ := sweep(t, cfg)
 	require.NotEqual(t, report.Complete, r.End)
 	require.Equal(t, []string{"it was only refused, with status 401"}, routeOf(t, r, "POST /credit").NotExplored)
+	require.Contains(t, r.Summary(), "Not explored: 1 of 4 routes")
 	require.Empty(t, routeOf(t, r, "DELETE /lists/{id}").NotExplored)
 	require.Contains(t, fmt.Sprint(r.Notes), "so they weren't raced: POST /search.")
 	require.Contains(t, r.ClientOutput, "FAIL: want 200, got 401")

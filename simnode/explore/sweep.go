@@ -173,11 +173,13 @@ func (s *sweep) routes() (routes []report.Route) {
 				route.NotExplored = appendNew(route.NotExplored, s.hide(reason))
 			}
 		}
-		route.NotExplored = appendNew(route.NotExplored, onlyRefused(requests))
 		for _, t := range s.trials {
 			if slices.ContainsFunc(t.requests, func(r *experiment.Request) bool { return r.Route == name }) {
 				t.addTo(&route)
 			}
+		}
+		if reason := onlyRefused(requests); reason != "" { // faults at its checks say nothing about its work
+			route.Explored, route.NotExplored = 0, append(route.NotExplored, reason)
 		}
 		if route.Explored == 0 && len(route.Left) > 0 && len(route.NotExplored) == 0 {
 			route.NotExplored = []string{cmp.Or(s.stopReason, "the budget ran out before its first fault")}
@@ -209,7 +211,7 @@ func (s *sweep) noteRoutesWithoutWrite() {
 	var names []string
 	for name, requests := range experiment.ByRoute(s.requests) {
 		onlyReads := !slices.ContainsFunc(requests, func(r *experiment.Request) bool {
-			return r.Request.IsSafe() || r.HasWritten() || r.Skipped() != ""
+			return r.Request.IsSafe() || r.HasWritten() || r.Footprint.Refreshes || r.Skipped() != ""
 		})
 		if onlyReads && onlyRefused(requests) == "" {
 			names = append(names, s.hide(name))

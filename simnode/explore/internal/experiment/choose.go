@@ -115,8 +115,8 @@ func Choose(requests []*Request, retries bool) (experiments []Experiment) {
 			// Without a write there is no race, and one commit can't be half done.
 			canDiffer := kind == Alone || effects > 1 || effects == 1 && (kind == Twice || retries)
 			onlyRefreshes := effects == 0 && r.Footprint.Refreshes && !r.Response.Refuses()
-			mayCheckTime := kind == Twice && onlyRefreshes && r.First == r && !r.Request.IsSafe() // as a daily reward does
-			if r.First == r && canDiffer || mayCheckTime {
+			mayCheckTime := kind == Twice && onlyRefreshes // as a daily reward does
+			if r.First == r && (canDiffer || mayCheckTime) {
 				experiments = append(experiments, Experiment{Kind: kind, Instances: [][]*Request{{r}}, Minor: onlyRefreshes})
 			}
 		}

@@ -103,7 +103,7 @@ func TestTimesOfLastUse(t *testing.T) {
 	require.ElementsMatch(t, []string{"key.used", "session.expiry"}, TimesOfLastUse(Classify(exchanges)))
 }
 
-func TestARequestThatOnlyRefreshesIsRacedUnlessItIsSafe(t *testing.T) {
+func TestARequestThatOnlyRefreshesIsRaced(t *testing.T) {
 	exchanges := []*traffic.Exchange{exchange("GET /a", 200, "", ""), exchange("POST /b", 200, "", "")}
 	for _, x := range exchanges {
 		x.Footprint.Refreshes, x.Footprint.Refreshed = true, []string{"player.seen"}
@@ -112,5 +112,5 @@ func TestARequestThatOnlyRefreshesIsRacedUnlessItIsSafe(t *testing.T) {
 	for _, x := range Choose(Classify(exchanges), false) {
 		got = append(got, fmt.Sprint(x.Kind, " ", x.Instances[0][0].Route))
 	}
-	require.Equal(t, []string{"alone GET /a", "alone POST /b", "twice POST /b"}, got)
+	require.Equal(t, []string{"alone GET /a", "alone POST /b", "twice GET /a", "twice POST /b"}, got)
 }
