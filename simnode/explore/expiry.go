@@ -108,7 +108,8 @@ func (t *trial) sendAlone(b *testbed, number int) (difference notAsRecordedError
 	} else if err != nil {
 		return "", err
 	}
-	if !traffic.Resembles(run.Copies[number-1].Result, r.Response.String()) { // else it isn't turned away, whatever it writes
+	result := run.Copies[number-1].Result
+	if !strings.HasPrefix(result, r.Response.StatusText()) || !traffic.Resembles(result, r.Response.String()) { // else it isn't turned away, whatever it writes
 		errors.As(compareStatus(r, run, number), &difference)
 	}
 	return difference, nil
