@@ -22,6 +22,9 @@ func (x *examiner) addHarmless(s suspect) {
 		}
 		h := explain.Harmless(s.run, e, x.ranges, x.Replay != "")
 		if indexOfHarmless(x.report.Harmless, h) < 0 { // its subject may have had a secret
+			if e.Route != "" {
+				h.Routes = []string{e.Route}
+			}
 			x.observer.noteHarmless(&h)
 			h.Replay = x.ReplayLine(h.Token)
 			x.report.Harmless = append(x.report.Harmless, h)
@@ -51,11 +54,14 @@ func collectHarmless(r *report.Report, trials []*trial) {
 	}
 }
 
-// noteHarmless names the trial's requests in a difference.
+// noteHarmless names the trial's requests in a difference, unless that has its route.
 func (t *trial) noteHarmless(h *report.Harmless) {
 	h.Token = experiment.Token(t.Kind, t.requests, h.Token)
-	for _, route := range t.routes() {
-		h.Routes = append(h.Routes, t.recording.hide(route))
+	if h.Routes == nil {
+		h.Routes = t.routes()
+	}
+	for i, route := range h.Routes {
+		h.Routes[i] = t.recording.hide(route)
 	}
 }
 

@@ -65,7 +65,7 @@ func (s *sender) send(ctx context.Context, c Copy) (string, error) {
 func (s *sender) noteTaken(response string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.taken = append(s.taken, record.LearnedFailure{Outline: traffic.Outline(response, s.success), Response: response})
+	s.taken = append(s.taken, record.LearnedFailure{Route: s.request.Route, Outline: traffic.Outline(response, s.success), Response: response})
 }
 
 // takeLearned returns the responses that have counted as learned failures since its last call.

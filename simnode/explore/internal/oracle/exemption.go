@@ -6,6 +6,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
 // Exemption is a rule that accepts a difference. The report lists what it accepts as probably harmless.
@@ -99,6 +100,8 @@ type Exempted struct {
 	Subject string
 	// Verdict has the difference.
 	Verdict Verdict
+	// Route is that of the one request which the difference belongs to, or "" if it may belong to each.
+	Route string
 }
 
 // Recording is what the recording of an API shows beyond a run of its requests.
@@ -149,7 +152,7 @@ func (o *Oracle) compare(run, ref *record.Run, commits int) *comparison {
 			continue
 		}
 		if subject, ok := e.drops(c); ok {
-			c.exempted = append(c.exempted, Exempted{e, subject, c.Verdict})
+			c.exempted = append(c.exempted, Exempted{Exemption: e, Subject: subject, Verdict: c.Verdict})
 			c.Difference = o.Masks.Compare(c.got, c.want)
 		}
 	}
@@ -171,6 +174,18 @@ type suspect struct {
 	needed *record.Plan
 }
 
+// route returns that of the one request which has left a transaction open or has another result, or "".
+func (s *suspect) route() string {
+	switch d := s.Difference; {
+	case s.Kind == report.OpenTransaction:
+		return s.run.Copies[s.Statement.At.Copy-1].Route
+	case len(d.Results) == 1 && !d.InRows():
+		return s.run.Copies[d.Results[0]-1].Route
+	default:
+		return ""
+	}
+}
+
 // differingTables returns the tables in which the run differs, as a subject.
 func (s *suspect) differingTables() string {
 	return strings.Join(slices.Sorted(slices.Values(Tables(Changes(s.Difference)))), ", ")
@@ -187,7 +202,7 @@ func (o *Oracle) exempt(run *record.Run, v Verdict) (_ Verdict, needed *record.P
 		case s.needed != nil:
 			return Verdict{}, s.needed
 		case ok:
-			return Verdict{Exempted: []Exempted{{e, subject, v}}}, nil
+			return Verdict{Exempted: []Exempted{{Exemption: e, Subject: subject, Verdict: v, Route: s.route()}}}, nil
 		}
 	}
 	return v, nil

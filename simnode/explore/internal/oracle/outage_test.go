@@ -37,6 +37,18 @@ func serveUntilAWriteFails(ctx context.Context, c explore.Copy) error {
 	return server.Serve(listener)
 }
 
+func TestAnOpenReadIsNotListedForTheOtherRouteOfAPair(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	cfg := api(
+		route{pattern: "POST /peek", script: script{"begin", addPoint, "commit", "begin", "select points from users"}},
+		route{pattern: "POST /add", script: script{"begin", "update users set points = points + 2", "commit"}})
+	cfg.Budget.Runs = 120
+	r := explored(t, cfg)
+	require.Positive(t, r.Routes[0].Pairs, "%v", r)
+	require.Equal(t, []string{"POST /peek"}, listed(t, r, "open transaction that has only read").Routes)
+}
+
 func TestAnOutageIsFoundBesideAnOpenRead(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()

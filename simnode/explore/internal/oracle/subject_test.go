@@ -34,6 +34,14 @@ func TestALearnedFailureIsOneLineForAllRoutes(t *testing.T) {
 	require.Contains(t, line.Text, `the response is HTTP 200 {"ok": false}`)
 }
 
+func TestAChangedFlagBesideASuccessIsNoFailure(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	order := script{`say {"ok": true, "status": "paid", "firstOrder": false}`, "try " + addNote + ` returning '{"ok": true, "status": "paid", "firstOrder": true}'`}
+	r := explored(t, api(route{pattern: "POST /order", script: order}, route{pattern: "POST /point", script: script{addPoint}}))
+	require.Contains(t, r.String(), "no verdict")
+}
+
 func TestAResponseThatStillReportsSuccessIsNoFailure(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()

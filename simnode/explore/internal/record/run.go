@@ -51,7 +51,7 @@ type Run struct {
 }
 
 // LearnedFailure is a response with a status below 400. Outline is the same for responses of one form.
-type LearnedFailure struct{ Outline, Response string }
+type LearnedFailure struct{ Route, Outline, Response string }
 
 // RepeatedCall is two calls of a stub with one Idempotency-Key, each as a row of CallTable.
 type RepeatedCall struct{ First, Again Delta }

@@ -103,9 +103,16 @@ func (f Features) Beyond(success Features) Features {
 
 // confirms reports whether a response still says what a success says, so that its new words may only be a remark,
 // as in "already subscribed". It has no other status, location, field or flag. And it keeps a true flag of
-// the success, or all its words.
+// the success, or all its words. Or only a flag differs beside words that stay, as in "paid" and "firstOrder".
 func (f Features) confirms(success Features) bool {
 	gained := f.Beyond(success)
+	isNoFlag := func(one feature) bool { return one.word != "true" && one.word != "false" }
+	keepsWord := success.some(func(one feature) bool {
+		return f[one] && strings.HasPrefix(one.place, ".") && one.word != "" && one.word != "false" && one.word != someNumber
+	})
+	if keepsWord && !gained.some(isNoFlag) && !success.Beyond(f).some(isNoFlag) {
+		return true
+	}
 	if gained.some(func(one feature) bool {
 		isFirstWord := !success.some(func(usual feature) bool { return usual.place == one.place && usual.word != "" })
 		return isFirstWord || one.isMark()
