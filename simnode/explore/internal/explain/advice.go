@@ -276,7 +276,7 @@ const reportedSuccess = "reported success"
 func (a anomaly) withRefusal(cause string) string {
 	struck := a.run.Struck()
 	for i, c := range a.run.Copies {
-		if c.HasStatus4xx() && (struck == nil || struck[0].At.Copy == i+1) {
+		if c.ResultIsRefusal() && (struck == nil || struck[0].At.Copy == i+1) {
 			return strings.ReplaceAll(cause, reportedSuccess, "responded with "+firstLine(c.Result))
 		}
 	}

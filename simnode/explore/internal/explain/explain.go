@@ -74,7 +74,7 @@ func (a anomaly) copies(p printer) (copies []report.Copy) {
 			out.Status = "success"
 			if a.isWorker() {
 				out.Status, out.Retried = "idle", false
-			} else if c.HasStatus4xx() {
+			} else if c.ResultIsRefusal() {
 				out.Status = "refused"
 			}
 		case record.Failed, record.Panicked:

@@ -141,7 +141,7 @@ func lostCommit(st *record.Statement) bool {
 // is redeemed twice.
 func (a anomaly) extraSuccess() bool {
 	for i, c := range a.run.Copies {
-		if a.Reference != nil && c.Status == record.Succeeded && !c.HasStatus4xx() && a.Reference.Copies[i].Status != record.Succeeded {
+		if a.Reference != nil && c.Status == record.Succeeded && !c.ResultIsRefusal() && a.Reference.Copies[i].Status != record.Succeeded {
 			return true
 		}
 	}

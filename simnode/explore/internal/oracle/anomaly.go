@@ -16,7 +16,7 @@ func anomaly(run *record.Run, v Verdict) report.Kind {
 	if struck(func(st *record.Statement) bool { return st.Fault == record.Lag }) {
 		return report.StaleRead
 	}
-	if (v.Difference.InRows() || v.Reference.Copies[0].HasStatus4xx()) && struck(func(st *record.Statement) bool { return isFailedCheck(run, v.Reference, st) }) {
+	if (v.Difference.InRows() || v.Reference.Copies[0].ResultIsRefusal()) && struck(func(st *record.Statement) bool { return isFailedCheck(run, v.Reference, st) }) {
 		return report.FailedCheck
 	}
 	if repeatsCall(run, v) {
@@ -68,7 +68,7 @@ func isFailedCheck(run, ref *record.Run, read *record.Statement) bool {
 		}
 		return n
 	}
-	after, wentOn := false, ref.Copies[read.At.Copy-1].HasStatus4xx() && !run.Copies[read.At.Copy-1].HasStatus4xx()
+	after, wentOn := false, ref.Copies[read.At.Copy-1].ResultIsRefusal() && !run.Copies[read.At.Copy-1].ResultIsRefusal()
 	for st := range run.StatementsOf(read.At.Copy) {
 		if after && st.Shape == read.Shape && slices.Equal(st.Args, read.Args) && !st.Failed() {
 			return false

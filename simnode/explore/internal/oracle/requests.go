@@ -19,7 +19,7 @@ func rewordsRefusal(s *suspect) (subject string, ok bool) {
 	}
 	return s.run.Copies[d.Results[0]-1].Route, !slices.ContainsFunc(d.Results, func(number int) bool {
 		c := s.run.Copies[number-1]
-		return c.Route == "" || !c.HasStatus4xx()
+		return c.Route == "" || !c.ResultIsRefusal()
 	})
 }
 

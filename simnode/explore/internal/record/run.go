@@ -101,9 +101,9 @@ type Copy struct {
 // ErrorInBody follows the status of a response whose body reports an error, as in "HTTP 200 (error)".
 const ErrorInBody = " (error)"
 
-// HasStatus4xx reports whether the result is a response that refuses a request. An error in the body
+// ResultIsRefusal reports whether the result is a response with a status of 4xx. An error in the body
 // counts like that status.
-func (c Copy) HasStatus4xx() bool {
+func (c Copy) ResultIsRefusal() bool {
 	status, isResponse := strings.CutPrefix(c.Result, "HTTP ")
 	return isResponse && (strings.HasPrefix(status, "4") || strings.HasPrefix(strings.TrimLeft(status, "0123456789"), ErrorInBody))
 }
