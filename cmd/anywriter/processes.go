@@ -133,7 +133,7 @@ func (p *processes) runSetup(ctx context.Context, databaseURL, line string) erro
 	command := shellCommand("it", line, p.environment(databaseURL, stubURL))
 	command.Limit = child.Limit{Bytes: setupLimitBytes}
 	if _, err := p.family.Capture(ctx, command); err != nil {
-		return fmt.Errorf("--setup %s failed: %s", secretVariables{}.quote("", line), dsn.HidePassword(databaseURL, err.Error()))
+		return fmt.Errorf("--setup %s failed: %s", secretVariables{byValue: map[string]string{}}.quote("", line), dsn.HidePassword(databaseURL, err.Error()))
 	}
 	return nil
 }

@@ -36,7 +36,6 @@ func (t *trial) programs(pattern *regexp.Regexp) []Program {
 
 // review reports whether a response of a run has turned out to be a failure, so that the run must be repeated.
 func (t *trial) review(e *executor, run *record.Run) (repeat bool, err error) {
-	run.Passwords = t.recording.secrets.passwords
 	run.LearnedFailures = append(t.senders.byCopy[0].takeLearned(), t.senders.byCopy[1].takeLearned()...)
 	for _, st := range run.Struck() { // after a fault, only a status tells a refusal from an error
 		c := &run.Copies[st.At.Copy-1]

@@ -44,7 +44,7 @@ type depth struct {
 }
 
 func (d depth) allowsMore(plans *search.Search) bool {
-	return d.maxPlans == 0 || plans.Coverage().Plans < d.maxPlans
+	return d.maxPlans == 0 || plans.Tried() < d.maxPlans
 }
 
 func newSearcher(b *testbed, spent *budget, o observer, options search.Options) *searcher {

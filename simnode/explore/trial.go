@@ -287,7 +287,7 @@ func (t *trial) bothWrite(s *searcher) (bool, error) {
 // annotate adds to a run what only the trial knows.
 func (t *trial) annotate(run *record.Run) {
 	t.noteRepeated(run)
-	run.Secrets = t.knownSecrets()
+	run.Secrets, run.Passwords = t.knownSecrets(), t.recording.secrets.passwords
 	for i := range run.Copies {
 		run.Copies[i].Route = t.requests[min(i, len(t.requests)-1)].Route
 	}

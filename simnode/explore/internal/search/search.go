@@ -27,8 +27,6 @@ type Options struct {
 type Coverage struct {
 	// Points counts the known single faults, and PointsTried those that have reached their statement.
 	Points, PointsTried int
-	// Plans counts the plans that have run, apart from the clean one.
-	Plans int
 	// Orders counts the different orders that have run without a fault.
 	Orders int
 	// Unreached counts the faults that were given up, because their statement didn't come again.
@@ -48,6 +46,7 @@ type Search struct {
 	queue    queue
 	current  *candidate // the last result of Next
 	coverage Coverage
+	tried    int
 	// shallow is set by SetShallow, and postponed has the candidates that wait for its end.
 	shallow   bool
 	postponed []*candidate
@@ -91,6 +90,9 @@ func (s *Search) push(c *candidate) {
 	}
 	s.queue.push(c)
 }
+
+// Tried counts the plans that have run, apart from the clean one.
+func (s *Search) Tried() int { return s.tried }
 
 // HasNext reports whether Next would return a plan.
 func (s *Search) HasNext() bool { return s.Peek(1) != nil }
@@ -147,7 +149,7 @@ func (s *Search) Saw(run *record.Run) {
 // cover counts the run of a candidate. It reports false if the run has missed the fault that it was made for.
 func (s *Search) cover(c *candidate, run *record.Run) bool {
 	if c.origin != cleanRun {
-		s.coverage.Plans++
+		s.tried++
 	}
 	s.coverage.Parallel = s.coverage.Parallel || run.Parallel && len(c.plan.Faults) == 0
 	switch missed := len(run.Struck()) < len(c.plan.Faults); {
