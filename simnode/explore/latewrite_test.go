@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -148,4 +149,28 @@ func TestHeartbeatAfterAResponseBelongsToNoRequest(t *testing.T) {
 	for _, line := range reads {
 		require.Equal(t, "writes nothing", routeOf(t, r, line).Covered(), r.String())
 	}
+}
+
+// On a busy machine, a new process may take long to open the connection for its work after the response.
+func TestKnownWorkIsAwaitedForLonger(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	var processes atomic.Int32
+	cfg := routedConfig(func(s routedService) {
+		var isSlow atomic.Bool
+		isSlow.Store(processes.Add(1) > 1)
+		s.HandleFunc("POST /orders", func(w http.ResponseWriter, _ *http.Request) {
+			pause := 10 * time.Millisecond
+			if isSlow.Swap(false) {
+				pause = 700 * time.Millisecond
+			}
+			if s.exec(w, "insert into lists default values") > 0 {
+				s.execLater(pause, "insert into items (list) values (1)")
+			}
+		})
+	}, send("POST /orders"))
+	cfg.Budget.Runs = 20
+	r, findings := sweep(t, cfg)
+	require.Equal(t, []string{"lost write: POST /orders"}, findings, r.String())
+	require.NotContains(t, r.String(), "restarted for each run")
 }

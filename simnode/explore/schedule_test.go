@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -136,4 +138,24 @@ func TestRepeatableSweepGivesLessToARequestThatNeedsRestarts(t *testing.T) {
 	require.Contains(t, fmt.Sprint(r.Notes), "restarted for each run")
 	require.Equal(t, report.OutOfBudget, r.End)
 	require.LessOrEqual(t, r.PointsTried, 6)
+}
+
+func TestOneRaceOfTwoShapesIsOneFinding(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	cfg := routedConfig(func(s routedService) {
+		s.HandleFunc("POST /codes", func(w http.ResponseWriter, r *http.Request) {
+			code, condition := r.FormValue("code"), ""
+			if r.FormValue("scoped") != "" {
+				condition = " and length(what) > 0"
+			}
+			if s.exec(w, "select from audit where what = '"+code+"'"+condition) == 0 {
+				s.exec(w, "insert into audit values ('"+code+"')")
+			}
+		})
+	}, send("POST /codes?code=spring", "POST /codes?code=fall&scoped=1"))
+	cfg.Budget.Runs = 90
+	r, findings := sweep(t, cfg)
+	require.Equal(t, 2, r.Routes[0].Explored)
+	require.Equal(t, 1, strings.Count(fmt.Sprint(findings), "duplicate"), r.String())
 }

@@ -113,17 +113,22 @@ type group struct {
 }
 
 // groupsOf returns the groups by their cause's key. An effect with two possible causes goes to the
-// second only if other effects have shown that one to be a cause, and not the first.
+// second only if other effects have shown that one to be a cause, and not the first. Effects with one ID
+// and kind stay together, although an ORM's statements may differ between their requests.
 func groupsOf(effects []Effect) map[string]*group {
 	groups, isCertain := map[string]*group{}, map[string]bool{}
 	for _, e := range effects {
 		isCertain[e.blame.cause.key] = isCertain[e.blame.cause.key] || e.blame.alternative.key == ""
 	}
+	keys := map[string]string{} // by ID and kind
 	for _, e := range effects {
 		c := e.blame.cause
 		if !isCertain[c.key] && isCertain[e.blame.alternative.key] {
 			c = e.blame.alternative
 		}
+		name := e.id() + string(e.Finding.Kind)
+		c.key = cmp.Or(keys[name], c.key)
+		keys[name] = c.key
 		g := cmp.Or(groups[c.key], &group{cause: c})
 		groups[c.key], g.routes = g, union(g.routes, []string{c.route})
 		// Several experiments may show the same, as with two requests of one route.

@@ -58,7 +58,8 @@ func (c *comparison) isCreatedAgain(row record.Row) bool {
 }
 
 // hasProgramDefaults reports whether a row's values may be defaults that only the program has, as with an ORM.
-// The program then reads them, and the schema has no other default for a number, as it has for a granted amount.
+// The program then reads them, and the schema has no other default for a number or a flag, as it has for a
+// granted amount or a ban.
 func (c *comparison) hasProgramDefaults(row record.Row, lookup *record.Statement) bool {
 	isRead := false
 	for i, column := range row.Table.Columns {
@@ -66,7 +67,8 @@ func (c *comparison) hasProgramDefaults(row record.Row, lookup *record.Statement
 		if _, isTime := record.ParseTime(value.Text); value.Null || column.Key || isTime || looksUpBy(lookup, column.Name) {
 			continue
 		}
-		if usual, ok := c.schemaDefault(row.Table.Name, column.Name); ok && record.IsNumber(value) && !isSameValue(value.Text, usual) {
+		usual, hasDefault := c.schemaDefault(row.Table.Name, column.Name)
+		if isFlag := usual == "t" || usual == "f"; hasDefault && (isFlag || record.IsNumber(value)) && !isSameValue(value.Text, usual) {
 			return false
 		}
 		isRead = isRead || slices.ContainsFunc(c.Reference.Statements, func(st record.Statement) bool {

@@ -203,6 +203,11 @@ func allTwins() []twins {
 			harmful:  threeRoutes("lack select * from wallets where owner = 1", "try insert into wallets values (1, 500)", addNote, "say ok"),
 		},
 		{
+			rule: "row of defaults", name: "a ban", kind: report.LostWrite, long: true,
+			harmless: threeRoutes("lack select * from hosts where owner = 1", "try insert into hosts values (1, false)", addNote, "say ok"),
+			harmful:  threeRoutes("lack select * from hosts where owner = 1", "try insert into hosts values (1, true)", addNote, "say ok"),
+		},
+		{
 			rule: "row of defaults", name: "a membership", kind: report.LostWrite,
 			harmless: threeRoutes("try insert into profiles values (1, 'en', 20) on conflict do nothing", "select language from profiles", addNote, "say ok"),
 			harmful:  threeRoutes("lack select * from members where owner = 7 and team = 8", "try insert into members (owner, team) values (7, 8)", addNote, "say ok"),

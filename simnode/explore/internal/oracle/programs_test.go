@@ -29,6 +29,7 @@ create table settings (owner int primary key, theme text not null default 'light
 create table profiles (owner int primary key, language text not null, page_size int not null);
 create table wallets (owner int primary key, credit int not null default 0);
 create table members (id serial primary key, owner int, team int, role text not null default 'member');
+create table hosts (owner int primary key, banned bool not null default false);
 create table jobs (id int primary key, done bool not null default false);
 create table sessions (token text primary key);
 create table notes (text text);

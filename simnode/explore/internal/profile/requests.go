@@ -51,6 +51,9 @@ func (c Candidate) transitionTo(shape uint32) transition {
 const (
 	leftoverWait       = 200 * time.Millisecond
 	failedLeftoverWait = 10 * time.Millisecond
+	// expectedWorkWait applies if work is known to follow the response. A new process on a busy machine
+	// may need a second to open another connection.
+	expectedWorkWait = 1500 * time.Millisecond
 	// maxLeftoverDelay keeps a poller that is taken for leftover work from prolonging each run.
 	maxLeftoverDelay = 750 * time.Millisecond
 )
@@ -117,11 +120,19 @@ func (r *Requests) LeftoverWait(ending Ending, atLeast time.Duration) time.Durat
 		return atLeast + 2*r.leftoverDelay
 	case r.endings[ending]:
 		return 0
+	case ending.Status == record.Succeeded && ending.Fault == record.NoFault && r.expectsLeftover(ending):
+		return expectedWorkWait + 2*r.leftoverDelay
 	case ending.Status == record.Succeeded:
 		return leftoverWait + 2*r.leftoverDelay
 	default:
 		return failedLeftoverWait + 2*r.leftoverDelay
 	}
+}
+
+// expectsLeftover reports whether requests are known to go on after their response, and one with an ending
+// hasn't begun that work.
+func (r *Requests) expectsLeftover(ending Ending) bool {
+	return len(r.leftovers) > 0 && !r.leftovers[ending.Shape]
 }
 
 // SawRecording takes what the only request of a search has done in a recording.
