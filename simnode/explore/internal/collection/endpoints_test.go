@@ -85,7 +85,7 @@ func TestErrorWithStatus200(t *testing.T) {
 			t.Parallel()
 			r, reason := verdictOf(t, serving(handle(findUser, deletePosts), byBody(success, failure)), postRoot)
 			require.Contains(t, reason, failure, "%v", r)
-			require.Contains(t, reason, "fail on it")
+			require.Contains(t, reason, "set ErrorPattern")
 		})
 	}
 	t.Run("the same response", func(t *testing.T) {
