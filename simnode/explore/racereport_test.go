@@ -1,6 +1,7 @@
 package explore_test
 
 import (
+	"net/http"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -36,4 +37,22 @@ func TestARefusalIsNoSuccess(t *testing.T) {
 			require.Equal(t, "The program responded with HTTP 403, but a write of the clean run is missing.", f.Text)
 		}
 	}
+}
+
+// The new row has a user's credit, which equals the ID of the deleted item by chance.
+func TestAnEqualNumberOfAnotherTableMakesNoOrphan(t *testing.T) {
+	t.Parallel()
+	cfg := routedConfig(func(s routedService) {
+		s.HandleFunc("DELETE /item", func(w http.ResponseWriter, _ *http.Request) {
+			if s.exec(w, "select id from items where id = '2'") > 0 && s.exec(w, "select credit from users where credit = '2'") > 0 {
+				s.exec(w, "with gone as (delete from items where id = 2) insert into lists (owner) values ('2')")
+			}
+		})
+	}, func(c *apiClient) {
+		c.err = execSQL(c.ctx, c.URL, "insert into items values (2, 7); insert into users (name, credit) values ('ann', 2)")
+		c.send("DELETE /item", "")
+	})
+	cfg.Budget.Runs = 30
+	r, findings := sweep(t, cfg)
+	require.Equal(t, []string{"duplicate: DELETE /item"}, findings, r.String())
 }

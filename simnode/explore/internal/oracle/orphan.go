@@ -27,10 +27,11 @@ func OrphanOf(run *record.Run, changes []Change) (Orphan, bool) {
 		parent, value := gone.Old.Table, gone.Old.Values[key]
 		for _, c := range changes {
 			number := inserterOf(run, c)
-			if number == 0 || rowsOf(run.Commits, number).Count(parent, gone.Old.Values) < 0 || !hasSeen(run, number, parent.Name, value) {
+			if number == 0 || rowsOf(run.Commits, number).Count(parent, gone.Old.Values) < 0 {
 				continue
 			}
-			if column := referenceIn(*c.New, parent, value); column != "" {
+			inParent, elsewhere := whereSeen(run, number, value, parent.Name, c.New.Table.Name)
+			if column := referenceIn(*c.New, parent, value, elsewhere); inParent && column != "" {
 				return Orphan{c.New.Table.Name, column, parent.Name, parent.Columns[key].Name, number}, true
 			}
 		}
@@ -58,30 +59,30 @@ func inserterOf(run *record.Run, c Change) int {
 	return 0
 }
 
-// hasSeen reports whether a statement of a copy has asked a table for a value, or has returned the value.
-func hasSeen(run *record.Run, number int, table string, value hook.Value) bool {
+// whereSeen reports whether a statement of a copy has asked the parent table for a value or has returned
+// the value, and whether a statement on other tables than those two has.
+func whereSeen(run *record.Run, number int, value hook.Value, parent, child string) (inParent, elsewhere bool) {
 	for st := range run.StatementsOf(number) {
 		has := func(values []hook.Value) bool { return slices.Contains(values, value) }
 		hasValue := has(st.Args) || slices.ContainsFunc(st.Sample.Rows, has) ||
 			slices.ContainsFunc(record.Words(st.SQL), func(word string) bool { return strings.EqualFold(strings.Trim(word, "'"), value.Text) })
-		if hasValue && record.Mentions(st.SQL, table) {
-			return true
-		}
+		inParent = inParent || hasValue && record.Mentions(st.SQL, parent)
+		elsewhere = elsewhere || hasValue && !record.Mentions(st.SQL, parent) && !record.Mentions(st.SQL, child)
 	}
-	return false
+	return inParent, elsewhere
 }
 
 // referenceIn returns the column in which a row has a parent's key, or "". If several have that value, as
 // they may with small numbers, it prefers a column that begins like the parent's name. The row's own key
-// counts only then.
-func referenceIn(row record.Row, parent *hook.Table, key hook.Value) (column string) {
+// counts only then, and so does any column if the value is ambiguous, because another table has it too.
+func referenceIn(row record.Row, parent *hook.Table, key hook.Value, isAmbiguous bool) (column string) {
 	const stemBytes = 3
 	for i, c := range row.Table.Columns {
 		switch name := strings.ToLower(c.Name); {
 		case row.Values[i] != key:
 		case len(name) >= stemBytes && strings.Contains(strings.ToLower(parent.Name), name[:stemBytes]):
 			return c.Name
-		case column == "" && i != onlyKey(row.Table):
+		case column == "" && !isAmbiguous && i != onlyKey(row.Table):
 			column = c.Name
 		}
 	}
