@@ -76,6 +76,9 @@ func (x *Exchange) Describe(ctx context.Context, entry *prepared.Entry) (*prepar
 	// refused a prepared CALL because its result had changed, that couldn't be
 	// distinguished from a CALL that had already committed something.
 	named := x.Info.DML && x.Mode == pgx.QueryExecModeCacheStatement && x.Conn.Stmts.Capacity() > 0
+	// A new connection asks for its process ID before it names a statement. That query's Sync would let
+	// a pooler change the session in which RepeatSetup has made the settings.
+	named = named && (x.Setup == nil || !x.Conn.BehindPooler())
 	entry, err := x.Conn.describe(ctx, x.SQL, x.Tx.Begin, named)
 	if err == nil || !x.Conn.PG.IsClosed() && x.Conn.PG.TxStatus() != 'I' {
 		x.Tx.Begin = "" // BEGIN has run, even if the statement failed
