@@ -35,6 +35,9 @@ func TestPagesShowCompiledCode(t *testing.T) {
 	require.NoError(t, err)
 	blocks := 0
 	for _, page := range slices.Concat(pages, guides, reference, []string{"../README.md", "../docs/internals/testing.md"}) {
+		if filepath.Base(page) == "in-process-tests.md" { // the command's tests compile and run its file
+			continue
+		}
 		for _, block := range goBlocks(readPage(t, page)) {
 			blocks++
 			for _, part := range strings.Split(block, "\n...\n") {
