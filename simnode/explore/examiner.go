@@ -172,12 +172,6 @@ func (x *examiner) confirm(s suspect) (_ suspect, err error) {
 			return s, err
 		}
 		fresh = clean.String()
-		if plan, ok := x.oracle.Unrepeated(s.run); ok {
-			if s, err = x.judgeAfter(plan, s); err != nil || s.Kind == "" {
-				return s, err
-			}
-			fresh = plan.String()
-		}
 	}
 	if !isSelfEvident(s.Kind) && !isRepeat { // after the others the service is restarted anyway
 		if err := x.refreshService(); err != nil {
@@ -188,6 +182,11 @@ func (x *examiner) confirm(s suspect) (_ suspect, err error) {
 		isFresh := round == 1 && s.Reference != nil && s.Reference.Plan.String() == fresh
 		if s.Reference != nil && !isFresh && (!x.Worker || round <= workerReferences) {
 			if s, err = x.judgeAfter(s.Reference.Plan, s); err != nil || s.Kind == "" {
+				return s, err
+			}
+		}
+		if plan, ok := x.oracle.SerialWithSameWrites(s.run); ok && s.Reference != nil && plan.String() != s.Reference.Plan.String() {
+			if s, err = x.judgeAfter(plan, s); err != nil || s.Kind == "" {
 				return s, err
 			}
 		}

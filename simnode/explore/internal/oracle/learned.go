@@ -13,10 +13,10 @@ func (o *Oracle) Reference(plan record.Plan) *record.Run { return o.references[p
 // in no fixed order.
 func (o *Oracle) Unordered() bool { return o.unordered }
 
-// Unrepeated returns the plan of a reference that a run may end like once the masks have learned from
-// it: the likeliest one with the run's writes, if it was made only once. A request that the clean run
-// refuses may store a random code in another order.
-func (o *Oracle) Unrepeated(run *record.Run) (_ record.Plan, ok bool) {
+// SerialWithSameWrites returns the plan of a reference that a run may end like once the masks have learned
+// from it: the likeliest one with the run's writes. A request that the clean run refuses may store a random
+// code in another order.
+func (o *Oracle) SerialWithSameWrites(run *record.Run) (_ record.Plan, ok bool) {
 	for plan := range serialPlans(run) {
 		ref := o.references[plan.String()]
 		if ref == nil {
@@ -27,7 +27,7 @@ func (o *Oracle) Unrepeated(run *record.Run) (_ record.Plan, ok bool) {
 			sameWrites = sameWrites && maps.Equal(writeTags(run, i+1), writeTags(ref, i+1))
 		}
 		if sameWrites {
-			return plan, !o.repeated[plan.String()]
+			return plan, true
 		}
 	}
 	return record.Plan{}, false

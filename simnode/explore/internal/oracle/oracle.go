@@ -31,8 +31,6 @@ type Oracle struct {
 	// isReported is set during JudgeExcept.
 	isReported func(Verdict) bool
 	references map[string]*record.Run // the latest of each plan
-	// repeated has the plans whose references the masks have learned from.
-	repeated map[string]bool
 	// unordered is set if a copy's commits don't always come in one order, as from goroutines or a map.
 	// Then a copy that fails may leave any of them.
 	unordered bool
@@ -65,7 +63,7 @@ type Verdict struct {
 // both, and d is what differs all the same.
 func (o *Oracle) Refer(run *record.Run) (before *record.Run, d mask.Difference) {
 	if o.references == nil {
-		o.references, o.repeated, o.errorResponses = map[string]*record.Run{}, map[string]bool{}, map[string]bool{}
+		o.references, o.errorResponses = map[string]*record.Run{}, map[string]bool{}
 	}
 	key := run.Plan.String()
 	before = o.references[key]
@@ -74,7 +72,6 @@ func (o *Oracle) Refer(run *record.Run) (before *record.Run, d mask.Difference) 
 		return nil, d
 	}
 	o.Masks.Learn(before, run)
-	o.repeated[key] = true
 	// A service may refresh a time of last use only once a minute.
 	repeats := func(a, b mask.Outcome) mask.Difference {
 		return o.Masks.Repeats(withoutRefreshes(a, o.refreshesOf(run, a.Rows)), withoutRefreshes(b, o.refreshesOf(before, b.Rows)))
@@ -88,7 +85,6 @@ func (o *Oracle) Refer(run *record.Run) (before *record.Run, d mask.Difference) 
 // Forget drops all references.
 func (o *Oracle) Forget() {
 	clear(o.references)
-	clear(o.repeated)
 }
 
 // Judge returns the verdict on a run, or the plan of a reference that it needs for that.
