@@ -15,7 +15,7 @@ import (
 )
 
 // TestAbsentIsNamed compares calls with a real PostgreSQL: what it carries out is
-// carried out here too, or is 0A000; what it refuses is refused with its code.
+// carried out here too; what it refuses is refused with its code.
 func TestAbsentIsNamed(t *testing.T) {
 	longtest.Skip(t)
 	server := pgtest.Referee(t)
@@ -23,7 +23,6 @@ func TestAbsentIsNamed(t *testing.T) {
 	require.NoError(t, err)
 	defer real.Close(context.Background())
 	_, ours, _, _ := simbed.Trio(t, simnode.Config{InMemory: true})
-	absent := 0
 	for _, call := range []string{
 		"* from generate_series(now(), now(), '1 day')",
 		"* from generate_series(now(), now(), 1)",
@@ -49,11 +48,6 @@ func TestAbsentIsNamed(t *testing.T) {
 		_, refusal := real.Exec(t.Context(), "select "+call)
 		_, err := ours.Exec(t.Context(), "select "+call)
 		want, got := simbed.CodeOf(refusal), simbed.CodeOf(err)
-		if want == "" && got == "0A000" {
-			absent++
-			continue
-		}
 		assert.Equal(t, want, got, "%s: PostgreSQL says %v, the simulator %v", call, refusal, err)
 	}
-	t.Logf("%d of them are absent", absent)
 }

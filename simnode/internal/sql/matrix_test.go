@@ -159,21 +159,39 @@ func reading(steps []pgdiff.Step) (queries []pgdiff.Step) {
 	return queries
 }
 
-// judge reports the differences other than 0A000 and those of known.txt. It adds each use that
+// unsupported reports whether unsupported.txt, which has these entries, lists a step of the subject.
+func (s subject) unsupported(entries []string, step pgdiff.Step) bool {
+	return slices.ContainsFunc(entries, func(entry string) bool {
+		lines := strings.Split(entry, "\n")
+		use, statement, types := lines[0], lines[1], strings.Split(lines[2], " | ")
+		return use == step.Session && slices.Contains(types, s[0]) && s.steps(use, statement)[0].SQL == step.SQL
+	})
+}
+
+// judge reports the differences that known.txt and unsupported.txt don't list. It adds each use that
 // differs to void: as true if the rest of the use is void, since the statement has written.
 func judge(t *testing.T, s subject, steps []pgdiff.Step, want, got []pgdiff.Outcome, void map[string]bool) map[string]bool {
 	known := strings.Split(matrixFile(t, "known.txt"), "\n")
+	entries := strings.Split(matrixFile(t, "unsupported.txt"), "\n\n")[1:]
 	for i, step := range steps {
-		found := pgdiff.Compare(steps[i:i+1], want[i:], got[i:], pgdiff.Options{})
-		if void[step.Session] || len(found) == 0 {
+		if void[step.Session] {
+			continue
+		}
+		found, unsupported := pgdiff.Compare(steps[i:i+1], want[i:], got[i:], pgdiff.Options{}), s.unsupported(entries, step)
+		if len(found) == 0 {
+			assert.False(t, unsupported, "%s | %s is in unsupported.txt, and no longer differs", s[0], step.SQL)
 			continue
 		}
 		void[step.Session] = !strings.HasPrefix(step.SQL, "select") && !strings.HasPrefix(step.SQL, "create index")
 		w, g := want[i].Results[len(want[i].Results)-1], got[i].Results[len(got[i].Results)-1]
 		report := t.Errorf
 		// PostgreSQL finds no operators for a domain over an enum; see differences.sql.
-		if g.SQLState == "0A000" || slices.Contains(known, step.Session+" | "+s[0]) ||
-			s[0] == "d_enum" && (w.SQLState == "42883" || w.SQLState == "42804") {
+		listed := slices.Contains(known, step.Session+" | "+s[0]) ||
+			s[0] == "d_enum" && (w.SQLState == "42883" || w.SQLState == "42804")
+		if g.SQLState == "0A000" {
+			listed = unsupported
+		}
+		if listed {
 			report = t.Logf
 		}
 		if w.SQLState != g.SQLState {

@@ -161,9 +161,6 @@ func TestRandomOnPostgreSQL(t *testing.T) {
 		}
 		var ours, theirs strings.Builder
 		res, err := c.try(t, sql)
-		if code(err) == "0A000" {
-			continue
-		}
 		succeeded += len(res.rows)
 		outline(&ours, res, err)
 		res, err = onPostgreSQL(t.Context(), conn, sql, nil)
