@@ -90,7 +90,7 @@ func (t *transaction) Commit(ctx context.Context, c session.Commit) error {
 		return err
 	}
 	// An autocommit statement has had no time in which its client could see the schema change.
-	if c.Txn.TablesOutdated() || c.Explicit && c.Txn.SchemaOutdated() {
+	if c.Txn.TablesOutdated() || c.Explicit && c.Txn.Visibility.SchemaOutdated() {
 		return dialect.SchemaConflict.Err()
 	}
 	if t.content == changesSchema && c.Txn.ExcludesWriters() && c.Node.Applied() > c.Txn.Snapshot() {

@@ -192,7 +192,7 @@ func TestStarvedStatementGetsThrough(t *testing.T) {
 	}
 }
 
-// A statement that insists waits only so long for a writer that PostgreSQL wouldn't wait for.
+// A statement that escalates waits only so long for a writer that PostgreSQL wouldn't wait for.
 func TestStarvedStatementPassesAnIdleWriter(t *testing.T) {
 	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		loser, other := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)

@@ -11,9 +11,9 @@ import (
 // the shape of its text.
 
 const (
-	// losses is after how many conflicts in a row a statement insists.
+	// losses is after how many conflicts in a row a statement escalates its locks.
 	losses = 5
-	// ManyRows make a statement insist after the first: it loses to any steady writer, and each
+	// ManyRows make a statement escalate after the first: it loses to any steady writer, and each
 	// attempt is expensive.
 	ManyRows = 100
 	// remembered is how long a loss counts: longer than the pauses of any retry loop.
@@ -24,7 +24,7 @@ const (
 
 // losers has the statements whose last transaction ended in a conflict.
 type losers struct {
-	known, insisting atomic.Int32 // as a rule 0, and statements then leave the mutex alone
+	known, escalating atomic.Int32 // as a rule 0, and statements then leave the mutex alone
 
 	mu      sync.Mutex
 	byShape map[uint64]loser
@@ -51,10 +51,10 @@ func shape(sql string) uint64 {
 // set stores a loser, or with the zero value forgets one; mu is held.
 func (l *losers) set(key uint64, now loser) {
 	if l.byShape[key].losses >= losses {
-		l.insisting.Add(-1)
+		l.escalating.Add(-1)
 	}
 	if now.losses >= losses {
-		l.insisting.Add(1)
+		l.escalating.Add(1)
 	}
 	if l.byShape[key] = now; now.losses == 0 {
 		delete(l.byShape, key)
@@ -110,11 +110,11 @@ func (m *Manager) Win(sql string, rows int) {
 	}
 }
 
-// Insists gives how long a statement waits to have its tables for itself, 0 if it doesn't. The time
+// EscalationTimeout gives how long a statement waits to have its tables for itself, 0 if it doesn't. The time
 // begins at a second and doubles with each further loss, so that it outlasts long writers too.
-func (m *Manager) Insists(sql string) time.Duration {
+func (m *Manager) EscalationTimeout(sql string) time.Duration {
 	l := &m.cluster.losers
-	if l.insisting.Load() == 0 {
+	if l.escalating.Load() == 0 {
 		return 0
 	}
 	key := shape(sql)

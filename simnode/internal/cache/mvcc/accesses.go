@@ -2,8 +2,6 @@ package mvcc
 
 import (
 	"iter"
-	"maps"
-	"slices"
 
 	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
@@ -16,23 +14,6 @@ import (
 
 // The key of an access is that of a row or of a unique key: the storage, the index and the
 // beginning of a tuple. No tuple is the beginning of another.
-
-// SetLog makes the transaction note its accesses, whenever the log is on.
-func (t *Txn) SetLog(l *access.Log) { t.log = l }
-
-// noteRead notes a read of the tuples that begin with prefix. position is that of a secondary
-// index, or rowKeys.
-func (t *Txn) noteRead(table *catalog.Table, position int, prefix string) {
-	if !t.log.On() || !lasts(table) {
-		return
-	}
-	key := string(index.Key(table.Place(), indexAt(table, position), []byte(prefix)))
-	if t.serializable() {
-		t.log.Watch(key)
-	} else {
-		t.log.Note(key, hook.Read)
-	}
-}
 
 // lasts reports whether a table is a user's, and isn't temporary.
 func lasts(table *catalog.Table) bool {
@@ -53,44 +34,29 @@ func indexAt(table *catalog.Table, position int) uint32 {
 // noteLock notes a request for the lock of a row or a unique key, whatever becomes of it.
 func (t *Txn) noteLock(key txlog.Key, mode lock.Mode) {
 	place, _, _, _ := index.Split(key)
-	for _, u := range t.tables {
+	for _, u := range t.Locks.tables {
 		if rel, ok := t.RelationByOID(u.oid); ok && rel.Table != nil && rel.Table.Place() == place && !lasts(rel.Table) {
 			return
 		}
 	}
 	if mode.Excludes(mode) {
-		t.log.Hold(string(key), hook.Lock)
+		t.reads.log.Hold(string(key), hook.Lock)
 	} else {
-		t.log.Hold(string(key), hook.Share)
-	}
-}
-
-// noteTableLock notes a request for a lock that may keep any statement on a table waiting.
-func (t *Txn) noteTableLock(table *catalog.Table) {
-	if lasts(table) {
-		t.log.Hold(access.Everything, hook.Write)
+		t.reads.log.Hold(string(key), hook.Share)
 	}
 }
 
 // noteDescriptor notes that a descriptor is written, or with nil deleted.
 func (t *Txn) noteDescriptor(key txlog.Key, rel *catalog.Relation) {
-	if t.log.On() && t.changesSchema(key, rel) {
-		t.log.Hold(access.Everything, hook.Write)
+	if t.reads.log.On() && t.relations.changesSchema(key, rel) {
+		t.reads.log.Hold(access.Everything, hook.Write)
 	}
-}
-
-// changesSchema reports whether writing a descriptor, or deleting it with nil, concerns other sessions.
-func (t *Txn) changesSchema(key txlog.Key, rel *catalog.Relation) bool {
-	if rel == nil {
-		rel = t.committedByKey(key)
-	}
-	return rel != nil && !catalog.IsTemporary(rel.Schema) && (rel.Kind != catalog.KindSchema || !catalog.IsTemporary(rel.Name))
 }
 
 // ChangesSchema reports whether the transaction has written a descriptor that isn't temporary.
 func (t *Txn) ChangesSchema() bool {
-	for _, d := range t.ownDescriptors() {
-		if t.changesSchema(d.key, d.latest) {
+	for _, d := range t.writes.descriptors() {
+		if t.relations.changesSchema(d.key, d.latest) {
 			return true
 		}
 	}
@@ -107,7 +73,7 @@ type RowChange struct {
 // Changes yields what the commit will do to the tables that aren't temporary, by the rows' keys.
 func (t *Txn) Changes() iter.Seq[RowChange] {
 	return func(yield func(RowChange) bool) {
-		for w := range t.written() {
+		for w := range t.writes.written() {
 			c := RowChange{Table: w.table, New: w.row.latest().row}
 			if w.old != nil {
 				c.Old = w.old.row(w.table)
@@ -124,14 +90,14 @@ func (t *Txn) Changes() iter.Seq[RowChange] {
 func (t *Txn) Published() []hook.Access {
 	var l access.Log
 	l.Switch(true)
-	for w := range t.written() {
+	for w := range t.writes.written() {
 		l.Note(string(w.row.key), hook.Write)
 		w.noteTuples(&l, w.row.latest().tuples)
 		if w.old != nil {
 			w.noteTuples(&l, w.old.tuples)
 		}
 	}
-	for _, n := range t.notices {
+	for _, n := range t.notifications.list {
 		l.Note(access.Channel(n.Database, n.Channel), hook.Write)
 	}
 	return l.Take()
@@ -152,30 +118,4 @@ func (w writtenRow) noteTuples(l *access.Log, tuples []string) {
 			l.Note(string(index.Key(w.table.Place(), ix.OID, []byte(tuple))+w.row.key), hook.Write)
 		}
 	}
-}
-
-// written yields the rows that the commit will change. If another transaction commits one of
-// them after the call, this one can't commit.
-func (t *Txn) written() iter.Seq[writtenRow] {
-	return func(yield func(writtenRow) bool) {
-		at := t.store.Applied()
-		for _, place := range slices.Sorted(maps.Keys(t.writes)) {
-			if own := t.own(place); lasts(own.table) && !t.yieldRows(own, at, yield) {
-				return
-			}
-		}
-	}
-}
-
-func (t *Txn) yieldRows(own *ownTable, at txlog.LSN, yield func(writtenRow) bool) bool {
-	for _, r := range own.rows.Values() {
-		w := writtenRow{table: own.table, row: r}
-		if entry := t.find(own.table, r.key); entry != nil {
-			w.old = entry.at(at)
-		}
-		if (w.old != nil || r.latest().row != nil) && !yield(w) {
-			return false
-		}
-	}
-	return true
 }

@@ -63,7 +63,7 @@ type buffer struct {
 type buffered struct {
 	chunk, offset int32
 	command       int32
-	put           int32     // position in Txn.puts
+	put           int32     // position in writeSet.puts
 	base          txlog.LSN // as in ownRow
 }
 
@@ -164,43 +164,4 @@ func (b *buffer) order(w *watch) []rank {
 		return cmp.Compare(b.write(x.row).Key, b.write(y.row).Key)
 	})
 	return ranks
-}
-
-// unbuffer puts a table's buffered rows into the trees, or as many as w allows.
-func (t *Txn) unbuffer(w *watch, own *ownTable) {
-	for own.buffer.len() > 0 {
-		if w.over() {
-			return
-		}
-		t.moveRows(own, 1)
-	}
-	own.buffer, own.unread = nil, 0
-}
-
-// Unbuffer comes before a read of a table. It puts what earlier statements have loaded into the
-// trees, as the read would, but stops with the cause of ctx. The last few rows are left to the read.
-func (t *Txn) Unbuffer(ctx context.Context, table *catalog.Table) error {
-	own := t.writes[table.Place()]
-	for own != nil && own.buffer.len() > t.store.many && own.buffer.at(0).command < t.command {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		t.moveRows(own, t.store.many)
-	}
-	return nil
-}
-
-// moveRows puts the oldest n buffered rows into the trees.
-func (t *Txn) moveRows(own *ownTable, n int) {
-	b := own.buffer
-	for range n {
-		w, at := b.write(0), b.at(0)
-		b.moved, b.hashed = b.moved+1, max(b.hashed-1, 0)
-		state := ownState{command: at.command}
-		if w.Row != nil {
-			state.row = decodeRow(own.table, w.Row)
-			state.tuples, _ = tuplesOf(own.table, state.row) // see buffers
-		}
-		t.puts.At(int(at.put)).row = own.push(nil, w.Key, at.base, state)
-	}
 }

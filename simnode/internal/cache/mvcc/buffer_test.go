@@ -53,7 +53,7 @@ func TestLargeLikeSmall(outer *testing.T) {
 				return nil
 			})
 			both(func(_ *fixture, tx *Txn) any { return []any{inParts(tx), tx.HasWrites()} })
-			if own := txs[1].writes[fixtures[1].table.Place()]; own != nil {
+			if own := txs[1].writes.tables[fixtures[1].table.Place()]; own != nil {
 				buffered += own.buffer.len()
 			}
 		}

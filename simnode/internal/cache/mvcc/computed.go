@@ -75,7 +75,7 @@ func (s *Store) compiled(t *catalog.Table, r *Txn) (catalog.Computed, error) {
 
 // readerOf gives the descriptors that a storage's database has at lsn.
 func (s *Store) readerOf(td *tableData, lsn txlog.LSN) *Txn {
-	return &Txn{store: s, database: td.database, snapshot: lsn}
+	return newTxn(Visibility{store: s, database: td.database, snapshot: lsn})
 }
 
 // ready is compute for a storage whose descriptor is in the log; it can't fail.

@@ -1,9 +1,7 @@
 package mvcc
 
 import (
-	"cmp"
 	"context"
-	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
@@ -19,20 +17,20 @@ import (
 var _ catalog.Reader = (*Txn)(nil)
 
 // SetDatabase says which database the transaction works in. Call it before the first read.
-func (t *Txn) SetDatabase(oid uint32) { t.database = oid }
+func (t *Txn) SetDatabase(oid uint32) { t.Visibility.database = oid }
 
 // Visit runs f with the transaction in another database. It takes no locks of tables there, so f
 // may only read, and change descriptors.
 func (t *Txn) Visit(database uint32, f func() error) error {
-	own, visiting := t.database, t.visiting
-	t.database, t.visiting, t.listed = database, visiting || database != own, nil
-	defer func() { t.database, t.visiting, t.listed = own, visiting, nil }()
+	own, visiting := t.Visibility.database, t.Visibility.visiting
+	t.Visibility.database, t.Visibility.visiting, t.relations.listed = database, visiting || database != own, nil
+	defer func() { t.Visibility.database, t.Visibility.visiting, t.relations.listed = own, visiting, nil }()
 	return f()
 }
 
 // Database implements catalog.Reader.
 func (t *Txn) Database() *catalog.Entry {
-	if rel, ok := t.relationByKey(relationKey(catalog.Shared, t.database)); ok {
+	if rel, ok := t.relations.byKey(relationKey(catalog.Shared, t.Visibility.database)); ok {
 		return rel.Entry
 	}
 	return nil
@@ -41,138 +39,41 @@ func (t *Txn) Database() *catalog.Entry {
 // checkDatabase is an error unless the snapshot has the transaction's database.
 func (t *Txn) checkDatabase() error {
 	if t.Database() == nil {
-		return sqlerr.Fatal("3D000", "database with OID %d does not exist", t.database)
+		return sqlerr.Fatal("3D000", "database with OID %d does not exist", t.Visibility.database)
 	}
 	return nil
-}
-
-// homeOf gives the database in which the transaction looks for a name.
-func (t *Txn) homeOf(space, name string) uint32 {
-	if catalog.IsShared(space, name) {
-		return catalog.Shared
-	}
-	return t.database
-}
-
-func relationKey(database, oid uint32) txlog.Key {
-	key := index.AppendHeader(make([]byte, 0, 32), catalog.RelationsOID, catalog.RelationsPKeyOID)
-	return txlog.Key(index.AppendDatum(index.AppendDatum(key, types.OidOID, database), types.OidOID, oid))
-}
-
-// keyOf gives the key of a descriptor that may be a shared one.
-func (t *Txn) keyOf(oid uint32) txlog.Key {
-	shared := relationKey(catalog.Shared, oid)
-	if _, ok := t.relationByKey(shared); ok {
-		return shared
-	}
-	return relationKey(t.database, oid)
-}
-
-// stateOf gives a descriptor as the transaction stores it. It is decoded from its row, so that
-// what this transaction sees is what every node will.
-func (t *Txn) stateOf(rel *catalog.Relation) (state ownState, err error) {
-	placed := *rel
-	placed.Database = t.homeOf(rel.Key())
-	if state.row, err = catalog.EncodeRelation(&placed); err == nil {
-		state.rel, err = catalog.DecodeRelation(state.row)
-	}
-	return state, err
 }
 
 // CommittedRelation finds a descriptor of the database in the snapshot, without the transaction's
 // own DDL. It returns nil if there is none.
 func (t *Txn) CommittedRelation(oid uint32) *catalog.Relation {
-	return t.committedByKey(relationKey(t.database, oid))
-}
-
-func (t *Txn) committedByKey(key txlog.Key) *catalog.Relation {
-	if entry := t.store.table(catalog.RelationsOID).find(key); entry != nil {
-		if v := entry.at(t.snapshot); v != nil {
-			return v.rel
-		}
-	}
-	return nil
+	return t.relations.committedByKey(relationKey(t.Visibility.database, oid))
 }
 
 // RelationByOID finds a descriptor as the transaction sees it: its own DDL, even of
 // the running command, else its snapshot. It doesn't find the first three databases, whose
 // small OIDs would pass for those of other objects.
 func (t *Txn) RelationByOID(oid uint32) (*catalog.Relation, bool) {
-	rel, ok := t.relationIn(t.database, oid)
+	rel, ok := t.relations.byOID(t.Visibility.database, oid)
 	if ok || oid < catalog.FirstUserOID {
 		return rel, ok
 	}
-	return t.relationByKey(relationKey(catalog.Shared, oid))
-}
-
-func (t *Txn) relationIn(database, oid uint32) (*catalog.Relation, bool) {
-	entry := t.store.descriptor(database, oid)
-	if entry == nil {
-		return t.relationByKey(relationKey(database, oid))
-	}
-	if own := t.writes[catalog.RelationsOID]; own != nil {
-		if r, ok := own.rows.Get(entry.key); ok {
-			return r.latest().rel, r.latest().rel != nil
-		}
-	}
-	if v := entry.at(t.snapshot); v != nil {
-		return v.rel, true
-	}
-	return nil, false
-}
-
-func (t *Txn) relationByKey(key txlog.Key) (*catalog.Relation, bool) {
-	if r := t.ownRowOf(catalog.RelationsOID, key); r != nil {
-		return r.latest().rel, r.latest().rel != nil
-	}
-	rel := t.committedByKey(key)
-	return rel, rel != nil
+	return t.relations.byKey(relationKey(catalog.Shared, oid))
 }
 
 // RelationByName finds a descriptor by its name in a space (catalog.Space), as
 // RelationByOID does.
 func (t *Txn) RelationByName(schema, name string) (*catalog.Relation, bool) {
-	tuple := index.AppendDatum(make([]byte, 0, 64), types.OidOID, t.homeOf(schema, name))
-	tuple = index.AppendDatum(tuple, types.Text, schema)
-	tuple = index.AppendDatum(tuple, types.Text, name)
-	prefix := index.Prefix(tuple)
-	bounds := span[string]{from: string(prefix.From), to: string(prefix.To)}
-	own := ownEntryCursor(t.own(catalog.RelationsOID), 0, bounds)
-	for o := own.next(); o != nil; o = own.next() {
-		if rel := o.value.row.latest().rel; rel.Is(schema, name) {
-			return rel, true
-		}
-	}
-	committed := entryCursor(t.store.table(catalog.RelationsOID), 0, bounds)
-	for c := committed.next(); c != nil; c = committed.next() {
-		entry := c.value.row
-		if t.ownRowOf(catalog.RelationsOID, entry.key) != nil {
-			continue
-		}
-		if v := entry.at(t.snapshot); v != nil && v.rel.Is(schema, name) {
-			return v.rel, true
-		}
-	}
-	return nil, false
+	return t.relations.byName(schema, name)
 }
 
 // Relations gives every descriptor that the transaction sees, by OID.
-func (t *Txn) Relations() []*catalog.Relation {
-	// pg_dump asks once for each object.
-	own := t.ownDescriptors()
-	if t.listed != nil && t.listedAt == t.snapshot && slices.Equal(t.listedWith, own) {
-		return slices.Clone(t.listed)
-	}
-	list := append(t.relationsIn(catalog.Shared), t.relationsIn(t.database)...)
-	slices.SortFunc(list, func(a, b *catalog.Relation) int { return cmp.Compare(a.OID, b.OID) })
-	t.listed, t.listedAt, t.listedWith = slices.Clone(list), t.snapshot, own
-	return list
-}
+func (t *Txn) Relations() []*catalog.Relation { return t.relations.list(t.relationsIn) }
 
 func (t *Txn) relationsIn(database uint32) (list []*catalog.Relation) {
 	system := catalog.Relations()
 	for key := range t.ScanIndex(system, system.Primary(), index.Prefix(index.AppendDatum(nil, types.OidOID, database))) {
-		if rel, ok := t.relationByKey(key); ok {
+		if rel, ok := t.relations.byKey(key); ok {
 			list = append(list, rel)
 		}
 	}
@@ -206,17 +107,17 @@ func (t *Txn) copyRelation(ctx context.Context, rel *catalog.Relation, place fun
 	if err := t.holdOwner(ctx, rel); err != nil {
 		return err
 	}
-	state, err := t.stateOf(rel)
+	state, err := t.relations.stateOf(rel)
 	if err == nil {
 		err = place(state.rel)
 	}
 	if err == nil {
-		state, err = t.stateOf(state.rel)
+		state, err = t.relations.stateOf(state.rel)
 	}
 	if err != nil {
 		return err
 	}
-	return t.putNew(ctx, catalog.Relations(), relationKey(t.database, rel.OID), state)
+	return t.putNew(ctx, catalog.Relations(), relationKey(t.Visibility.database, rel.OID), state)
 }
 
 // copyRows keeps the rows' keys but for the storage, and so their order.
@@ -235,7 +136,7 @@ func (t *Txn) putNew(ctx context.Context, table *catalog.Table, key txlog.Key, s
 	if err := t.mayWrite(ctx, table); err != nil {
 		return err
 	}
-	return t.put(table, key, t.snapshot, state)
+	return t.put(table, key, t.Visibility.snapshot, state)
 }
 
 // DropDatabase removes a database with all its descriptors, and so conflicts with every transaction

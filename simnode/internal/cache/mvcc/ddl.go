@@ -22,7 +22,7 @@ func (t *Txn) createRelation(ctx context.Context, rel *catalog.Relation, duplica
 	if err := t.checkDatabase(); err != nil {
 		return err
 	}
-	state, err := t.stateOf(rel)
+	state, err := t.relations.stateOf(rel)
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (t *Txn) holdSchema(ctx context.Context, name string) error {
 	if !ok {
 		return catalog.UndefinedSchema(name)
 	}
-	got, err := t.LockRow(ctx, catalog.Relations(), relationKey(t.database, rel.OID), LockOptions{Mode: ForShare})
+	got, err := t.LockRow(ctx, catalog.Relations(), relationKey(t.Visibility.database, rel.OID), LockOptions{Mode: ForShare})
 	if err != nil {
 		return err
 	}
@@ -82,8 +82,8 @@ func (t *Txn) LockSchema(ctx context.Context, s *catalog.Schema) error {
 	if err := t.writable(); err != nil {
 		return err
 	}
-	key := relationKey(t.database, s.OID)
-	shared, _ := t.touched.Get(key)
+	key := relationKey(t.Visibility.database, s.OID)
+	shared, _ := t.writes.touched.Get(key)
 	got, err := t.LockRow(ctx, catalog.Relations(), key, LockOptions{Mode: ForUpdate})
 	if err != nil {
 		return err
@@ -91,10 +91,10 @@ func (t *Txn) LockSchema(ctx context.Context, s *catalog.Schema) error {
 	if got.State == Gone {
 		return catalog.UndefinedSchema(s.Name)
 	}
-	if t.iso == ReadCommitted {
-		t.SetSnapshot(t.appliedNow())
+	if t.Visibility.iso == ReadCommitted {
+		t.Visibility.advance()
 	}
-	t.rebase(key, key, shared)
+	t.writes.rebase(key, key, shared)
 	return nil
 }
 
@@ -153,12 +153,12 @@ func duplicateOf(rel *catalog.Relation) error {
 
 // ReplaceRelation stores a changed descriptor, perhaps under another name.
 func (t *Txn) ReplaceRelation(ctx context.Context, rel *catalog.Relation) error {
-	state, err := t.stateOf(rel)
+	state, err := t.relations.stateOf(rel)
 	if err != nil {
 		return err
 	}
-	key := t.keyOf(rel.OID)
-	before, _ := t.relationByKey(key)
+	key := t.relations.keyOf(rel.OID)
+	before, _ := t.relations.byKey(key)
 	least := lock.Unknown
 	if before != nil && before.HasRows() && rel.HasRows() && before.Table.Place() != rel.Table.Place() {
 		least = lock.TableExclusive // the keys of its rows change, and with them their locks
@@ -285,5 +285,5 @@ func (t *Txn) dropOne(ctx context.Context, oid uint32) error {
 	if err := t.lockRelation(ctx, oid, lock.AccessExclusive); err != nil {
 		return err
 	}
-	return t.Delete(ctx, catalog.Relations(), t.keyOf(oid))
+	return t.Delete(ctx, catalog.Relations(), t.relations.keyOf(oid))
 }

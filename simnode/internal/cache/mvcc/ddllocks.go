@@ -36,23 +36,15 @@ func (c *change) outdatedBy(lsn txlog.LSN) error {
 // have committed since, it is rolled back and run again at a new snapshot, and keeps its locks. A
 // REPEATABLE READ transaction that has run a statement keeps its snapshot, and gets 40001 instead.
 func (t *Txn) Change(mode lock.Mode, run func() error) error {
-	defer func(outer *change) { t.change = outer }(t.change)
-	for movable := (t.iso == ReadCommitted || !t.Started()) && t.upTo == 0; ; t.SetSnapshot(t.appliedNow()) {
+	defer func(outer *change) { t.Locks.change = outer }(t.Locks.change)
+	for movable := (t.Visibility.iso == ReadCommitted || !t.Visibility.started()) && t.Visibility.limit == 0; ; t.Visibility.advance() {
 		mark := t.Savepoint()
-		t.change = &change{snapshot: t.snapshot, mode: mode, movable: movable}
-		if err := run(); !t.change.outdated {
+		t.Locks.change = &change{snapshot: t.Visibility.snapshot, mode: mode, movable: movable}
+		if err := run(); !t.Locks.change.outdated {
 			return err
 		}
 		t.RollbackTo(mark)
 	}
-}
-
-// ChangeIn sets the mode in which the running Change locks one table.
-func (t *Txn) ChangeIn(table *catalog.Table, mode lock.Mode) {
-	if t.change.modes == nil {
-		t.change.modes = map[uint32]lock.Mode{}
-	}
-	t.change.modes[table.OID] = mode
 }
 
 // useDescriptor locks a table or a sequence whose descriptor is to be changed, in the statement's
@@ -63,17 +55,17 @@ func (t *Txn) useDescriptor(ctx context.Context, oid uint32, least lock.Mode) er
 		return nil
 	}
 	mode := lock.AccessExclusive
-	if t.change != nil {
-		if mode, ok = t.change.modes[oid]; !ok {
-			mode = t.change.mode
+	if t.Locks.change != nil {
+		if mode, ok = t.Locks.change.modes[oid]; !ok {
+			mode = t.Locks.change.mode
 		}
 	}
 	if mode = max(mode, least); mode == lock.Unknown {
 		return nil
 	}
 	if rel.Table == nil {
-		t.noteDescriptor(relationKey(t.database, oid), rel)
-		_, err := t.lockWide(ctx, index.TableKey(t.database, oid), mode, Block)
+		t.noteDescriptor(relationKey(t.Visibility.database, oid), rel)
+		_, err := t.Locks.lockWide(ctx, index.TableKey(t.Visibility.database, oid), mode, Block)
 		return err
 	}
 	// The topmost table has a partition's rows, and its writers lock only that.
@@ -87,37 +79,19 @@ func (t *Txn) useDescriptor(ctx context.Context, oid uint32, least lock.Mode) er
 
 // shutOut locks a table, and certifies that none of those that the mode excludes commit meanwhile.
 func (t *Txn) shutOut(ctx context.Context, table *catalog.Table, mode lock.Mode) error {
-	if err := t.LockTable(ctx, table, mode, Block); err != nil {
+	if err := t.Locks.LockTable(ctx, table, mode, Block); err != nil {
 		return err
 	}
-	descriptor := relationKey(t.database, table.OID)
+	descriptor := relationKey(t.Visibility.database, table.OID)
 	if mode.Excludes(lock.RowExclusive) {
-		t.touchLocked(index.TableKey(t.database, table.OID), descriptor)
+		t.writes.touchLocked(index.TableKey(t.Visibility.database, table.OID), descriptor)
 		if t.optimistic != nil {
 			t.optimistic.altered = append(t.optimistic.altered, table.OID)
 		}
 	}
 	if mode.Excludes(lock.RowShare) {
-		t.touchLocked(t.granule(table, rowLockers, ""), descriptor)
-		t.touch(t.granule(table, serializableReaders, ""), txlog.ModeLocked, t.snapshot)
+		t.writes.touchLocked(t.reads.granule(table, rowLockers, ""), descriptor)
+		t.writes.touch(t.reads.granule(table, serializableReaders, ""), txlog.ModeLocked, t.Visibility.snapshot)
 	}
 	return nil
-}
-
-// touchLocked locks a key that stands for a descriptor.
-func (t *Txn) touchLocked(key, descriptor txlog.Key) {
-	before, _ := t.touched.Get(key)
-	t.touch(key, txlog.ModeLocked, t.snapshot)
-	t.rebase(key, descriptor, before)
-}
-
-// rebase follows the lock of such a key. If the transaction has only shared it before, and the
-// descriptor is still the same, others that have shared it meanwhile are no conflict.
-func (t *Txn) rebase(key, descriptor txlog.Key, before keyUse) {
-	if before.Mode != txlog.ModeShared {
-		return
-	}
-	if entry := t.find(catalog.Relations(), descriptor); entry != nil && entry.at(t.snapshot) == entry.at(before.Base) {
-		t.touched.Set(key, keyUse{Mode: txlog.ModeLocked, Base: max(before.Base, t.snapshot)})
-	}
 }

@@ -40,8 +40,8 @@ func (s *Store) Oldest() txlog.LSN {
 	s.snapMu.Lock()
 	defer s.snapMu.Unlock()
 	oldest := s.Applied()
-	for t := range s.pins {
-		oldest = min(oldest, t.began)
+	for v := range s.pins {
+		oldest = min(oldest, v.oldest)
 	}
 	return oldest
 }

@@ -84,9 +84,9 @@ func (t *Txn) errSerialize(key txlog.Key, winner txlog.LSN) *sqlerr.Error {
 	err := sqlerr.Conflict()
 	what := index.Describe(key, t, time.UTC)
 	if winner == 0 {
-		return err.WithDetail("Conflict on %s: it was committed after LSN %d, which this transaction reads at.", what, t.snapshot)
+		return err.WithDetail("Conflict on %s: it was committed after LSN %d, which this transaction reads at.", what, t.Visibility.snapshot)
 	}
-	return err.WithDetail("Conflict on %s: the transaction at LSN %d committed it, and this one reads at LSN %d.", what, winner, t.snapshot)
+	return err.WithDetail("Conflict on %s: the transaction at LSN %d committed it, and this one reads at LSN %d.", what, winner, t.Visibility.snapshot)
 }
 
 // Conflict is the error of a statement that cannot go on in REPEATABLE READ because
@@ -106,9 +106,9 @@ func lsnOf(v *version) txlog.LSN {
 // which becomes the base of the key (docs/internals/protocol.md, hole 4); in REPEATABLE READ a change
 // is 40001. Other errors: 40P01 (deadlock), 55P03 (NoWait), context.Cause(ctx).
 func (t *Txn) LockRow(ctx context.Context, table *catalog.Table, key txlog.Key, o LockOptions) (Locked, error) {
-	own := t.ownRowOf(table.Place(), key)
+	own := t.writes.row(table.Place(), key)
 	if own != nil && (o.Mode != ForUpdate || own.base != never) { // an update may have taken a weaker lock
-		return t.lockOwn(own), nil
+		return t.Visibility.ownRowState(own), nil
 	}
 	if err := t.useRows(ctx, table, lock.RowShare); err != nil {
 		return Locked{}, err
@@ -129,10 +129,10 @@ func (t *Txn) LockRow(ctx context.Context, table *catalog.Table, key txlog.Key, 
 		return Locked{State: Skipped}, nil
 	}
 	if o.Mode == ForUpdate && table.OID != catalog.RelationsOID {
-		t.touch(referredRow(key), txlog.ModeLocked, t.lockBase()) // what FOR KEY SHARE holds on other nodes
+		t.writes.touch(referredRow(key), txlog.ModeLocked, t.Visibility.lockBase()) // what FOR KEY SHARE holds on other nodes
 	}
 	if own != nil {
-		return t.lockOwn(own), nil
+		return t.Visibility.ownRowState(own), nil
 	}
 	return t.readLocked(table, key, o, mark)
 }
@@ -141,22 +141,22 @@ func (t *Txn) LockRow(ctx context.Context, table *catalog.Table, key txlog.Key, 
 func (t *Txn) readLocked(table *catalog.Table, key txlog.Key, o LockOptions, mark Mark) (Locked, error) {
 	// Applied is read after the lock: a local predecessor's commit is in by now.
 	// Everything below speaks of the row at that one LSN.
-	at := t.appliedNow()
-	entry := t.find(table, key)
+	at := t.Visibility.appliedNow()
+	entry := t.store.find(table, key)
 	if entry == nil {
 		t.RollbackTo(mark)
 		return Locked{State: Gone}, nil
 	}
 	v := entry.at(at)
-	if o.SameRow && entry.firstEnd(t.snapshot, at) != nil {
+	if o.SameRow && entry.firstEnd(t.Visibility.snapshot, at) != nil {
 		v = nil
 	}
-	base, changed := at, v == nil || v.since() > t.snapshot
-	if changed && o.Mode == ForKeyShare && v != nil && (t.iso == RepeatableRead || t.keepsKeys(table, entry, at)) {
-		v, changed = entry.at(t.snapshot), false // it asks only that the row is still there
+	base, changed := at, v == nil || v.since() > t.Visibility.snapshot
+	if changed && o.Mode == ForKeyShare && v != nil && (t.Visibility.iso == RepeatableRead || t.keepsKeys(table, entry, at)) {
+		v, changed = entry.at(t.Visibility.snapshot), false // it asks only that the row is still there
 	}
-	if t.iso == RepeatableRead {
-		if base = t.snapshot; changed {
+	if t.Visibility.iso == RepeatableRead {
+		if base = t.Visibility.snapshot; changed {
 			return Locked{}, t.errSerialize(key, lsnOf(v))
 		}
 	}
@@ -165,19 +165,19 @@ func (t *Txn) readLocked(table *catalog.Table, key txlog.Key, o LockOptions, mar
 		return Locked{State: Gone}, nil
 	}
 	// Certification would refuse it in the end: say so at once.
-	if use, ok := t.touched.Get(key); ok && v.since() > use.Base {
+	if use, ok := t.writes.touched.Get(key); ok && v.since() > use.Base {
 		return Locked{}, t.errSerialize(key, v.since())
 	}
 	switch o.Mode {
 	case ForKeyShare:
-		t.touch(referredRow(key), txlog.ModeShared, base)
+		t.writes.touch(referredRow(key), txlog.ModeShared, base)
 		if t.optimistic != nil {
 			t.optimistic.sharesRows = true
 		}
 	case ForShare:
-		t.touch(key, txlog.ModeShared, base)
+		t.writes.touch(key, txlog.ModeShared, base)
 	default:
-		t.touch(key, txlog.ModeLocked, base)
+		t.writes.touch(key, txlog.ModeLocked, base)
 	}
 	if changed {
 		return Locked{v.row(table), Changed}, nil
@@ -187,35 +187,13 @@ func (t *Txn) readLocked(table *catalog.Table, key txlog.Key, o LockOptions, mar
 
 // keepsKeys reports whether a row of the snapshot is there at an LSN, with the same unique keys.
 func (t *Txn) keepsKeys(table *catalog.Table, entry *rowEntry, at txlog.LSN) bool {
-	seen := entry.at(t.snapshot)
-	if seen == nil || entry.firstEnd(t.snapshot, at) != nil {
+	seen := entry.at(t.Visibility.snapshot)
+	if seen == nil || entry.firstEnd(t.Visibility.snapshot, at) != nil {
 		return false
 	}
 	before, err := t.uniqueKeys(nil, table, seen.row(table), nil)
 	now, err2 := t.uniqueKeys(nil, table, entry.at(at).row(table), nil)
 	return err == nil && err2 == nil && slices.EqualFunc(before, now, func(a, b uniqueKey) bool { return a.key == b.key })
-}
-
-// lockOwn answers for a row that the transaction has written, and so has locked.
-func (t *Txn) lockOwn(r *ownRow) Locked {
-	state := r.latest()
-	switch {
-	case state.command == t.command:
-		return Locked{state.row, SelfModified}
-	case state.command > t.command:
-		return Locked{state.row, Overtaken}
-	case state.row == nil:
-		return Locked{State: Gone}
-	}
-	return Locked{state.row, Unchanged}
-}
-
-func (t *Txn) find(table *catalog.Table, key txlog.Key) *rowEntry {
-	td := t.store.table(table.Place())
-	if td == nil {
-		return nil
-	}
-	return td.find(key)
 }
 
 // lockKey takes the lock of a row; false means skipped.
@@ -233,51 +211,26 @@ func (t *Txn) acquire(ctx context.Context, key txlog.Key, mode lock.Mode) error 
 	return err
 }
 
-// lockRowKey locks a key of the system table in the whole cluster, and any other on the node.
+// lockRowKey locks a row or a unique key, and notes the request in the log.
 func (t *Txn) lockRowKey(ctx context.Context, key txlog.Key, mode lock.Mode, wait LockWait) (bool, error) {
-	if t.log.On() {
+	if t.reads.log.On() {
 		t.noteLock(key, mode)
 	}
-	if t.optimistic != nil {
-		return true, nil
-	}
-	if place, _, _, _ := index.Split(key); place == catalog.RelationsOID {
-		return t.lockWide(ctx, key, mode, wait)
-	}
-	return t.lockIn(ctx, t.locks.Manager(), t.locks, key, mode, wait)
-}
-
-// lockIn takes a lock. With Block it waits, at most as long as the lock timeout.
-func (t *Txn) lockIn(ctx context.Context, m *lock.Manager, o *lock.Owner, key txlog.Key, mode lock.Mode, wait LockWait) (bool, error) {
-	if wait != Block || t.lockTimeout > 0 {
-		if got := m.TryAcquire(o, string(key), mode); got || wait != Block {
-			return got, nil // the usual case pays for no timer
-		}
-		var cancel context.CancelFunc
-		ctx, cancel = t.patient(ctx)
-		defer cancel()
-	}
-	err := m.Acquire(ctx, o, string(key), mode)
-	return err == nil, err
-}
-
-// patient limits a wait for a lock by the lock timeout.
-func (t *Txn) patient(ctx context.Context) (context.Context, context.CancelFunc) {
-	return lock.WithTimeout(ctx, t.lockTimeout)
+	return t.Locks.lockKey(ctx, key, mode, wait)
 }
 
 // MovedTo gives the key that an update has given a row since the statement's snapshot, or
 // "" if the row has kept its key or is deleted. The error is 40001 if the row can't be told
 // from others any more: it has moved twice, or to the key of another row of the snapshot.
 func (t *Txn) MovedTo(table *catalog.Table, key txlog.Key) (txlog.Key, error) {
-	at := t.appliedNow()
-	move := t.find(table, key).firstEnd(t.snapshot, at)
+	at := t.Visibility.appliedNow()
+	move := t.store.find(table, key).firstEnd(t.Visibility.snapshot, at)
 	if !move.moves(key) {
 		return "", nil
 	}
-	to := t.find(table, *move.movedTo)
-	end := to.firstEnd(t.snapshot, at)
-	if to == nil || to.at(t.snapshot) != nil || to.at(move.since()) == nil || end.moves(to.key) ||
+	to := t.store.find(table, *move.movedTo)
+	end := to.firstEnd(t.Visibility.snapshot, at)
+	if to == nil || to.at(t.Visibility.snapshot) != nil || to.at(move.since()) == nil || end.moves(to.key) ||
 		end != nil && end.since() <= move.since() {
 		return "", t.errSerialize(key, move.since())
 	}

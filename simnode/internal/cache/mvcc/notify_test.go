@@ -25,10 +25,10 @@ func TestManyNotifications(t *testing.T) {
 			tx.Notify(notify.Notification{Channel: "c", Payload: strconv.Itoa(i)})
 		}
 	}
-	require.Len(t, tx.notices, 1+many)
+	require.Len(t, tx.notifications.list, 1+many)
 	tx.RollbackTo(mark)
 	tx.Notify(notify.Notification{Channel: "first"})
 	tx.Notify(notify.Notification{Channel: "c", Payload: "1"})
-	require.Len(t, tx.notices, 2)
+	require.Len(t, tx.notifications.list, 2)
 	require.Less(t, longtest.CPUTime()-began, 5*time.Second)
 }

@@ -3,7 +3,6 @@ package mvcc
 import (
 	"slices"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -24,11 +23,14 @@ type optimistic struct {
 // SetOptimistic makes a REPEATABLE READ transaction take no locks and look at nothing but its
 // snapshot and its own writes. It touches the same keys as any other, so every conflict is left to
 // certification. Call it before the first read.
-func (t *Txn) SetOptimistic(check WriteCheck) { t.optimistic = &optimistic{check: check} }
+func (t *Txn) SetOptimistic(check WriteCheck) {
+	t.optimistic = &optimistic{check: check}
+	t.Visibility.snapshotOnly, t.Locks.disabled = true, true
+}
 
 // checkWrite calls the WriteCheck of an optimistic transaction.
 func (t *Txn) checkWrite(table *catalog.Table, row types.Row) error {
-	if t.optimistic == nil || t.change != nil || table.OID == catalog.RelationsOID {
+	if t.optimistic == nil || t.Locks.change != nil || table.OID == catalog.RelationsOID {
 		return nil
 	}
 	return t.optimistic.check(table, row)
@@ -51,15 +53,12 @@ func changesKeyColumn(table *catalog.Table, old, row types.Row) bool {
 	return false
 }
 
-// SchemaOutdated reports whether the node has applied any schema change after the snapshot.
-func (t *Txn) SchemaOutdated() bool { return txlog.LSN(t.store.schemaChanged.Load()) > t.snapshot }
-
 // TablesOutdated reports whether the node has applied a change, after the snapshot, of a table that
 // an optimistic transaction has used or altered.
 func (t *Txn) TablesOutdated() bool {
-	changed := func(oid uint32) bool { return t.changedSince(oid, t.snapshot) }
+	changed := func(oid uint32) bool { return t.Visibility.changedSince(oid, t.Visibility.snapshot) }
 	return slices.ContainsFunc(t.optimistic.altered, changed) ||
-		slices.ContainsFunc(t.tables, func(u TableUse) bool { return changed(u.oid) })
+		slices.ContainsFunc(t.Locks.tables, func(u TableUse) bool { return changed(u.oid) })
 }
 
 // ExcludesWriters reports whether an optimistic transaction has a schema change that loses to any

@@ -68,75 +68,7 @@ func (r *ownRow) before(command int32) *ownState {
 	return nil
 }
 
-// own gives the transaction's writes to a table, nil without any. All are in its trees.
-func (t *Txn) own(oid uint32) *ownTable {
-	own := t.writes[oid]
-	if own != nil {
-		t.unbuffer(nil, own)
-	}
-	return own
-}
-
 func (own *ownTable) len() int { return own.rows.Len() + own.buffer.len() }
-
-// ownRowOf gives the transaction's states of one row, nil without any.
-func (t *Txn) ownRowOf(oid uint32, key txlog.Key) *ownRow {
-	return t.seekOwnRow(nil, oid, key)
-}
-
-// seekOwnRow is ownRowOf for a row that may be the first one needed of a load.
-func (t *Txn) seekOwnRow(w *watch, oid uint32, key txlog.Key) *ownRow {
-	own := t.writes[oid]
-	if own == nil {
-		return nil
-	}
-	if own.buffer.mayHave(w, key) {
-		t.unbuffer(w, own)
-	}
-	return lookUp(&own.rows, key)
-}
-
-// put gives a row a new state, and so writes its key. base is never if the key is touched
-// already. It fails if an index can't compute its key or the log can't
-// hold the row, and does nothing then.
-func (t *Txn) put(table *catalog.Table, key txlog.Key, base txlog.LSN, state ownState) error {
-	if err := types.CheckRow(state.row, table.ColumnTypes()); err != nil {
-		return err
-	}
-	if table.OID == catalog.RelationsOID {
-		t.noteDescriptor(key, state.rel)
-	}
-	if own := t.writes[table.Place()]; own != nil && own.buffer != nil && state.movedTo == nil &&
-		!own.buffer.mayHave(nil, key) && own.rows.Len() > 0 && lookUp(&own.rows, key) == nil {
-		own.buffer.add(table, key, state.row, buffered{command: t.command, put: int32(t.puts.Len()), base: base})
-		t.puts.Push(putStep{own: own})
-		return nil
-	}
-	if err := t.store.compute(table, t); err != nil {
-		return err
-	}
-	tuples, err := tuplesOf(table, state.row)
-	if err != nil {
-		return err
-	}
-	own := t.writes[table.Place()]
-	if own == nil {
-		own = &ownTable{database: t.database, table: table}
-		for range secondary(table) {
-			own.indexes = append(own.indexes, new(btree.Map[string, ownIndexEntry]))
-		}
-		if t.writes == nil {
-			t.writes = make(map[uint32]*ownTable)
-		}
-		t.writes[table.Place()] = own
-	}
-	state.command, state.tuples = t.command, tuples
-	t.puts.Push(putStep{own, own.push(t.ownRowOf(table.Place(), key), key, base, state)})
-	if own.unread++; own.unread == t.store.many && buffers(table) {
-		own.buffer = new(buffer)
-	}
-	return nil
-}
 
 // push adds a state to a row, or with nil to a new row, and gives the row.
 func (own *ownTable) push(r *ownRow, key txlog.Key, base txlog.LSN, state ownState) *ownRow {
@@ -179,15 +111,4 @@ type ownDescriptor struct {
 	key              txlog.Key
 	latest           *catalog.Relation
 	earlier, deleted bool // an earlier command has written it, and has left no row
-}
-
-func (t *Txn) ownDescriptors() (out []ownDescriptor) {
-	if own := t.own(catalog.RelationsOID); own != nil {
-		own.rows.Scan(func(key txlog.Key, r *ownRow) bool {
-			seen := r.before(t.command)
-			out = append(out, ownDescriptor{key, r.latest().rel, seen != nil, seen != nil && seen.row == nil})
-			return true
-		})
-	}
-	return out
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -27,18 +26,18 @@ func (t *Txn) ProposalInParts(
 	ctx context.Context, maxKeys, maxWrites int, send func([]txlog.KeyRef, []txlog.Write) error,
 ) ([]txlog.KeyRef, []txlog.Write, error) {
 	p := proposer{Txn: t, maxKeys: maxKeys, maxWrites: maxWrites, send: send, watch: watch{ctx: ctx}}
-	if p.rest = t.touched.Sorted(p.over, t.granuleKeys(&p.watch)); p.err != nil {
+	if p.rest = t.writes.touched.Sorted(p.over, t.reads.granuleKeys(&p.watch, &t.writes)); p.err != nil {
 		return nil, nil, p.err
 	}
 	p.arena.free, p.keys = make([]byte, 0, 64), make([]txlog.KeyRef, 0, min(len(p.rest)+1, maxKeys))
 	// The table's OID leads every key, so descriptors come before rows.
-	for _, oid := range slices.Sorted(maps.Keys(t.writes)) {
-		p.addTable(t.writes[oid])
+	for _, oid := range slices.Sorted(maps.Keys(t.writes.tables)) {
+		p.addTable(t.writes.tables[oid])
 	}
 	for _, w := range p.ends {
 		p.addWrite(w)
 	}
-	for _, n := range t.notices {
+	for _, n := range t.notifications.list {
 		p.addWrite(n.Write())
 	}
 	for _, k := range p.rest {
@@ -49,9 +48,6 @@ func (t *Txn) ProposalInParts(
 	}
 	return p.keys, p.out, p.err
 }
-
-// Large reports whether the transaction has written or touched so much that its commit takes a while.
-func (t *Txn) Large() bool { return max(t.puts.Len(), t.undo.Len(), len(t.granules)) > manyRows }
 
 // partBytes ends a part, unless it has only one row. Copying so much takes a fraction of a
 // millisecond at each stop.
@@ -99,9 +95,9 @@ func (p *proposer) addWrite(w txlog.Write) {
 // addTable merges the rows of a table's tree and buffer.
 func (p *proposer) addTable(own *ownTable) {
 	table, b := own.table, own.buffer
-	survives, order, next := p.tableSurvives(own.database, table), b.order(&p.watch), 0
+	survives, order, next := p.relations.tableSurvives(own.database, table), b.order(&p.watch), 0
 	add := func(w txlog.Write, base txlog.LSN) {
-		if base = p.addRowKey(table, w.Key, base); survives && (w.Row != nil || p.existed(table, w.Key, base)) {
+		if base = p.addRowKey(table, w.Key, base); survives && (w.Row != nil || p.store.existed(table, w.Key, base)) {
 			p.addWrite(w)
 		}
 		if table.OID == catalog.RelationsOID {
@@ -132,7 +128,7 @@ func (p *proposer) addTable(own *ownTable) {
 // addEnds notes what a new descriptor, or nil, ends. The storage can't read descriptors, and
 // needs to be told what its checkpoints may drop.
 func (p *proposer) addEnds(key txlog.Key, rel *catalog.Relation, base txlog.LSN) {
-	if entry := p.find(catalog.Relations(), key); entry != nil {
+	if entry := p.store.find(catalog.Relations(), key); entry != nil {
 		if old := entry.at(base).storage(); old != 0 && old != storageOf(rel) {
 			p.ends = append(p.ends, txlog.End(old))
 		}
@@ -167,12 +163,6 @@ func (r *ownRow) movedTo() txlog.Key {
 	return to
 }
 
-// existed reports whether a row was there at base.
-func (t *Txn) existed(table *catalog.Table, key txlog.Key, base txlog.LSN) bool {
-	entry := t.find(table, key)
-	return entry != nil && entry.at(base) != nil
-}
-
 // rowArena encodes many rows into few arrays.
 type rowArena struct {
 	free []byte
@@ -191,28 +181,4 @@ func (a *rowArena) encode(table *catalog.Table, row types.Row) []byte {
 		a.free = b[len(b):]
 	}
 	return slices.Clip(b)
-}
-
-// tableSurvives is false for a table that this transaction drops: its rows go with
-// it, unwritten.
-func (t *Txn) tableSurvives(database uint32, table *catalog.Table) bool {
-	if table.OID == catalog.RelationsOID {
-		return true
-	}
-	rel, ok := t.relationIn(database, table.OID)
-	return ok && rel.Table.Place() == table.Place()
-}
-
-// Notify sends a notification to the database when the transaction commits. One that equals an
-// earlier one is left out.
-func (t *Txn) Notify(n notify.Notification) {
-	if n.Database = t.database; t.noticed[n] {
-		return
-	}
-	if t.noticed == nil {
-		t.noticed = map[notify.Notification]bool{}
-	}
-	t.noticed[n] = true
-	t.notices = append(t.notices, n)
-	t.undo.Push(undoStep{notice: true})
 }

@@ -3,6 +3,7 @@ package mvcc
 import (
 	"context"
 	"iter"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
@@ -13,9 +14,9 @@ import (
 // Get gives the row with a row key as the running command sees it. The row must not
 // be changed.
 func (t *Txn) Get(table *catalog.Table, key txlog.Key) (types.Row, bool) {
-	t.readRow(table, key)
-	if r := t.ownRowOf(table.Place(), key); r != nil {
-		if state := r.before(t.command); state != nil {
+	t.reads.readRow(table, key)
+	if r := t.writes.row(table.Place(), key); r != nil {
+		if state := r.before(t.Visibility.command); state != nil {
 			return state.row, state.row != nil
 		}
 	}
@@ -27,7 +28,7 @@ func (t *Txn) Get(table *catalog.Table, key txlog.Key) (types.Row, bool) {
 	if entry == nil {
 		return nil, false
 	}
-	v := entry.at(t.snapshot)
+	v := entry.at(t.Visibility.snapshot)
 	if v == nil {
 		return nil, false
 	}
@@ -38,7 +39,7 @@ func (t *Txn) Get(table *catalog.Table, key txlog.Key) (types.Row, bool) {
 // locked or written under key. It is 0 if the transaction wrote the row itself.
 func (t *Txn) WrittenAt(key txlog.Key, row types.Row) txlog.LSN {
 	place, _, _, _ := index.Split(key)
-	own, td := t.ownRowOf(place, key), t.store.table(place)
+	own, td := t.writes.row(place, key), t.store.table(place)
 	if td == nil || own != nil && sameSlice(own.latest().row, row) {
 		return 0
 	}
@@ -52,7 +53,7 @@ func (t *Txn) WrittenAt(key txlog.Key, row types.Row) txlog.LSN {
 			return v.since()
 		}
 	}
-	if v := entry.at(t.snapshot); v != nil && own == nil {
+	if v := entry.at(t.Visibility.snapshot); v != nil && own == nil {
 		return v.since()
 	}
 	return 0
@@ -98,7 +99,7 @@ func (t *Txn) scanRows(table *catalog.Table, indexOID uint32, r index.Range) ite
 	if indexOID == table.Place() && table.Clustered() != nil {
 		indexOID = table.Clustered().OID
 	}
-	t.readRange(table, rowKeys, r)
+	t.reads.readRange(table, rowKeys, r)
 	header := index.AppendHeader(nil, table.Place(), indexOID)
 	bounds := span[txlog.Key]{from: txlog.Key(header) + txlog.Key(r.From), reverse: r.Reverse}
 	if r.To != nil {
@@ -108,42 +109,26 @@ func (t *Txn) scanRows(table *catalog.Table, indexOID uint32, r index.Range) ite
 	}
 	return func(yield func(txlog.Key, types.Row) bool) {
 		committed := rowCursor(t.store.table(table.Place()), bounds)
-		own := ownRowCursor(t.own(table.Place()), bounds)
+		own := ownRowCursor(t.writes.table(table.Place()), bounds)
 		for c, o := range merge(committed, own, bounds.reverse) {
-			key, row := t.visibleRow(table, c, o)
+			key, row := t.Visibility.visibleRow(table, c, o)
 			if row != nil && !yield(key, row) {
 				return
 			}
 		}
 	}
-}
-
-// visibleRow picks between the committed row and the transaction's own states of it;
-// either may be missing.
-func (t *Txn) visibleRow(table *catalog.Table, c *item[txlog.Key, *rowEntry], o *item[txlog.Key, *ownRow]) (txlog.Key, types.Row) {
-	if o != nil {
-		if state := o.value.before(t.command); state != nil {
-			return o.key, state.row
-		}
-	}
-	if c != nil {
-		if v := c.value.at(t.snapshot); v != nil {
-			return c.key, v.row(table)
-		}
-	}
-	return "", nil
 }
 
 // scanEntries walks a secondary index. An entry counts when the state of the row
 // that the command sees has the entry's tuple.
 func (t *Txn) scanEntries(table *catalog.Table, position int, r index.Range) iter.Seq2[txlog.Key, types.Row] {
-	t.readRange(table, position, r)
+	t.reads.readRange(table, position, r)
 	bounds := span[string]{from: string(r.From), to: string(r.To), open: r.To == nil, reverse: r.Reverse}
 	return func(yield func(txlog.Key, types.Row) bool) {
 		committed := entryCursor(t.store.table(table.Place()), position, bounds)
-		own := ownEntryCursor(t.own(table.Place()), position, bounds)
+		own := ownEntryCursor(t.writes.table(table.Place()), position, bounds)
 		for c, o := range merge(committed, own, bounds.reverse) {
-			key, row := t.visibleEntry(table, position, c, o)
+			key, row := t.writes.visibleEntry(table, position, c, o)
 			if row != nil && !yield(key, row) {
 				return
 			}
@@ -151,30 +136,52 @@ func (t *Txn) scanEntries(table *catalog.Table, position int, r index.Range) ite
 	}
 }
 
-func (t *Txn) visibleEntry(
-	table *catalog.Table, position int, c *item[string, indexEntry], o *item[string, ownIndexEntry],
-) (txlog.Key, types.Row) {
-	var tuple string
-	var key txlog.Key
-	if c != nil {
-		tuple, key = c.key[:c.value.size], c.value.row.key
-	} else {
-		tuple, key = o.key[:o.value.size], o.value.row.key
+// Follow returns the key under which the running command finds a row of a held view, or "" if
+// the row has been deleted. locked says that key is that of the newest committed version.
+func (t *Txn) Follow(h *Held, table *catalog.Table, key txlog.Key, locked bool) txlog.Key {
+	if r := t.writes.row(table.Place(), key); !locked && (r == nil || r.before(h.view.command) == nil) {
+		key = t.Visibility.followCommitted(t.store.table(table.Place()), key, h.view.snapshot)
 	}
-	if r := t.ownRowOf(table.Place(), key); r != nil {
-		if state := r.before(t.command); state != nil {
-			if state.row == nil || state.tuples[position] != tuple {
-				return "", nil
-			}
-			return key, state.row
+	for since := h.view.command; ; {
+		r := t.writes.row(table.Place(), key)
+		if r == nil {
+			return key
 		}
+		i := slices.IndexFunc(r.states, func(s ownState) bool { return s.row == nil && since <= s.command && s.command < t.Visibility.command })
+		if i < 0 {
+			return key
+		}
+		if r.states[i].movedTo == nil {
+			return ""
+		}
+		key, since = *r.states[i].movedTo, r.states[i].command+1
 	}
-	if c == nil {
-		return "", nil
+}
+
+// Unbuffer comes before a read of a table. It puts what earlier statements have loaded into the
+// trees, as the read would, but stops with the cause of ctx. The last few rows are left to the read.
+func (t *Txn) Unbuffer(ctx context.Context, table *catalog.Table) error {
+	own := t.writes.tables[table.Place()]
+	for own != nil && own.buffer.len() > t.store.many && own.buffer.at(0).command < t.Visibility.command {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		t.writes.moveRows(own, t.store.many)
 	}
-	v := c.value.row.at(t.snapshot)
-	if v == nil || v.tuples[position] != tuple {
-		return "", nil
+	return nil
+}
+
+// fewReads is up to how many granules Reads lists: it is called after each statement.
+const fewReads = 64
+
+// Reads gives what a SERIALIZABLE transaction that writes has read, as keys of a proposal. It gives
+// nil for any other, if nothing was committed since the snapshot, or if there is much.
+func (t *Txn) Reads() (keys []txlog.KeyRef) {
+	if !t.reads.serializable() || len(t.reads.granules) > fewReads || t.store.Applied() == t.Visibility.snapshot || !t.HasWrites() {
+		return nil
 	}
-	return key, v.row(table)
+	for key, mode := range t.reads.granules {
+		keys = append(keys, txlog.KeyRef{Key: key, Mode: mode, Base: t.Visibility.snapshot})
+	}
+	return keys
 }

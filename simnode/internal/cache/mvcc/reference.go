@@ -43,7 +43,7 @@ func (t *Txn) Refer(ctx context.Context, table *catalog.Table, ix *catalog.Index
 	if err := t.acquire(ctx, key, lock.Shared); err != nil {
 		return false, err
 	}
-	at := t.appliedNow()
+	at := t.Visibility.appliedNow()
 	u := uniqueKey{ix, tuple, index.Key(table.Place(), ix.OID, []byte(tuple)), row}
 	parent, err := t.referable(ctx, table, u, at)
 	if parent == nil {
@@ -51,24 +51,24 @@ func (t *Txn) Refer(ctx context.Context, table *catalog.Table, ix *catalog.Index
 		return false, err
 	}
 	t.TouchCatalog(table)
-	t.touch(key, txlog.ModeShared, at)
+	t.writes.touch(key, txlog.ModeShared, at)
 	if t.optimistic != nil { // as FOR KEY SHARE, which holds all of the row's keys
-		t.touch(referredRow(parent.Key), txlog.ModeShared, at)
+		t.writes.touch(referredRow(parent.Key), txlog.ModeShared, at)
 	}
 	return true, nil
 }
 
 // referable returns the row that has a key at an LSN, by the rules of Refer, or nil.
 func (t *Txn) referable(ctx context.Context, table *catalog.Table, u uniqueKey, at txlog.LSN) (*UniqueViolation, error) {
-	now, err := t.holder(ctx, table, u, at, "")
-	if err != nil || t.iso != RepeatableRead || now != nil && (now.Visible || t.ownRowOf(table.Place(), now.Key) != nil) {
+	now, err := t.unique.holder(ctx, table, u, at, "")
+	if err != nil || t.Visibility.iso != RepeatableRead || now != nil && (now.Visible || t.writes.row(table.Place(), now.Key) != nil) {
 		return now, err
 	}
-	seen, err := t.holder(ctx, table, u, t.snapshot, "")
+	seen, err := t.unique.holder(ctx, table, u, t.Visibility.snapshot, "")
 	if seen == nil {
 		return nil, err
 	}
-	end := t.find(table, seen.Key).firstEnd(t.snapshot, at)
+	end := t.store.find(table, seen.Key).firstEnd(t.Visibility.snapshot, at)
 	if now == nil || now.Key != seen.Key || end != nil {
 		return nil, t.errSerialize(u.key, lsnOf(end))
 	}
@@ -82,7 +82,7 @@ func (t *Txn) Has(ctx context.Context, table *catalog.Table, ix *catalog.Index, 
 		return false, err
 	}
 	u := uniqueKey{ix, tuple, index.Key(table.Place(), ix.OID, []byte(tuple)), row}
-	v, err := t.holder(ctx, table, u, t.snapshot, "")
+	v, err := t.unique.holder(ctx, table, u, t.Visibility.snapshot, "")
 	return v != nil, err
 }
 
@@ -94,7 +94,7 @@ func (t *Txn) Duplicate(table *catalog.Table, ix *catalog.Index, key txlog.Key, 
 		return err
 	}
 	u := uniqueKey{ix, tuple, index.Key(table.Place(), ix.OID, []byte(tuple)), row}
-	v, err := t.holder(context.Background(), table, u, t.appliedNow(), key)
+	v, err := t.unique.holder(context.Background(), table, u, t.Visibility.appliedNow(), key)
 	if v != nil {
 		return v
 	}
@@ -116,15 +116,15 @@ func (t *Txn) Guard(ctx context.Context, table *catalog.Table, ix *catalog.Index
 // Current gives a row as the transaction would leave it now, nil if there is none: its own
 // newest state, or the one that is committed.
 func (t *Txn) Current(table *catalog.Table, key txlog.Key) types.Row {
-	if t.log.On() {
+	if t.reads.log.On() {
 		_, _, tuple, _ := index.Split(key)
-		t.noteRead(table, rowKeys, tuple)
+		t.reads.noteRead(table, rowKeys, tuple)
 	}
-	if r := t.ownRowOf(table.Place(), key); r != nil {
+	if r := t.writes.row(table.Place(), key); r != nil {
 		return r.latest().row
 	}
-	if entry := t.find(table, key); entry != nil {
-		if v := entry.at(t.appliedNow()); v != nil {
+	if entry := t.store.find(table, key); entry != nil {
+		if v := entry.at(t.Visibility.appliedNow()); v != nil {
 			return v.row(table)
 		}
 	}
@@ -134,11 +134,11 @@ func (t *Txn) Current(table *catalog.Table, key txlog.Key) types.Row {
 // lockReferred locks what others may refer to in a row, before the row itself: those who
 // refer to it may still want to change it, and would wait for us otherwise.
 func (t *Txn) lockReferred(ctx context.Context, table *catalog.Table, key txlog.Key, wait LockWait) (bool, error) {
-	entry := t.find(table, key)
+	entry := t.store.find(table, key)
 	if entry == nil {
 		return true, nil
 	}
-	v := entry.at(t.snapshot)
+	v := entry.at(t.Visibility.snapshot)
 	if v == nil {
 		return true, nil
 	}
@@ -161,7 +161,7 @@ func (t *Txn) lockReferred(ctx context.Context, table *catalog.Table, key txlog.
 		if got, err := t.lockKey(ctx, table, k, lock.Exclusive, wait); !got || err != nil {
 			return false, err
 		}
-		t.touch(k, txlog.ModeLocked, t.lockBase())
+		t.writes.touch(k, txlog.ModeLocked, t.Visibility.lockBase())
 	}
 	return true, nil
 }
@@ -187,6 +187,6 @@ func (t *Txn) giveUpReferred(ctx context.Context, table *catalog.Table, key txlo
 	if err := t.acquire(ctx, key, lock.Exclusive); err != nil {
 		return err
 	}
-	t.touch(referred, txlog.ModeWritten, t.lockBase())
+	t.writes.touch(referred, txlog.ModeWritten, t.Visibility.lockBase())
 	return nil
 }

@@ -21,7 +21,7 @@ func (t *Txn) Size(table *catalog.Table) int {
 
 // Rows is Size with the rows that the transaction has written, as an estimate.
 func (t *Txn) Rows(table *catalog.Table) int {
-	if own := t.writes[table.Place()]; own != nil {
+	if own := t.writes.tables[table.Place()]; own != nil {
 		return max(t.Size(table), own.len())
 	}
 	return t.Size(table)
@@ -31,7 +31,7 @@ func (t *Txn) Rows(table *catalog.Table) int {
 // gives the same rows. They must not be changed.
 func (t *Txn) Sample(table *catalog.Table, n int) []types.Row {
 	rows := make([]types.Row, 0, n)
-	if own := t.writes[table.Place()]; own != nil && own.len() > t.Size(table) {
+	if own := t.writes.tables[table.Place()]; own != nil && own.len() > t.Size(table) {
 		for _, i := range positions(own.len(), n) {
 			if row := own.nth(i); row != nil {
 				rows = append(rows, row)
@@ -46,7 +46,7 @@ func (t *Txn) Sample(table *catalog.Table, n int) []types.Row {
 	td.mu.RLock()
 	defer td.mu.RUnlock()
 	for _, i := range positions(td.rows.Len()+td.packed, n) {
-		if v := td.nth(i).at(t.snapshot); v != nil {
+		if v := td.nth(i).at(t.Visibility.snapshot); v != nil {
 			rows = append(rows, v.row(table))
 		}
 	}

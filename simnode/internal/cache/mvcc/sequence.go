@@ -1,15 +1,13 @@
 package mvcc
 
-import (
-	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-)
+import "github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 
 // Sequence gives the descriptor of a sequence as the transaction has written it last, or else as
 // it is committed now, whatever the snapshot shows: its values belong to no transaction. It is
 // nil if there is none.
 func (t *Txn) Sequence(oid uint32) (s *catalog.Sequence, committed bool) {
-	key := relationKey(t.database, oid)
-	if own := t.ownRowOf(catalog.RelationsOID, key); own != nil {
+	key := relationKey(t.Visibility.database, oid)
+	if own := t.writes.row(catalog.RelationsOID, key); own != nil {
 		if rel := own.latest().rel; rel != nil {
 			return rel.Sequence, false
 		}
@@ -25,7 +23,7 @@ func (t *Txn) Sequence(oid uint32) (s *catalog.Sequence, committed bool) {
 
 // DroppedCounters gives the OIDs of the sequences and the databases that the transaction drops.
 func (t *Txn) DroppedCounters() (oids []uint32) {
-	own := t.own(catalog.RelationsOID)
+	own := t.writes.table(catalog.RelationsOID)
 	if own == nil {
 		return nil
 	}
@@ -35,7 +33,7 @@ func (t *Txn) DroppedCounters() (oids []uint32) {
 			continue
 		}
 		v := entry.at(t.store.Applied())
-		if v != nil && v.rel != nil && (v.rel.Sequence != nil && v.rel.Database == t.database || v.rel.Database == catalog.Shared) {
+		if v != nil && v.rel != nil && (v.rel.Sequence != nil && v.rel.Database == t.Visibility.database || v.rel.Database == catalog.Shared) {
 			oids = append(oids, v.rel.OID)
 		}
 	}

@@ -37,7 +37,7 @@ type Store struct {
 	initial     map[txlog.Key]bool // the descriptors that every cluster begins with
 	many        int                // manyRows, but for tests
 	rowIDs      atomic.Uint32
-	notes       sync.Pool // of *notes
+	txnMemory   sync.Pool // of *txnMemory
 
 	applyMu  sync.Mutex
 	garbage  []garbage            // guarded by applyMu
@@ -47,7 +47,7 @@ type Store struct {
 	parts    map[txlog.TxID]*part // guarded by applyMu: of undecided transactions
 
 	snapMu sync.Mutex
-	pins   map[*Txn]txlog.LSN // guarded by snapMu
+	pins   map[*Visibility]txlog.LSN // guarded by snapMu
 	// changed is closed at the next Apply; nil while nobody waits. Guarded by snapMu.
 	changed chan struct{}
 }
@@ -63,7 +63,7 @@ func NewStore() *Store { return emptyImage().NewStore() }
 
 // newBareStore makes a store without any table.
 func newBareStore() *Store {
-	s := &Store{many: manyRows, locks: lock.NewManager(), pins: make(map[*Txn]txlog.LSN), parts: make(map[txlog.TxID]*part)}
+	s := &Store{many: manyRows, locks: lock.NewManager(), pins: make(map[*Visibility]txlog.LSN), parts: make(map[txlog.TxID]*part)}
 	s.identity.Store(&identity{})
 	return s
 }
@@ -214,3 +214,17 @@ func Address(key txlog.Key) uint64 {
 
 // Notices is where the notifications of applied records go.
 func (s *Store) Notices() *notify.Hub { return &s.notices }
+
+func (s *Store) find(table *catalog.Table, key txlog.Key) *rowEntry {
+	td := s.table(table.Place())
+	if td == nil {
+		return nil
+	}
+	return td.find(key)
+}
+
+// existed reports whether a row was there at base.
+func (s *Store) existed(table *catalog.Table, key txlog.Key, base txlog.LSN) bool {
+	entry := s.find(table, key)
+	return entry != nil && entry.at(base) != nil
+}

@@ -32,12 +32,12 @@ func hasEntry(table *catalog.Table, position int, tuples []string, entry string)
 // ScanTerms gives the keys of the rows of which any version has a term from one on and below another.
 // A key may come more than once, and the running command may not see its row.
 func (t *Txn) ScanTerms(table *catalog.Table, ix *catalog.Index, from, to string) iter.Seq[txlog.Key] {
-	t.readPrefix(table, rowKeys, "") // writers don't name terms as granules
+	t.reads.readPrefix(table, rowKeys, "") // writers don't name terms as granules
 	position := secondaryPosition(table, ix.OID)
 	bounds := span[string]{from: from, to: to}
 	return func(yield func(txlog.Key) bool) {
 		committed := entryCursor(t.store.table(table.Place()), position, bounds)
-		for c, o := range merge(committed, ownEntryCursor(t.own(table.Place()), position, bounds), false) {
+		for c, o := range merge(committed, ownEntryCursor(t.writes.table(table.Place()), position, bounds), false) {
 			if c != nil && !yield(c.value.row.key) || c == nil && !yield(o.value.row.key) {
 				return
 			}

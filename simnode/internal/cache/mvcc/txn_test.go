@@ -47,7 +47,7 @@ func (f *fixture) begin(iso Isolation) *Txn {
 // next begins a statement of a READ COMMITTED transaction.
 func (f *fixture) next(tx *Txn) {
 	tx.NextCommand()
-	if tx.Isolation() == ReadCommitted {
+	if tx.Visibility.Isolation() == ReadCommitted {
 		tx.SetSnapshot(f.store.Applied())
 	}
 }
@@ -190,8 +190,8 @@ func TestReadCommittedRechecks(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, Locked{State: Gone}, locked)
 	require.Equal(t, 1, f.store.Locks(), "a row that is gone is not locked")
-	require.Equal(t, f.store.Applied(), tx.Seen())
-	require.Less(t, tx.Snapshot(), tx.Seen())
+	require.Equal(t, f.store.Applied(), tx.Visibility.Seen())
+	require.Less(t, tx.Snapshot(), tx.Visibility.Seen())
 
 	f.remote(types.Row{int32(1), nil, "newest"})
 	f.next(tx)
@@ -393,7 +393,7 @@ func TestLockTimeoutAndCancel(t *testing.T) {
 		_, err := f.lock(holder, 1)
 		require.NoError(t, err)
 		tx := f.begin(ReadCommitted)
-		tx.SetLockTimeout(3 * time.Second)
+		tx.Locks.SetTimeout(3 * time.Second)
 		start := time.Now()
 		_, err = f.lock(tx, 1)
 		requireCode(t, err, "55P03")

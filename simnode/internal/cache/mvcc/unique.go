@@ -57,20 +57,25 @@ type uniqueKey struct {
 // fewKeys is how many unique keys of a row need no allocation.
 const fewKeys = 3
 
-// uniqueKeys puts into keys, which is empty, those that a row must hold alone, the arbiters' first, then
-// in the order of the table's indexes. A key with a NULL is never a duplicate, unless the
-// index says so.
-func (t *Txn) uniqueKeys(keys []uniqueKey, table *catalog.Table, row types.Row, arbiters []uint32) ([]uniqueKey, error) {
-	if err := t.store.compute(table, t); err != nil {
-		return nil, err
-	}
+// uniqueChecker finds the row that holds a unique key. It takes no locks, so its answer lasts only
+// if the caller has locked the key. Each search is noted in reads.
+type uniqueChecker struct {
+	vis         *Visibility
+	writes      *writeSet
+	reads       *readSet
+	reinserting bool   // see Txn.Reinsert
+	scratch     []byte // scratch is where a key is encoded. No result aliases it.
+}
+
+// keysOf is Txn.uniqueKeys for a table whose indexes are computed.
+func (uc *uniqueChecker) keysOf(keys []uniqueKey, table *catalog.Table, row types.Row, arbiters []uint32) ([]uniqueKey, error) {
 	first := 0
 	for i := range table.Indexes {
 		ix := &table.Indexes[i]
-		if !ix.Unique && !ix.Primary || ix.Unready || ix.Invalid && t.reinserting {
+		if !ix.Unique && !ix.Primary || ix.Unready || ix.Invalid && uc.reinserting {
 			continue
 		}
-		u, single, err := t.uniqueKey(table, ix, row)
+		u, single, err := uc.keyOf(table, ix, row)
 		if err != nil {
 			return nil, err
 		}
@@ -86,16 +91,16 @@ func (t *Txn) uniqueKeys(keys []uniqueKey, table *catalog.Table, row types.Row, 
 	return keys, nil
 }
 
-// uniqueKey gives a row's key in one index; single is as for index.Tuple.
-func (t *Txn) uniqueKey(table *catalog.Table, ix *catalog.Index, row types.Row) (u uniqueKey, single bool, err error) {
+// keyOf gives a row's key in one index; single is as for index.Tuple.
+func (uc *uniqueChecker) keyOf(table *catalog.Table, ix *catalog.Index, row types.Row) (u uniqueKey, single bool, err error) {
 	if !ix.Plain() {
 		tuple, single, err := index.Tuple(table, ix, row)
 		return uniqueKey{ix, tuple, index.Key(table.Place(), ix.OID, []byte(tuple)), row}, single, err
 	}
-	header := index.AppendHeader(t.scratch[:0], table.Place(), ix.OID)
+	header := index.AppendHeader(uc.scratch[:0], table.Place(), ix.OID)
 	var hasNull bool
-	t.scratch, hasNull = index.AppendColumns(header, table, ix, row)
-	key := txlog.Key(t.scratch)
+	uc.scratch, hasNull = index.AppendColumns(header, table, ix, row)
+	key := txlog.Key(uc.scratch)
 	return uniqueKey{ix, string(key[len(header):]), key, row}, !hasNull || ix.NullsNotDistinct, nil
 }
 
@@ -103,19 +108,14 @@ func (t *Txn) uniqueKey(table *catalog.Table, ix *catalog.Index, row types.Row) 
 // writes, whichever command made them, and rows committed up to at. A row that the
 // transaction has written counts by what it wrote. except is not looked at. The error is the
 // cause of ctx.
-func (t *Txn) holder(ctx context.Context, table *catalog.Table, u uniqueKey, at txlog.LSN, except txlog.Key) (*UniqueViolation, error) {
-	if t.serializable() {
-		t.readIfUndone(table, u.index, u.tuple)
-	}
-	if t.log.On() {
-		t.noteRead(table, positionOf(table, u.index), u.tuple)
-	}
+func (uc *uniqueChecker) holder(ctx context.Context, table *catalog.Table, u uniqueKey, at txlog.LSN, except txlog.Key) (*UniqueViolation, error) {
+	uc.reads.readUnique(table, u.index, u.tuple)
 	var v *UniqueViolation
 	w := watch{ctx: ctx}
 	if u.index.Clustered() {
-		v = t.holderOfRow(&w, table, u, at, except)
+		v = uc.holderOfRow(&w, table, u, at, except)
 	} else {
-		v = t.holderOfEntry(&w, table, u, at, except)
+		v = uc.holderOfEntry(&w, table, u, at, except)
 	}
 	if w.err != nil {
 		return nil, w.err
@@ -123,33 +123,33 @@ func (t *Txn) holder(ctx context.Context, table *catalog.Table, u uniqueKey, at 
 	return v, nil
 }
 
-func (t *Txn) holderOfEntry(w *watch, table *catalog.Table, u uniqueKey, at txlog.LSN, except txlog.Key) *UniqueViolation {
+func (uc *uniqueChecker) holderOfEntry(w *watch, table *catalog.Table, u uniqueKey, at txlog.LSN, except txlog.Key) *UniqueViolation {
 	position := secondaryPosition(table, u.index.OID)
-	if !t.mayBeHeld(table, position, u) {
+	if !uc.mayBeHeld(table, position, u) {
 		return nil
 	}
-	if own := t.writes[table.Place()]; own != nil {
-		if t.unbuffer(w, own); w.err != nil {
+	if own := uc.writes.tables[table.Place()]; own != nil {
+		if uc.writes.unbuffer(w, own); w.err != nil {
 			return nil
 		}
 	}
 	prefix := index.Prefix([]byte(u.tuple))
 	bounds := span[string]{from: string(prefix.From), to: string(prefix.To), open: prefix.To == nil}
-	own := ownEntryCursor(t.own(table.Place()), position, bounds)
+	own := ownEntryCursor(uc.writes.table(table.Place()), position, bounds)
 	for o := own.next(); o != nil; o = own.next() {
 		state := o.value.row.latest()
 		if state.row != nil && state.tuples[position] == u.tuple && o.value.row.key != except {
-			return t.ownHolder(table, u, o.value.row)
+			return uc.ownHolder(table, u, o.value.row)
 		}
 	}
-	committed := entryCursor(t.store.table(table.Place()), position, bounds)
+	committed := entryCursor(uc.vis.store.table(table.Place()), position, bounds)
 	for c := committed.next(); c != nil; c = committed.next() {
 		key := c.value.row.key
-		if key == except || t.ownRowOf(table.Place(), key) != nil {
+		if key == except || uc.writes.row(table.Place(), key) != nil {
 			continue
 		}
 		if v := c.value.row.at(at); v != nil && v.tuples[position] == u.tuple {
-			return t.committedHolder(table, u, c.value.row, v)
+			return uc.committedHolder(table, u, c.value.row, v)
 		}
 	}
 	return nil
@@ -157,13 +157,13 @@ func (t *Txn) holderOfEntry(w *watch, table *catalog.Table, u uniqueKey, at txlo
 
 // mayBeHeld is false for most free keys of a secondary index. It leaves inserted rows in their
 // buffer, since they have touched their unique keys.
-func (t *Txn) mayBeHeld(table *catalog.Table, position int, u uniqueKey) bool {
-	if own := t.writes[table.Place()]; own != nil {
-		if _, touched := t.touched.Get(u.key); touched || own.buffer != nil && own.buffer.changes || hasPrefix(own.indexes[position], u.tuple) {
+func (uc *uniqueChecker) mayBeHeld(table *catalog.Table, position int, u uniqueKey) bool {
+	if own := uc.writes.tables[table.Place()]; own != nil {
+		if _, touched := uc.writes.touched.Get(u.key); touched || own.buffer != nil && own.buffer.changes || hasPrefix(own.indexes[position], u.tuple) {
 			return true
 		}
 	}
-	td := t.store.table(table.Place())
+	td := uc.vis.store.table(table.Place())
 	if td == nil {
 		return false
 	}
@@ -172,46 +172,46 @@ func (t *Txn) mayBeHeld(table *catalog.Table, position int, u uniqueKey) bool {
 	return hasPrefix(td.indexes[position], u.tuple)
 }
 
+func (uc *uniqueChecker) holderOfRow(w *watch, table *catalog.Table, u uniqueKey, at txlog.LSN, except txlog.Key) *UniqueViolation {
+	if u.key == except {
+		return nil
+	}
+	if r := uc.writes.seekRow(w, table.Place(), u.key); r != nil {
+		if r.latest().row == nil {
+			return nil
+		}
+		return uc.ownHolder(table, u, r)
+	}
+	td := uc.vis.store.table(table.Place())
+	if td == nil {
+		return nil
+	}
+	if entry := td.find(u.key); entry != nil {
+		if v := entry.at(at); v != nil {
+			return uc.committedHolder(table, u, entry, v)
+		}
+	}
+	return nil
+}
+
+func (uc *uniqueChecker) ownHolder(table *catalog.Table, u uniqueKey, r *ownRow) *UniqueViolation {
+	state := r.latest()
+	return &UniqueViolation{
+		Table: table, Index: u.index, Key: r.key, Row: state.row, Given: u.row,
+		Visible: state.command < uc.vis.command, SameCommand: state.command == uc.vis.command,
+	}
+}
+
+func (uc *uniqueChecker) committedHolder(table *catalog.Table, u uniqueKey, entry *rowEntry, v *version) *UniqueViolation {
+	return &UniqueViolation{
+		Table: table, Index: u.index, Key: entry.key, Row: v.row(table), Given: u.row, Visible: v.since() <= uc.vis.snapshot,
+	}
+}
+
 func hasPrefix[V any](tree *btree.Map[string, V], prefix string) (found bool) {
 	tree.Ascend(prefix, func(key string, _ V) bool {
 		found = strings.HasPrefix(key, prefix)
 		return false
 	})
 	return found
-}
-
-func (t *Txn) holderOfRow(w *watch, table *catalog.Table, u uniqueKey, at txlog.LSN, except txlog.Key) *UniqueViolation {
-	if u.key == except {
-		return nil
-	}
-	if r := t.seekOwnRow(w, table.Place(), u.key); r != nil {
-		if r.latest().row == nil {
-			return nil
-		}
-		return t.ownHolder(table, u, r)
-	}
-	td := t.store.table(table.Place())
-	if td == nil {
-		return nil
-	}
-	if entry := td.find(u.key); entry != nil {
-		if v := entry.at(at); v != nil {
-			return t.committedHolder(table, u, entry, v)
-		}
-	}
-	return nil
-}
-
-func (t *Txn) ownHolder(table *catalog.Table, u uniqueKey, r *ownRow) *UniqueViolation {
-	state := r.latest()
-	return &UniqueViolation{
-		Table: table, Index: u.index, Key: r.key, Row: state.row, Given: u.row,
-		Visible: state.command < t.command, SameCommand: state.command == t.command,
-	}
-}
-
-func (t *Txn) committedHolder(table *catalog.Table, u uniqueKey, entry *rowEntry, v *version) *UniqueViolation {
-	return &UniqueViolation{
-		Table: table, Index: u.index, Key: entry.key, Row: v.row(table), Given: u.row, Visible: v.since() <= t.snapshot,
-	}
 }

@@ -48,12 +48,12 @@ func (t *Txn) holdOwner(ctx context.Context, rel *catalog.Relation) error {
 }
 
 func (t *Txn) holdUsed(ctx context.Context, oid uint32) error {
-	key := t.keyOf(oid)
+	key := t.relations.keyOf(oid)
 	used, ok := t.RelationByOID(oid)
-	if !ok || t.ownRowOf(catalog.RelationsOID, key) != nil {
+	if !ok || t.writes.row(catalog.RelationsOID, key) != nil {
 		return nil
 	}
-	t.touch(key, txlog.ModeShared, t.snapshot)
+	t.writes.touch(key, txlog.ModeShared, t.Visibility.snapshot)
 	got, err := t.LockRow(ctx, catalog.Relations(), key, LockOptions{Mode: ForShare})
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func (t *Txn) touchWithParts(oid uint32) {
 	if oid < catalog.FirstUserOID || !ok {
 		return
 	}
-	t.touch(t.keyOf(oid), txlog.ModeShared, t.snapshot)
+	t.writes.touch(t.relations.keyOf(oid), txlog.ModeShared, t.Visibility.snapshot)
 	if rel.Table != nil { // it holds the types of its columns, and changes with them
 		return
 	}
@@ -127,11 +127,11 @@ func (t *Txn) LockDescriptor(ctx context.Context, oid uint32) error {
 	if err := t.writable(); err != nil {
 		return err
 	}
-	key := t.keyOf(oid)
-	if err := t.useDescriptor(ctx, oid, lock.Unknown); err != nil || t.ownRowOf(catalog.RelationsOID, key) != nil {
+	key := t.relations.keyOf(oid)
+	if err := t.useDescriptor(ctx, oid, lock.Unknown); err != nil || t.writes.row(catalog.RelationsOID, key) != nil {
 		return err
 	}
-	shared, _ := t.touched.Get(key)
+	shared, _ := t.writes.touched.Get(key)
 	got, err := t.LockRow(ctx, catalog.Relations(), key, LockOptions{Mode: ForUpdate})
 	if err != nil {
 		return err
@@ -139,10 +139,10 @@ func (t *Txn) LockDescriptor(ctx context.Context, oid uint32) error {
 	if got.State == Gone {
 		return t.errSerialize(key, 0)
 	}
-	if t.iso == ReadCommitted {
-		t.SetSnapshot(t.appliedNow())
+	if t.Visibility.iso == ReadCommitted {
+		t.Visibility.advance()
 	}
-	t.rebase(key, key, shared)
+	t.writes.rebase(key, key, shared)
 	return nil
 }
 
@@ -152,11 +152,11 @@ func (t *Txn) lockRelation(ctx context.Context, oid uint32, least lock.Mode) err
 	if err := t.writable(); err != nil {
 		return err
 	}
-	key := t.keyOf(oid)
-	if err := t.useDescriptor(ctx, oid, least); err != nil || t.ownRowOf(catalog.RelationsOID, key) != nil {
+	key := t.relations.keyOf(oid)
+	if err := t.useDescriptor(ctx, oid, least); err != nil || t.writes.row(catalog.RelationsOID, key) != nil {
 		return err
 	}
-	t.touchLocked(key, key)
+	t.writes.touchLocked(key, key)
 	got, err := t.LockRow(ctx, catalog.Relations(), key, LockOptions{Mode: ForUpdate})
 	if err != nil {
 		return err

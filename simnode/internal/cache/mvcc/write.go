@@ -2,7 +2,6 @@ package mvcc
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
@@ -37,14 +36,14 @@ func (t *Txn) Insert(ctx context.Context, table *catalog.Table, row types.Row, a
 // Reinsert is Insert for an old row of a table that is written anew. The row may share a key of an
 // invalid index.
 func (t *Txn) Reinsert(ctx context.Context, table *catalog.Table, row types.Row) (txlog.Key, error) {
-	t.reinserting = true
-	defer func() { t.reinserting = false }()
+	t.unique.reinserting = true
+	defer func() { t.unique.reinserting = false }()
 	return t.Insert(ctx, table, row)
 }
 
 // mayWrite comes before each write, so that no loop of writes outlasts its context.
 func (t *Txn) mayWrite(ctx context.Context, table *catalog.Table) error {
-	if t.puts.Len()%manyRows == manyRows-1 && ctx.Err() != nil {
+	if t.writes.puts.Len()%manyRows == manyRows-1 && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	if t.readOnly && !catalog.IsTemporary(table.Schema) {
@@ -60,7 +59,7 @@ func (t *Txn) insert(
 	if err != nil {
 		return "", err
 	}
-	key, base := txlog.Key(""), t.snapshot
+	key, base := txlog.Key(""), t.Visibility.snapshot
 	for _, u := range keys {
 		free, err := t.claim(ctx, table, u, "")
 		switch {
@@ -69,7 +68,7 @@ func (t *Txn) insert(
 		case u.index.Clustered():
 			key, base = u.key, free
 		default:
-			t.touch(u.key, txlog.ModeWritten, free)
+			t.writes.touch(u.key, txlog.ModeWritten, free)
 		}
 	}
 	if key == "" {
@@ -84,22 +83,22 @@ func (t *Txn) claim(ctx context.Context, table *catalog.Table, u uniqueKey, exce
 		return 0, err
 	}
 	// After the lock: what a local predecessor committed is in.
-	at := t.appliedNow()
+	at := t.Visibility.appliedNow()
 	base := at
-	if t.iso == RepeatableRead {
-		base = t.snapshot
+	if t.Visibility.iso == RepeatableRead {
+		base = t.Visibility.snapshot
 	}
 	if u.index.Deferrable { // Duplicate looks for others later
 		return base, nil
 	}
-	v, err := t.holder(ctx, table, u, at, except)
+	v, err := t.unique.holder(ctx, table, u, at, except)
 	if err != nil {
 		return 0, err
 	}
 	if v != nil {
-		if t.serializable() && !v.Visible && t.ownRowOf(table.Place(), v.Key) == nil {
+		if t.reads.serializable() && !v.Visible && t.writes.row(table.Place(), v.Key) == nil {
 			err := t.errSerialize(u.key, 0) // the snapshot doesn't show that holder
-			if t.hasRead(table) {
+			if t.reads.hasRead(table) {
 				err.Message = sqlerr.Dependencies().Message
 			}
 			return 0, err
@@ -109,7 +108,7 @@ func (t *Txn) claim(ctx context.Context, table *catalog.Table, u uniqueKey, exce
 	// The key is free now. If it wasn't at the base, the row was deleted since, and
 	// certification would refuse the key.
 	if at > base {
-		if v, err = t.holder(ctx, table, u, base, except); v != nil {
+		if v, err = t.unique.holder(ctx, table, u, base, except); v != nil {
 			return 0, t.errSerialize(u.key, 0)
 		}
 	}
@@ -127,12 +126,12 @@ func (t *Txn) Update(ctx context.Context, table *catalog.Table, key txlog.Key, r
 }
 
 func (t *Txn) update(ctx context.Context, table *catalog.Table, key txlog.Key, state ownState) (txlog.Key, error) {
-	old, err := t.lockedRow(table, key)
+	old, err := t.writes.lockedRow(table, key)
 	if err != nil {
 		return "", err
 	}
 	mark := t.Savepoint()
-	t.touch(key, txlog.ModeWritten, t.snapshot)
+	t.writes.touch(key, txlog.ModeWritten, t.Visibility.snapshot)
 	newKey, err := t.moveKeys(ctx, table, key, old, state.row)
 	if err == nil && newKey != key {
 		to := newKey
@@ -188,7 +187,7 @@ func (t *Txn) moveKeys(ctx context.Context, table *catalog.Table, key txlog.Key,
 		if err != nil {
 			return "", err
 		}
-		t.touch(u.key, txlog.ModeWritten, free)
+		t.writes.touch(u.key, txlog.ModeWritten, free)
 	}
 	return newKey, nil
 }
@@ -207,16 +206,8 @@ func (t *Txn) giveUp(ctx context.Context, key txlog.Key) error {
 	if err := t.acquire(ctx, key, lock.Exclusive); err != nil {
 		return err
 	}
-	t.touch(key, txlog.ModeWritten, t.lockBase())
+	t.writes.touch(key, txlog.ModeWritten, t.Visibility.lockBase())
 	return nil
-}
-
-// lockBase gives the base of a key that was just locked.
-func (t *Txn) lockBase() txlog.LSN {
-	if t.iso == ReadCommitted {
-		return t.appliedNow()
-	}
-	return t.snapshot
 }
 
 // Delete removes a row that LockRow has locked. Errors: 40P01, 25006,
@@ -225,7 +216,7 @@ func (t *Txn) Delete(ctx context.Context, table *catalog.Table, key txlog.Key) e
 	if err := t.mayWrite(ctx, table); err != nil {
 		return err
 	}
-	old, err := t.lockedRow(table, key)
+	old, err := t.writes.lockedRow(table, key)
 	if err != nil {
 		return err
 	}
@@ -234,7 +225,7 @@ func (t *Txn) Delete(ctx context.Context, table *catalog.Table, key txlog.Key) e
 		return err
 	}
 	mark := t.Savepoint()
-	t.touch(key, txlog.ModeWritten, t.snapshot)
+	t.writes.touch(key, txlog.ModeWritten, t.Visibility.snapshot)
 	err = t.giveUpReferred(ctx, table, key)
 	for i := 0; i < len(keys) && err == nil; i++ {
 		err = t.giveUp(ctx, keys[i].key)
@@ -249,21 +240,41 @@ func (t *Txn) Delete(ctx context.Context, table *catalog.Table, key txlog.Key) e
 	return t.put(table, key, never, ownState{})
 }
 
-// lockedRow gives the state of a row that the transaction has locked: its own newest
-// one, or the committed one at the base of the lock.
-func (t *Txn) lockedRow(table *catalog.Table, key txlog.Key) (types.Row, error) {
-	if r := t.ownRowOf(table.Place(), key); r != nil {
-		if row := r.latest().row; row != nil {
-			return row, nil
-		}
-		return nil, fmt.Errorf("mvcc: row %x of %q is deleted in this transaction", string(key), table.Name)
+// put gives a row a new state, and so writes its key. base is never if the key is touched
+// already. It fails if an index can't compute its key or the log can't
+// hold the row, and does nothing then.
+func (t *Txn) put(table *catalog.Table, key txlog.Key, base txlog.LSN, state ownState) error {
+	if err := types.CheckRow(state.row, table.ColumnTypes()); err != nil {
+		return err
 	}
-	if use, ok := t.touched.Get(key); ok && strength(use.Mode) >= strength(txlog.ModeLocked) {
-		if entry := t.find(table, key); entry != nil {
-			if v := entry.at(use.Base); v != nil {
-				return v.row(table), nil
-			}
-		}
+	if table.OID == catalog.RelationsOID {
+		t.noteDescriptor(key, state.rel)
 	}
-	return nil, fmt.Errorf("mvcc: row %x of %q is not locked", string(key), table.Name)
+	if t.writes.putBuffered(table, key, base, state) {
+		return nil
+	}
+	if err := t.store.compute(table, t); err != nil {
+		return err
+	}
+	return t.writes.putInTrees(table, key, base, state)
+}
+
+// RowOverhead estimates the bytes that the transaction keeps for its next new row of a table,
+// beside the row's values.
+func (t *Txn) RowOverhead(table *catalog.Table) int64 {
+	const buffered, inTrees, perIndex = 64, 300, 100
+	if own := t.writes.tables[table.Place()]; own != nil && own.buffer != nil {
+		return buffered
+	}
+	return inTrees + perIndex*int64(len(table.Indexes))
+}
+
+// uniqueKeys puts into keys, which is empty, those that a row must hold alone, the arbiters' first, then
+// in the order of the table's indexes. A key with a NULL is never a duplicate, unless the
+// index says so.
+func (t *Txn) uniqueKeys(keys []uniqueKey, table *catalog.Table, row types.Row, arbiters []uint32) ([]uniqueKey, error) {
+	if err := t.store.compute(table, t); err != nil {
+		return nil, err
+	}
+	return t.unique.keysOf(keys, table, row, arbiters)
 }

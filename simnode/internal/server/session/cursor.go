@@ -206,7 +206,7 @@ func (s *Session) walk(c *cursor.Cursor, f ast.Fetch, b *batch) (int64, error) {
 		defer s.rests()
 	}
 	if c.Source != nil {
-		s.data().SetLockTimeout(s.settings.Cached.LockTimeout)
+		s.data().Locks.SetTimeout(s.settings.Cached.LockTimeout)
 	}
 	return c.Fetch(b.ctx, f, b.take)
 }
@@ -271,7 +271,7 @@ func (s *Session) closeCursor(node *ast.CloseCursor) error {
 // add to the other.
 func (s *Session) beforeCommit(ctx context.Context, txn *mvcc.Txn) error {
 	for {
-		if err := txn.RunDeferred(ctx); err != nil {
+		if err := txn.Constraints.RunDeferred(ctx); err != nil {
 			return err
 		}
 		if ran, err := s.env.Open.BeforeCommit(ctx); !ran {

@@ -22,7 +22,7 @@ type detail struct {
 // takeAccesses ends a statement, and returns its accesses with those of its Parse and Bind.
 func (s *Session) takeAccesses() []hook.Access {
 	if s.tx.txn != nil {
-		s.tx.txn.NoteHeld()
+		s.tx.txn.Visibility.NoteHeld(&s.detail.log)
 	}
 	s.noteChannels()
 	if s.block != txblock.Open && s.block != txblock.Failed {
@@ -62,7 +62,7 @@ func (s *Session) readAsOf(lsn uint64) error {
 
 func (s *Session) rewind(lsn txlog.LSN) {
 	if s.detail.asOf = lsn; s.tx.txn != nil {
-		s.tx.txn.Rewind(lsn)
+		s.tx.txn.Visibility.Rewind(lsn)
 	}
 }
 

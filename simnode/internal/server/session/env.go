@@ -118,7 +118,7 @@ const (
 func (s *Session) aside(ctx context.Context, write func(*mvcc.Txn) error) error {
 	for attempt := 1; ; attempt++ {
 		side := s.newTxn(mvcc.ReadCommitted, false)
-		side.SetLockTimeout(asideWait)
+		side.Locks.SetTimeout(asideWait)
 		proposed, err := s.runAside(ctx, side, write)
 		if proposed || !sqlerr.HasCode(err, "40001") || attempt == asideAttempts || ctx.Err() != nil {
 			return err

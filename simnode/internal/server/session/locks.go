@@ -26,7 +26,7 @@ func (s *Session) joinLocks() {
 // lockCompiled takes the locks of a new program's tables, as PostgreSQL does when it analyses a
 // statement. So the client is told the columns that an open schema change leaves.
 func (s *Session) lockCompiled(ctx context.Context, p *prepared, txn *mvcc.Txn) error {
-	txn.SetLockTimeout(s.settings.Cached.LockTimeout)
+	txn.Locks.SetTimeout(s.settings.Cached.LockTimeout)
 	return dml.Ready(ctx, &s.env, txn, p.program, func() error {
 		_, err := s.snapshot(ctx)
 		return err

@@ -28,8 +28,8 @@ func (s *Session) awaitCopy(ctx context.Context, node *ast.Copy) error {
 	if node.From {
 		mode = lock.RowExclusive
 	}
-	txn.SetLockTimeout(s.settings.Cached.LockTimeout)
-	return txn.UseTable(ctx, txn.Use(rel.Table, mode))
+	txn.Locks.SetTimeout(s.settings.Cached.LockTimeout)
+	return txn.UseTable(ctx, txn.Locks.Use(rel.Table, mode))
 }
 
 // lockTable is LOCK TABLE.
@@ -42,7 +42,7 @@ func (s *Session) lockTable(ctx context.Context, node *ast.LockTable) error {
 		wait = mvcc.NoWait
 	}
 	s.refreshSettings()
-	s.data().SetLockTimeout(s.settings.Cached.LockTimeout)
+	s.data().Locks.SetTimeout(s.settings.Cached.LockTimeout)
 	for i, name := range node.Tables {
 		// The name is looked up again after each lock, whose holder may have dropped or renamed the table.
 		for locked := []uint32(nil); ; {
@@ -57,7 +57,7 @@ func (s *Session) lockTable(ctx context.Context, node *ast.LockTable) error {
 			if next < 0 {
 				break
 			}
-			if err := s.data().LockTable(ctx, tables[next], mode, wait); err != nil {
+			if err := s.data().Locks.LockTable(ctx, tables[next], mode, wait); err != nil {
 				return err
 			}
 			locked = append(locked, tables[next].OID)
@@ -139,6 +139,6 @@ func (s *Session) outlastDetached(ctx context.Context, node *ast.AlterTable) err
 	if err != nil {
 		return err
 	}
-	txn.SetLockTimeout(s.settings.Cached.LockTimeout)
-	return txn.Outlast(ctx, top, lock.AccessExclusive)
+	txn.Locks.SetTimeout(s.settings.Cached.LockTimeout)
+	return txn.Locks.Outlast(ctx, top, lock.AccessExclusive)
 }

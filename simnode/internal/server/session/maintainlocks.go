@@ -20,7 +20,7 @@ import (
 // user owns, in its schema if it has one.
 func (s *Session) lockMaintained(ctx context.Context, node *ast.Maintenance, named []*catalog.Table) error {
 	txn := s.data()
-	txn.SetLockTimeout(s.settings.Cached.LockTimeout)
+	txn.Locks.SetTimeout(s.settings.Cached.LockTimeout)
 	tables := named
 	if len(node.Tables) == 0 && (node.Command == "VACUUM" || node.Command == "ANALYZE" || node.Command == "REINDEX") {
 		for _, rel := range txn.Relations() {
@@ -70,10 +70,10 @@ func (s *Session) lockToMaintain(ctx context.Context, node *ast.Maintenance, t *
 		wait = mvcc.NoWait
 	}
 	if t.Kind() == catalog.KindPartitioned && node.Analyze { // it reads the partitions, whatever the options say
-		err = txn.LockTable(ctx, t, lock.AccessShare, mvcc.Block)
+		err = txn.Locks.LockTable(ctx, t, lock.AccessShare, mvcc.Block)
 	}
 	if err == nil {
-		err = txn.LockTable(ctx, t, mode, wait)
+		err = txn.Locks.LockTable(ctx, t, mode, wait)
 	}
 	if node.SkipLocked && sqlerr.HasCode(err, "55P03") {
 		if t.Kind() == catalog.KindPartitioned { // the lock of any partition is one of this table too
@@ -83,7 +83,7 @@ func (s *Session) lockToMaintain(ctx context.Context, node *ast.Maintenance, t *
 	}
 	// PostgreSQL waits for the users of the old index twice: before it is marked dead, and dropped.
 	for i := 0; i < 2 && err == nil && node.Alone == "REINDEX CONCURRENTLY"; i++ {
-		err = txn.Outlast(ctx, t, lock.AccessExclusive)
+		err = txn.Locks.Outlast(ctx, t, lock.AccessExclusive)
 	}
 	return "", err
 }

@@ -54,7 +54,7 @@ func (s *Session) revalidate(p *prepared, txn *mvcc.Txn) error {
 // ready is dml.Ready for a statement of the client. It returns the transaction to run it in.
 func (s *Session) ready(ctx context.Context, p *prepared) (*mvcc.Txn, error) {
 	txn := s.data()
-	txn.SetLockTimeout(s.settings.Cached.LockTimeout)
+	txn.Locks.SetTimeout(s.settings.Cached.LockTimeout)
 	s.refreshEnv(ctx)
 	return txn, dml.Ready(ctx, &s.env, txn, p.program, func() error {
 		_, err := s.snapshot(ctx)

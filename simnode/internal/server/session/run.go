@@ -29,12 +29,12 @@ type execution struct {
 // for out, or lie in the portal, when it returns.
 func (s *Session) run(ctx context.Context, x execution) (string, error) {
 	txn, text := s.data(), x.prepared.stmt.Text
-	rows := txn.RowsLocked()
-	txn.Insist(s.cfg.Locks.Insists(text))
+	rows := txn.Locks.RowsLocked()
+	txn.Locks.SetEscalationTimeout(s.cfg.Locks.EscalationTimeout(text))
 	tag, err := s.runProgram(ctx, x)
 	if txn == s.tx.txn { // else a procedure has ended it
-		txn.Insist(0)
-		s.tx.heaviest.weigh(text, txn.RowsLocked()-rows)
+		txn.Locks.SetEscalationTimeout(0)
+		s.tx.heaviest.weigh(text, txn.Locks.RowsLocked()-rows)
 	}
 	if n, ok := x.prepared.stmt.Node.(*ast.AlterTable); ok && err == nil && n.Commands[0].Concurrently {
 		err = s.outlastDetached(ctx, n)

@@ -67,7 +67,7 @@ func (s *Session) sequenceNamed(ctx context.Context, text, writes string) (*cata
 	if err != nil {
 		return nil, err
 	}
-	if err := txn.UseSequence(ctx, seq.OID); err != nil {
+	if err := txn.Locks.UseSequence(ctx, seq.OID); err != nil {
 		return nil, err
 	}
 	if now, _ := txn.Sequence(seq.OID); now == nil { // dropped since the snapshot

@@ -55,7 +55,7 @@ func (s *Session) dropTemporary(ctx context.Context, after txlog.LSN) bool {
 	defer cancel()
 	defer s.locks.EndTx()
 	txn := s.newTxn(mvcc.ReadCommitted, false)
-	txn.SetSession(s.locks)
+	txn.Locks.SetSession(s.locks)
 	err := s.locks.CatchUp(ctx, after)
 	if err == nil {
 		after, err = s.cfg.Node.Snapshot(ctx)

@@ -94,9 +94,9 @@ func (s *Session) newTransaction() transaction {
 func (s *Session) data() *mvcc.Txn {
 	if s.tx.txn == nil {
 		s.tx.txn = s.newTxn(s.tx.level(), s.tx.readOnly)
-		s.tx.txn.SetSession(s.locks)
+		s.tx.txn.Locks.SetSession(s.locks)
 		s.tx.txn.SetLog(&s.detail.log)
-		s.tx.txn.Rewind(s.detail.asOf)
+		s.tx.txn.Visibility.Rewind(s.detail.asOf)
 		if s.tx.isolation == setting.Serializable {
 			s.tx.txn.Serialize()
 		}
@@ -132,7 +132,7 @@ func (s *Session) snapshot(ctx context.Context) (*mvcc.Txn, error) {
 func (s *Session) settle(ctx context.Context) error {
 	lsn := s.owed
 	if s.tx.txn != nil && s.tx.queried {
-		lsn = max(lsn, s.tx.txn.Snapshot(), s.tx.txn.Seen())
+		lsn = max(lsn, s.tx.txn.Snapshot(), s.tx.txn.Visibility.Seen())
 	}
 	s.owed = 0
 	if lsn == 0 {
@@ -433,5 +433,5 @@ func (s *Session) lastSeen() txlog.LSN {
 	if s.tx.txn == nil || !s.tx.queried {
 		return 0
 	}
-	return max(s.tx.txn.Snapshot(), s.tx.txn.Seen())
+	return max(s.tx.txn.Snapshot(), s.tx.txn.Visibility.Seen())
 }

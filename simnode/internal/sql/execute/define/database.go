@@ -65,7 +65,7 @@ func (c *command) alone(n ast.Definition) error {
 	switch {
 	case c.Env.Host != nil && c.Env.Host.InBlock():
 		return sqlerr.New("25001", "%s cannot run inside a transaction block", n.Tag())
-	case c.Tx.Nested():
+	case c.Tx.Visibility.Nested():
 		return sqlerr.New("25001", "%s cannot be executed from a function", n.Tag())
 	}
 	return nil

@@ -114,7 +114,7 @@ func (c *command) named(name ast.TableName) *catalog.Table {
 func (c *command) changeIn(mode lock.Mode, names ...ast.TableName) {
 	for _, name := range names {
 		if t := c.named(name); t != nil {
-			c.Tx.ChangeIn(t, mode)
+			c.Tx.Locks.ChangeIn(t, mode)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func (c *command) lockConcurrently(name ast.TableName) error {
 		return nil
 	}
 	top, _ := t.Within(c.Tx)
-	return c.Tx.LockConcurrently(c.Ctx, top)
+	return c.Tx.Locks.LockConcurrently(c.Ctx, top)
 }
 
 // lockTruncated locks the tables that lose their rows.
@@ -170,7 +170,7 @@ func (c *command) lockTruncated(n *ast.Truncate) error {
 		}
 	}
 	for i := 0; i < len(tables); i++ {
-		if err := c.Tx.LockTable(c.Ctx, tables[i], lock.AccessExclusive, mvcc.Block); err != nil {
+		if err := c.Tx.Locks.LockTable(c.Ctx, tables[i], lock.AccessExclusive, mvcc.Block); err != nil {
 			return err
 		}
 		if n.Cascade {

@@ -62,7 +62,7 @@ func (e *engine) withPeer() *engine {
 // commit certifies as one node would and applies.
 func (e *engine) commit(tx *mvcc.Txn, env *dml.Env) error {
 	defer tx.Finish()
-	if err := tx.RunDeferred(context.Background()); err != nil {
+	if err := tx.Constraints.RunDeferred(context.Background()); err != nil {
 		return err
 	}
 	if env != nil {

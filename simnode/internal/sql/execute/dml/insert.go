@@ -222,7 +222,7 @@ func (c *conflict) covers(index uint32) bool {
 // has gone, and the insertion is to be tried once more.
 func (in *insertion) resolve(v *mvcc.UniqueViolation, row types.Row) (done, again bool, err error) {
 	if !in.conflict.update {
-		if in.tx.Isolation() == mvcc.RepeatableRead && !v.Visible && !v.SameCommand {
+		if in.tx.Visibility.Isolation() == mvcc.RepeatableRead && !v.Visible && !v.SameCommand {
 			return false, false, in.tx.Conflict(v.Key)
 		}
 		return false, false, nil

@@ -185,8 +185,8 @@ func (r *run) referAs(t, child *catalog.Table, key txlog.Key, old, row types.Row
 		fk := &child.ForeignKeys[i]
 		n := nulls(fk.Columns, row)
 		if n == len(fk.Columns) || n > 0 && fk.Match != 'f' || old != nil && sameKey(t, fk.Columns, old, row) {
-			if old == nil && r.Tx.IsDeferred(fk.OID, fk.Deferrable, fk.Deferred) { // pending in PostgreSQL too
-				r.Tx.Defer(fk.OID, child.OID, func(context.Context) error { return nil })
+			if old == nil && r.Tx.Constraints.IsDeferred(fk.OID, fk.Deferrable, fk.Deferred) { // pending in PostgreSQL too
+				r.Tx.Constraints.Defer(fk.OID, child.OID, func(context.Context) error { return nil })
 			}
 			continue
 		}
@@ -194,7 +194,7 @@ func (r *run) referAs(t, child *catalog.Table, key txlog.Key, old, row types.Row
 		if err != nil {
 			return err
 		}
-		if !r.Tx.IsDeferred(fk.OID, fk.Deferrable, fk.Deferred) {
+		if !r.Tx.Constraints.IsDeferred(fk.OID, fk.Deferrable, fk.Deferred) {
 			if found, err := r.findAtOnce(ref, row); err != nil || found {
 				if err != nil {
 					return err
@@ -305,12 +305,12 @@ func (r *run) validate(ref *reference, row types.Row) error {
 // atEnd lets something run at the end of the statement, or of the transaction if the
 // constraint is deferred. table is as for mvcc.Txn.Defer.
 func (r *run) atEnd(constraint, table uint32, deferrable, initially bool, f func(r *run) error) {
-	if !r.Tx.IsDeferred(constraint, deferrable, initially) {
+	if !r.Tx.Constraints.IsDeferred(constraint, deferrable, initially) {
 		r.queue.add(func() error { return r.inside(f) })
 		return
 	}
 	env, tx := r.env, r.Tx
-	tx.Defer(constraint, table, func(ctx context.Context) error {
+	tx.Constraints.Defer(constraint, table, func(ctx context.Context) error {
 		before := env.enter(ctx, tx)
 		defer before.leave()
 		last := env.newRun(ctx, tx, env.values(tx), 0, &queue{})
@@ -323,8 +323,8 @@ func (r *run) atEnd(constraint, table uint32, deferrable, initially bool, f func
 
 // inside runs something that sees what the statement has written, and what is committed.
 func (r *run) inside(f func(r *run) error) error {
-	view := r.Tx.Enter(false)
-	defer r.Tx.Leave(view)
+	view := r.Tx.Visibility.Enter(false)
+	defer r.Tx.Visibility.Leave(view)
 	r.Tx.NextCommand()
 	return f(r)
 }

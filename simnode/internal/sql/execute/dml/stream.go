@@ -77,7 +77,7 @@ func (o *openCommand) run(r *run, _ *eval.Frame, _ func(types.Row) error) (strin
 		return "", err
 	}
 	c.Columns = p.columns
-	c.Source = &stream{program: p, query: query, run: r, view: r.Tx.Hold(c.Close)}
+	c.Source = &stream{program: p, query: query, run: r, view: r.Tx.Visibility.Hold(c.Close)}
 	r.env.Open.Add(c)
 	return "", nil
 }
@@ -101,7 +101,7 @@ var errClosed = errors.New("exec: the cursor is closed")
 
 func (s *stream) Read(ctx context.Context, take func(cursor.Row) (bool, error)) (bool, error) {
 	r := s.run
-	defer r.Tx.Leave(s.view.Enter())
+	defer r.Tx.Visibility.Leave(s.view.Enter())
 	before := r.env.enter(ctx, r.Tx)
 	defer before.leave()
 	if s.resume == nil {
@@ -150,7 +150,7 @@ func (s *stream) Locate(name string, t *catalog.Table, keys []txlog.Key) (txlog.
 	if slices.ContainsFunc(s.program.tables, func(read *catalog.Table) bool { return read.OID == t.OID && read.Place() != t.Place() }) {
 		return "", sqlerr.New("40001", "could not serialize access: table \"%s\" was altered after cursor \"%s\" was opened", t.Name, name)
 	}
-	return s.view.Follow(t, keys[rel], s.program.traits.Locks), nil
+	return s.run.Tx.Follow(s.view, t, keys[rel], s.program.traits.Locks), nil
 }
 
 // CurrentOf implements eval.Cursors.

@@ -14,9 +14,9 @@ import (
 // with FOR UPDATE takes its own when it locks a row.
 func usesOf(tx *mvcc.Txn, s *tree.Statement) []mvcc.TableUse {
 	var uses []mvcc.TableUse
-	eachTarget(s.Command, func(t *catalog.Table, mode lock.Mode) { uses = append(uses, tx.Use(t, mode)) })
+	eachTarget(s.Command, func(t *catalog.Table, mode lock.Mode) { uses = append(uses, tx.Locks.Use(t, mode)) })
 	for _, t := range s.Tables {
-		uses = append(uses, tx.Use(t, lock.AccessShare))
+		uses = append(uses, tx.Locks.Use(t, lock.AccessShare))
 	}
 	return uses
 }
@@ -82,9 +82,9 @@ func (p *Program) UseTables(ctx context.Context, env *Env, tx *mvcc.Txn) error {
 // is outdated by then, it calls renew for a new one, which the caller keeps and runs instead.
 func Ready(ctx context.Context, env *Env, tx *mvcc.Txn, s Statement, snapshot func() error, renew func() (Statement, error)) error {
 	for renewed := false; ; renewed = true {
-		held := tx.TablesUsed()
+		held := tx.Locks.TablesUsed()
 		err := s.UseTables(ctx, env, tx)
-		if err != nil || renewed && tx.TablesUsed() == held {
+		if err != nil || renewed && tx.Locks.TablesUsed() == held {
 			return err
 		}
 		if err := snapshot(); err != nil {

@@ -306,8 +306,8 @@ func (f *firing) later(e *TriggerEvent) error {
 		}
 	}
 	env, tx := f.env, f.Tx
-	if tx.IsDeferred(e.Trigger.OID, e.Trigger.Deferrable, e.Trigger.Deferred) {
-		tx.Defer(e.Trigger.OID, cmp.Or(e.Part, e.Table.OID), func(ctx context.Context) error {
+	if tx.Constraints.IsDeferred(e.Trigger.OID, e.Trigger.Deferrable, e.Trigger.Deferred) {
+		tx.Constraints.Defer(e.Trigger.OID, cmp.Or(e.Part, e.Table.OID), func(ctx context.Context) error {
 			now, ok := e.renewed(tx)
 			if !ok {
 				return nil

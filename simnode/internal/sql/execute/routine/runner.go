@@ -170,10 +170,10 @@ func (a *activation) run() (types.Datum, error) {
 	}
 	r.stack = append(r.stack, a)
 	depth := len(r.stack)
-	a.view = a.tx.Enter(a.fn.fixed())
+	a.view = a.tx.Visibility.Enter(a.fn.fixed())
 	defer func() {
 		if a.tx != nil { // nil after a failed COMMIT
-			a.tx.Leave(a.view)
+			a.tx.Visibility.Leave(a.view)
 		}
 		r.stack = r.stack[:depth-1]
 		r.env.Memory.Release(&a.scale.held)

@@ -68,7 +68,7 @@ func (a *activation) endTransaction(s *plpgsql.Transaction) error {
 		if b.began == b.tx {
 			a.ended = append(a.ended, b.tx)
 		}
-		b.tx.Leave(b.view)
+		b.tx.Visibility.Leave(b.view)
 		b.tx = nil
 	}
 	tx, err := host.Restart(a.ctx, commit, s.Chain)
@@ -78,7 +78,7 @@ func (a *activation) endTransaction(s *plpgsql.Transaction) error {
 	a.env.Catalog = tx
 	a.env.Memory.Ended()
 	for _, b := range a.stack {
-		b.tx, b.view = tx, tx.Enter(false)
+		b.tx, b.view = tx, tx.Visibility.Enter(false)
 	}
 	return nil
 }

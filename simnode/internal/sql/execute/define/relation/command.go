@@ -123,7 +123,7 @@ func (c *Command) User() *privilege.User { return privilege.Of(c.Tx, c.Env.User)
 // tables. Those of a partitioned table are pending on its partitions, which aren't told apart here.
 func (c *Command) Settled(command string, tables ...*catalog.Table) error {
 	for _, t := range tables {
-		if t.Kind() != catalog.KindPartitioned && c.Tx.Pending(t.OID) {
+		if t.Kind() != catalog.KindPartitioned && c.Tx.Constraints.Pending(t.OID) {
 			return sqlerr.New("55006", "cannot %s \"%s\" because it has pending trigger events", command, t.Name)
 		}
 	}

@@ -200,7 +200,7 @@ func (c *Command) SetConstraints(n *ast.SetConstraints) error {
 		}
 		oids = append(oids, found...)
 	}
-	return c.Tx.SetConstraints(c.Ctx, oids, n.Deferred)
+	return c.Tx.Constraints.SetTiming(c.Ctx, oids, n.Deferred)
 }
 
 // deferrable finds the constraints of a name in the first schema of the path that has any.
