@@ -2,12 +2,10 @@ package session
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/server/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 )
 
@@ -15,7 +13,7 @@ import (
 // use.
 type board struct {
 	mu       sync.Mutex
-	sessions map[*Session]struct{}
+	sessions map[*activity]struct{}
 }
 
 // activity is a session's line on the board.
@@ -25,24 +23,23 @@ type activity struct {
 }
 
 // enter adds a session.
-func (b *board) enter(s *Session) {
-	at := s.now()
+func (b *board) enter(a *activity, start *Startup, database uint32, at time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.sessions == nil {
-		b.sessions = map[*Session]struct{}{}
+		b.sessions = map[*activity]struct{}{}
 	}
-	b.sessions[s] = struct{}{}
-	s.activity.Activity = core.Activity{
-		PID: s.start.PID, User: s.start.User, Database: s.start.Database, DatabaseOID: s.database,
+	b.sessions[a] = struct{}{}
+	a.Activity = core.Activity{
+		PID: start.PID, User: start.User, Database: start.Database, DatabaseOID: database,
 		Began: at, Changed: at, State: "idle",
 	}
 }
 
-func (b *board) leave(s *Session) {
+func (b *board) leave(a *activity) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	delete(b.sessions, s)
+	delete(b.sessions, a)
 }
 
 // list gives all sessions by their numbers.
@@ -50,42 +47,39 @@ func (b *board) list() []core.Activity {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	out := make([]core.Activity, 0, len(b.sessions))
-	for s := range b.sessions {
-		s.activity.mu.Lock()
-		out = append(out, s.activity.Activity)
-		s.activity.mu.Unlock()
+	for a := range b.sessions {
+		a.mu.Lock()
+		out = append(out, a.Activity)
+		a.mu.Unlock()
 	}
 	slices.SortFunc(out, func(a, b core.Activity) int { return cmp.Compare(a.PID, b.PID) })
 	return out
 }
 
-// starts notes that a statement runs.
-func (s *Session) starts(sql string) {
-	a := &s.activity
+// setActive notes that a statement runs.
+func (a *activity) setActive(sql, application string, began, txBegan time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.Query, a.State, a.Application = sql, "active", s.settings.Value(setting.KeyApplicationName)
-	a.QueryBegan = s.env.StmtTime
-	if !a.TxBegan.Equal(s.tx.began) {
+	a.Query, a.State, a.Application = sql, "active", application
+	if !a.TxBegan.Equal(txBegan) {
 		a.Transactions++
 	}
-	a.Changed, a.TxBegan = a.QueryBegan, s.tx.began
+	a.QueryBegan, a.Changed, a.TxBegan = began, began, txBegan
 }
 
-// numbered notes the number of the session's transaction, or 0 at its end.
-func (s *Session) numbered(number uint64) {
-	s.activity.mu.Lock()
-	defer s.activity.mu.Unlock()
-	s.activity.Transaction = number
+// setTransaction notes the number of the session's transaction, or 0 at its end.
+func (a *activity) setTransaction(number uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.Transaction = number
 }
 
-// rests notes that the session waits for its client.
-func (s *Session) rests() {
-	a := &s.activity
+// setIdle notes that the session waits for its client. status is the byte of ReadyForQuery.
+func (a *activity) setIdle(status byte, now func() time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	before := a.State
-	switch s.Status() {
+	switch status {
 	case 'I':
 		a.State, a.TxBegan = "idle", time.Time{}
 	case 'E':
@@ -94,30 +88,6 @@ func (s *Session) rests() {
 		a.State = "idle in transaction"
 	}
 	if a.State != before {
-		a.Changed = s.now()
+		a.Changed = now()
 	}
-}
-
-// listStatements is pg_prepared_statements, which leaves out the unnamed one.
-func (s *Session) listStatements() (out []core.Statement) {
-	for _, name := range slices.Sorted(maps.Keys(s.prepared)) {
-		if p := s.prepared[name]; name != "" {
-			out = append(out, core.Statement{Name: name, Text: p.source, Made: p.made, Params: p.params, FromSQL: p.fromSQL})
-		}
-	}
-	return out
-}
-
-// listCursors is pg_cursors, which has the portals of the protocol too.
-func (s *Session) listCursors() (out []core.Cursor) {
-	for _, c := range s.env.Open.All() {
-		out = append(out, c.Cursor)
-	}
-	for name, p := range s.portals {
-		if p.cursor == nil {
-			out = append(out, core.Cursor{Name: name, Text: p.prepared.source, Made: p.prepared.made})
-		}
-	}
-	slices.SortFunc(out, func(a, b core.Cursor) int { return cmp.Compare(a.Name, b.Name) })
-	return out
 }

@@ -191,9 +191,6 @@ func NewFactory(cfg Config) (*Factory, error) {
 	return &Factory{cfg: cfg, defs: defs}, nil
 }
 
-// now reads the clock of SQL as a timestamptz holds it: whole microseconds, UTC.
-func (s *Session) now() time.Time { return time.UnixMicro(s.cfg.Now().UnixMicro()).UTC() }
-
 // parsedTexts is how many query strings a node remembers parsed: more than the
 // distinct statements of an ordinary application.
 const parsedTexts = 1024
@@ -216,3 +213,9 @@ func (e *SQL) Prepare(env *Env, tx *mvcc.Txn, stmt ast.Statement, params []types
 	env.Parser = e.parser
 	return define.Prepare(env, tx, stmt, params)
 }
+
+// now reads the clock of SQL as a timestamptz holds it: whole microseconds, UTC.
+func (c *Config) now() time.Time { return time.UnixMicro(c.Now().UnixMicro()).UTC() }
+
+// readOnly reports whether the node takes no writes.
+func (c *Config) readOnly() bool { return c.ReadOnly != nil && c.ReadOnly() }

@@ -31,11 +31,11 @@ func (s *Session) copyCommand(ctx context.Context, node *ast.Copy, x execution) 
 	if err := s.awaitCopy(ctx, node); err != nil {
 		return "", err
 	}
-	txn, err := s.snapshot(ctx)
+	txn, err := s.tx.snapshot(ctx)
 	if err != nil {
 		return "", err
 	}
-	s.refreshEnv(ctx)
+	s.env.refresh(ctx)
 	t, err := catalog.FindTable(txn, s.env.Path, node.Table.Schema, node.Table.Name)
 	if err != nil {
 		return "", cmp.Or(missingSchema(txn, node.Table), at(err, node.Table.Position()))
@@ -74,7 +74,7 @@ type feeder interface {
 
 // copyFrom goes through an INSERT, so that a row passes everything that stands before a table.
 func (s *Session) copyFrom(ctx context.Context, table *copydata.Table, where string, out Output) (string, error) {
-	if s.tx.readOnly && !table.Temporary() {
+	if s.tx.modes().readOnly && !table.Temporary() {
 		return "", sqlerr.New("25006", "cannot execute COPY FROM in a read-only transaction")
 	}
 	if err := table.Writable(); err != nil {
@@ -89,7 +89,7 @@ func (s *Session) copyFrom(ctx context.Context, table *copydata.Table, where str
 	if err := s.compile(ctx, p); err != nil {
 		return "", err
 	}
-	if err := s.checkStatement(p); err != nil {
+	if err := s.policy.checkStatement(p, s.tx.inBlock()); err != nil {
 		return "", err
 	}
 	txn, err := s.ready(ctx, p)
@@ -101,7 +101,7 @@ func (s *Session) copyFrom(ctx context.Context, table *copydata.Table, where str
 		return "", sqlerr.Unsupported("COPY to this relation")
 	}
 	values := s.env.Meaning(txn).Values
-	if err := s.settle(ctx); err != nil {
+	if err := s.tx.waitStable(ctx); err != nil {
 		return "", err
 	}
 	receive, err := out.CopyIn(table.Binary(), len(columns))
@@ -110,14 +110,14 @@ func (s *Session) copyFrom(ctx context.Context, table *copydata.Table, where str
 	}
 	rows := table.Read(func() ([]byte, error) { return receive(ctx) }, values)
 	defer rows.Wait()
-	tag, err := program.Feed(ctx, &s.env, txn, rows.Next)
+	tag, err := program.Feed(ctx, &s.env.Env, txn, rows.Next)
 	if err != nil {
 		return "", rows.Located(err)
 	}
-	if s.block == txblock.Open {
-		return fmt.Sprintf("COPY %d", rowsOf(tag)), s.settle(ctx)
+	if s.tx.state() == txblock.Open {
+		return fmt.Sprintf("COPY %d", rowsOf(tag)), s.tx.waitStable(ctx)
 	}
-	s.owed = max(s.owed, s.lastSeen())
+	s.tx.deferWaitStable()
 	return fmt.Sprintf("COPY %d", rowsOf(tag)), nil
 }
 

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/cursor"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
@@ -24,7 +22,7 @@ func (s *Session) declareCommand(ctx context.Context, node *ast.Declare, x execu
 		return sqlerr.New("42P11", "cannot specify both SCROLL and NO SCROLL")
 	}
 	stmt := node.Query
-	p := &prepared{stmt: &stmt, source: s.source, made: s.now()}
+	p := &prepared{stmt: &stmt, source: s.source, made: s.cfg.now()}
 	if x.portal != nil {
 		p.given = x.portal.prepared.params
 	}
@@ -42,10 +40,10 @@ func (s *Session) declareCommand(ctx context.Context, node *ast.Declare, x execu
 	if err := declarable(node, query.Traits()); err != nil {
 		return err
 	}
-	if !node.Hold && s.block == txblock.Single {
+	if !node.Hold && s.tx.state() == txblock.Single {
 		return sqlerr.New("25P01", txblock.OutsideFormat, node.Tag())
 	}
-	if err := s.nameIsFree(node.Name); err != nil {
+	if err := s.statements.nameIsFree(node.Name); err != nil {
 		return err
 	}
 	if err := s.mayRun(p); err != nil {
@@ -59,19 +57,11 @@ func (s *Session) declareCommand(ctx context.Context, node *ast.Declare, x execu
 		Name: node.Name, Text: p.source, Made: p.made, Hold: node.Hold, Binary: node.Binary,
 		Scroll: node.Scroll || !node.NoScroll && query.Traits().Backward,
 	}}
-	if err := query.Open(ctx, &s.env, s.data(), params, c); err != nil {
+	if err := query.Open(ctx, &s.env.Env, s.tx.txn(), params, c); err != nil {
 		return err
 	}
-	s.data().OnRollback(c.Close)
-	return s.settle(ctx)
-}
-
-// nameIsFree checks the name of a new cursor or portal.
-func (s *Session) nameIsFree(name string) error {
-	if s.portals[name] != nil || s.env.Open.Get(name) != nil {
-		return sqlerr.New("42P03", "cursor \"%s\" already exists", name)
-	}
-	return nil
+	s.tx.txn().OnRollback(c.Close)
+	return s.tx.waitStable(ctx)
 }
 
 // declarable checks that a cursor can have such a query.
@@ -97,36 +87,12 @@ func formatsOf(c *cursor.Cursor) []Format {
 	return slices.Repeat([]Format{FormatBinary}, len(c.Columns))
 }
 
-// fetchable returns the portal of a name if FETCH can read it, otherwise nil. A portal that is
-// itself a FETCH could name itself.
-func (s *Session) fetchable(name string) *portal {
-	p := s.portals[name]
-	if p == nil || p.prepared.stmt == nil {
-		return nil
-	}
-	if _, fetches := p.prepared.stmt.Node.(*ast.Fetch); fetches || s.columns(p.prepared) == nil {
-		return nil
-	}
-	return p
-}
-
-// cursorColumns returns the columns of a cursor or portal, nil if there is none.
-func (s *Session) cursorColumns(name string) []Column {
-	if c := s.env.Open.Get(name); c != nil {
-		return c.Columns
-	}
-	if p := s.fetchable(name); p != nil {
-		return s.columns(p.prepared)
-	}
-	return nil
-}
-
 // cursorNamed finds a cursor. A portal of the protocol gets one, which Execute then reads too.
 func (s *Session) cursorNamed(ctx context.Context, name string) (*cursor.Cursor, error) {
-	if s.portals[name] == nil || s.env.Open.Get(name) != nil {
+	if s.statements.portals[name] == nil || s.env.Open.Get(name) != nil {
 		return s.env.Open.Find(name)
 	}
-	p := s.fetchable(name)
+	p := s.statements.fetchable(name)
 	if p == nil {
 		return nil, sqlerr.New("55000", "portal \"%s\" cannot be run", name)
 	}
@@ -136,7 +102,7 @@ func (s *Session) cursorNamed(ctx context.Context, name string) (*cursor.Cursor,
 		}
 	}
 	if p.cursor == nil {
-		p.cursor = &cursor.Cursor{Cursor: p.described(), Columns: s.columns(p.prepared)}
+		p.cursor = &cursor.Cursor{Cursor: p.described(), Columns: s.statements.columns(p.prepared)}
 		p.cursor.Fill(p.rows)
 		p.rows = nil
 		s.env.Open.Add(p.cursor)
@@ -201,12 +167,12 @@ func (s *Session) pull(ctx context.Context, p *portal, maxRows int, out Output) 
 // walk moves a cursor, and so runs its query.
 func (s *Session) walk(c *cursor.Cursor, f ast.Fetch, b *batch) (int64, error) {
 	if _, inFunction := b.out.(*collector); !inFunction {
-		s.refreshEnv(b.ctx)
-		s.starts(s.source)
-		defer s.rests()
+		s.env.refresh(b.ctx)
+		s.reportActive()
+		defer s.tx.reportIdle()
 	}
 	if c.Source != nil {
-		s.data().Locks.SetTimeout(s.settings.Cached.LockTimeout)
+		s.tx.txn().Locks.SetTimeout(s.settings.Cached.LockTimeout)
 	}
 	return c.Fetch(b.ctx, f, b.take)
 }
@@ -237,7 +203,7 @@ func (b *batch) take(row types.Row) error {
 func (b *batch) flush() error {
 	rows := b.rows
 	b.rows, b.bytes = rows[:0], 0
-	if err := b.session.settle(b.ctx); err != nil {
+	if err := b.session.tx.waitStable(b.ctx); err != nil {
 		return err
 	}
 	if !b.begun {
@@ -250,33 +216,4 @@ func (b *batch) flush() error {
 		}
 	}
 	return nil
-}
-
-// closeCursor is CLOSE.
-func (s *Session) closeCursor(node *ast.CloseCursor) error {
-	var err error
-	switch {
-	case node.Name == "":
-		err = s.env.Open.CloseAll()
-	case s.portals[node.Name] == nil || s.env.Open.Get(node.Name) != nil:
-		err = s.env.Open.Close(node.Name)
-	}
-	maps.DeleteFunc(s.portals, func(name string, _ *portal) bool {
-		return (node.Name == "" || node.Name == name) && s.env.Open.Get(name) == nil
-	})
-	return err
-}
-
-// beforeCommit runs deferred triggers and the queries of cursors WITH HOLD, each of which can
-// add to the other.
-func (s *Session) beforeCommit(ctx context.Context, txn *mvcc.Txn) error {
-	for {
-		if err := txn.Constraints.RunDeferred(ctx); err != nil {
-			return err
-		}
-		if ran, err := s.env.Open.BeforeCommit(ctx); !ran {
-			return err
-		}
-		s.owed = max(s.owed, s.lastSeen())
-	}
 }

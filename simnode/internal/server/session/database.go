@@ -4,15 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-	"github.com/anywriter/anywriter/simnode/internal/cache/access"
-	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/cache/occupancy"
-	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/schema/privilege"
 )
 
 const (
@@ -22,119 +17,100 @@ const (
 	catchUpWait = time.Second
 )
 
+// database is a session's access to its database on the node. oid is fixed at the login. From then
+// until the session closes, occupant makes DROP DATABASE wait.
+type database struct {
+	cfg      *Config
+	connCtx  context.Context // connCtx lives as long as the connection. Commits run under it.
+	oid      uint32
+	occupant occupancy.Occupant
+}
+
 // newTxn starts a transaction in the session's database.
-func (s *Session) newTxn(iso mvcc.Isolation, readOnly bool) *mvcc.Txn {
-	txn := s.cfg.Node.Begin(iso, readOnly)
-	txn.SetDatabase(s.database)
-	txn.SetAurora(s.cfg.SingleWriter.Aurora != nil)
+func (db *database) newTxn(iso mvcc.Isolation, readOnly bool) *mvcc.Txn {
+	txn := db.cfg.Node.Begin(iso, readOnly)
+	txn.SetDatabase(db.oid)
+	txn.SetAurora(db.cfg.SingleWriter.Aurora != nil)
 	return txn
-}
-
-// enterDatabase logs in to the database that the client has named.
-func (s *Session) enterDatabase(ctx context.Context) error {
-	s.occupant = occupancy.Occupant{Role: s.start.User, End: s.start.Terminate, PID: s.start.PID}
-	changed, err := s.cfg.Occupancy.Enter(ctx, s.start.Database, &s.occupant)
-	if err != nil {
-		return err
-	}
-	if err = s.catchUp(ctx, changed); err == nil {
-		err = s.withCatalog(s.admit)
-	}
-	if err == nil {
-		err = s.withCatalog(s.logIn)
-	}
-	if err != nil {
-		s.occupant.Leave(0)
-	}
-	return err
-}
-
-// admit finds the session's database, unless that takes no such client.
-func (s *Session) admit(r catalog.Reader) error {
-	d, err := catalog.FindDatabase(r, s.start.Database)
-	if err != nil {
-		return err
-	}
-	if !d.AllowsConnections() {
-		return sqlerr.New("55000", "database \"%s\" is not currently accepting connections", d.Name)
-	}
-	if limit := d.ConnectionLimit(); limit >= 0 && privilege.Of(r, s.start.User) != nil {
-		if others, _ := s.occupant.Others(d.Name); len(others) >= limit {
-			return sqlerr.New("53300", "too many connections for database \"%s\"", d.Name)
-		}
-	}
-	s.database = d.OID
-	return nil
 }
 
 // catchUp waits until the node has applied lsn. One that starts or lags says 57P03 rather than
 // something wrong about a database.
-func (s *Session) catchUp(ctx context.Context, lsn txlog.LSN) error {
-	if s.cfg.Node.Applied() >= lsn {
+func (db *database) catchUp(ctx context.Context, lsn txlog.LSN) error {
+	if db.cfg.Node.Applied() >= lsn {
 		return nil
 	}
-	ctx, cancel := s.cfg.Node.WithTimeout(ctx, catchUpWait, sqlerr.New("57P03", "the database system is not accepting connections").
+	ctx, cancel := db.cfg.Node.WithTimeout(ctx, catchUpWait, sqlerr.New("57P03", "the database system is not accepting connections").
 		WithDetail("The node has not applied the last change of the database."))
 	defer cancel()
-	return s.cfg.Node.WaitApplied(ctx, lsn)
+	return db.cfg.Node.WaitApplied(ctx, lsn)
 }
 
-// advance moves the statement's snapshot to lsn at least. A block with one snapshot keeps it, and
-// fails with 40001 if it changes a database that has changed since.
-func (s *Session) advance(ctx context.Context, lsn txlog.LSN) error {
-	if s.tx.oneSnapshot() && s.inBlock() {
-		return nil
+// cutOffCheck is how often a statement that waits for the log looks whether the log can still
+// arrive. It is as long as a statement waits for a read lease in strict mode.
+const cutOffCheck = 250 * time.Millisecond
+
+// awaitLog waits until the node has applied lsn. A node that lags takes as long as it needs. One
+// that is cut off from the log fails with 57P03.
+func (db *database) awaitLog(ctx context.Context, lsn txlog.LSN) error {
+	for db.cfg.Node.Applied() < lsn {
+		waiting, cancel := context.WithTimeout(ctx, cutOffCheck)
+		err := db.cfg.Node.WaitApplied(waiting, lsn)
+		cancel()
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err != nil && db.cfg.CutOff != nil && db.cfg.CutOff():
+			return sqlerr.New("57P03", "the database system is not accepting connections").
+				WithDetail("The node is cut off from the storage, and lacks commits of other nodes.")
+		}
 	}
-	if err := s.catchUp(ctx, lsn); err != nil {
-		return err
-	}
-	lsn, err := s.cfg.Node.Snapshot(ctx)
-	if err == nil {
-		s.data().SetSnapshot(lsn)
-	}
-	return err
+	return nil
 }
 
-// releaseDatabases ends what ReserveDatabases began.
-func (s *Session) releaseDatabases(committed bool) {
+// releaseReservations ends what ReserveDatabases began.
+func (db *database) releaseReservations(committed bool) {
 	switch {
-	case !s.occupant.Reserves():
+	case !db.occupant.Reserves():
 	case committed:
-		s.occupant.Release(s.cfg.Node.Applied())
+		db.occupant.Release(db.cfg.Node.Applied())
 	default:
-		s.occupant.Release(0)
+		db.occupant.Release(0)
 	}
 }
 
-func (h host) ReserveDatabases(ctx context.Context, names []string) error {
-	h.detail.log.Hold(access.Everything, hook.Write)
-	waiting, cancel := lock.WithTimeout(ctx, h.settings.Cached.LockTimeout)
-	defer cancel()
-	changed, err := h.occupant.Reserve(waiting, names)
-	if err != nil {
-		return err
+const (
+	// autonomousLockTimeout outlasts another session's commit. A lock that is held longer may be the session's own.
+	autonomousLockTimeout = 100 * time.Millisecond
+	// autonomousAttempts lets some dozen sessions of a node contend for one descriptor.
+	autonomousAttempts = 50
+)
+
+// retryAutonomous runs write in a transaction of its own and commits that. It starts again if another
+// session of the node has come first.
+func (db *database) retryAutonomous(ctx context.Context, write func(*mvcc.Txn) error) error {
+	for attempt := 1; ; attempt++ {
+		side := db.newTxn(mvcc.ReadCommitted, false)
+		side.Locks.SetTimeout(autonomousLockTimeout)
+		proposed, err := db.runAutonomous(ctx, side, write)
+		if proposed || !sqlerr.HasCode(err, "40001") || attempt == autonomousAttempts || ctx.Err() != nil {
+			return err
+		}
 	}
-	return h.advance(ctx, changed)
 }
 
-func (h host) VacateDatabase(ctx context.Context, name string, mayEnd func(role string) error) (int, error) {
-	if mayEnd != nil {
-		others, _ := h.occupant.Others(name)
-		for _, other := range others {
-			if err := mayEnd(other.Role); err != nil {
-				return 0, err
-			}
-		}
-		for _, other := range others {
-			other.End()
-		}
+// runAutonomous calls f with a new transaction at a new snapshot, and commits what f has written. It ends
+// the transaction in any case. proposed says that err is the result of the commit.
+func (db *database) runAutonomous(ctx context.Context, side *mvcc.Txn, f func(*mvcc.Txn) error) (proposed bool, err error) {
+	lsn, err := db.cfg.Node.Snapshot(ctx)
+	if err == nil {
+		side.SetSnapshot(lsn)
+		err = f(side)
 	}
-	waiting, cancel := context.WithTimeout(ctx, vacateWait)
-	defer cancel()
-	others, left := h.occupant.AwaitAlone(waiting, name)
-	// A session that was told to end and is still there is on a frozen node. It runs nothing more.
-	if ctx.Err() != nil || len(others) > 0 && mayEnd == nil {
-		return len(others), context.Cause(ctx)
+	if err != nil || !side.HasWrites() {
+		side.Finish()
+		return false, err
 	}
-	return 0, h.advance(ctx, left)
+	_, err = db.cfg.Node.Commit(db.connCtx, side)
+	return true, err
 }

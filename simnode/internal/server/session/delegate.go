@@ -15,5 +15,5 @@ func (s *Session) Delegate(call func(ctx context.Context, name, value string) (s
 // Superuser reports whether the present role is one, or stands in for one on a managed service.
 func (s *Session) Superuser() bool {
 	value, _ := s.currentSetting(setting.KeySuperuser)
-	return value == "on" || s.cfg.Service != nil && s.cfg.Service.IsAdmin(s.settings.Cached.User)
+	return value == "on" || s.policy.isAdmin(s.settings.Cached.User)
 }

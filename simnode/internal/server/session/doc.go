@@ -12,5 +12,5 @@
 // node's), and never runs a transaction a second time: the client retries.
 //
 // Open session.go first, then query.go and portal.go for
-// the two ways that commands come in, run.go for one statement.
+// the two ways that commands come in, run.go for one statement, and txmanager.go for its transaction.
 package session

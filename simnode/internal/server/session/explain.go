@@ -73,7 +73,7 @@ func (s *Session) explainCommand(ctx context.Context, node *ast.Explain, x execu
 	}
 	stmt, given := node.Query, []types.OID(nil)
 	if e, ok := stmt.Node.(*ast.Execute); ok {
-		target, err := s.statement(e.Name)
+		target, err := s.statements.statement(e.Name)
 		if err != nil {
 			return err
 		}
@@ -91,11 +91,11 @@ func (s *Session) explainCommand(ctx context.Context, node *ast.Explain, x execu
 			return err
 		}
 	}
-	txn, err := s.snapshot(ctx)
+	txn, err := s.tx.snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	s.refreshEnv(ctx)
+	s.env.refresh(ctx)
 	meaning := s.env.Meaning(txn)
 	meaning.Inline = true // as for a statement that runs
 	analysed, err := analyze.Analyze(meaning, stmt, given)
@@ -106,7 +106,7 @@ func (s *Session) explainCommand(ctx context.Context, node *ast.Explain, x execu
 	if err != nil {
 		return err
 	}
-	if err := s.settle(ctx); err != nil {
+	if err := s.tx.waitStable(ctx); err != nil {
 		return err
 	}
 	x.out.Begin(Result{Columns: explainColumns(node), Formats: x.formats, Style: s.Style(), Describe: x.describe})
@@ -138,7 +138,7 @@ func (s *Session) readyToMeasure(ctx context.Context, node *ast.Explain, x *exec
 		return err
 	}
 	if e, ok := node.Query.Node.(*ast.Execute); ok {
-		x.params, err = dml.EvalArgs(ctx, &s.env, s.data(), e.Name, e.Args, x.prepared.params)
+		x.params, err = dml.EvalArgs(ctx, &s.env.Env, s.tx.txn(), e.Name, e.Args, x.prepared.params)
 	}
 	return err
 }
@@ -154,7 +154,7 @@ func (s *Session) explained(ctx context.Context, txn *mvcc.Txn, stmt *tree.State
 		return explain.Of(ctx, stmt, s.env.Classes(txn), txn)
 	}
 	began := time.Now()
-	program, planner, err := dml.Measured(&s.env, txn, stmt)
+	program, planner, err := dml.Measured(&s.env.Env, txn, stmt)
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +165,7 @@ func (s *Session) explained(ctx context.Context, txn *mvcc.Txn, stmt *tree.State
 	}
 	root.Actual = &plan.Actual{}
 	root.Actual.Measure(func(row func(func())) {
-		_, err = program.Run(ctx, &s.env, txn, params, func(types.Row) error {
+		_, err = program.Run(ctx, &s.env.Env, txn, params, func(types.Row) error {
 			row(func() {})
 			return nil
 		})

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/access"
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -15,15 +17,15 @@ import (
 // host is the session as the statements of functions see it. It implements dml.Host.
 type host struct{ *Session }
 
-func (h host) InBlock() bool { return h.inBlock() }
+func (h host) InBlock() bool { return h.tx.inBlock() }
 
 func (h host) CheckSetting(name, value string) error {
 	key, _, err := h.settings.Check(name, value)
-	return cmp.Or(err, h.maySet(key))
+	return cmp.Or(err, h.identity.maySet(key))
 }
 
 func (h host) Prepared(name string) (ast.Statement, []types.OID, error) {
-	p, err := h.statement(name)
+	p, err := h.statements.statement(name)
 	if err != nil {
 		return ast.Statement{}, nil, err
 	}
@@ -33,12 +35,12 @@ func (h host) Prepared(name string) (ast.Statement, []types.OID, error) {
 	return *p.stmt, p.params, nil
 }
 
-func (h host) FollowRoles() { h.followRoles() }
+func (h host) FollowRoles() { h.identity.followRoles() }
 
 func (h host) Aside(ctx context.Context, f func(*mvcc.Txn) error) error {
-	side := h.newTxn(mvcc.RepeatableRead, false)
+	side := h.db.newTxn(mvcc.RepeatableRead, false)
 	side.SetOptimistic(func(*catalog.Table, types.Row) error { return nil })
-	_, err := h.runAside(ctx, side, f)
+	_, err := h.db.runAutonomous(ctx, side, f)
 	return err
 }
 
@@ -46,28 +48,8 @@ func (h host) Mark() func() {
 	mark := h.settings.Mark()
 	return func() {
 		h.settings.RollbackTo(mark)
-		h.refreshSettings()
+		h.env.refreshSettings()
 	}
-}
-
-func (h host) Restart(ctx context.Context, commit, chain bool) (*mvcc.Txn, error) {
-	before := h.tx
-	var err error
-	if commit {
-		err = h.commit(ctx)
-	} else {
-		h.rollback()
-	}
-	h.tx = h.newTransaction()
-	if err != nil {
-		return nil, err
-	}
-	if chain {
-		h.tx.isolation, h.tx.readOnly, h.tx.deferrable = before.isolation, before.readOnly, before.deferrable
-	}
-	h.env.TxTime = h.tx.began
-	h.refreshSettings()
-	return h.snapshot(ctx)
 }
 
 func (h host) Utility(ctx context.Context, stmt ast.Statement) ([]Column, []types.Row, string, error) {
@@ -83,13 +65,11 @@ func (h host) Utility(ctx context.Context, stmt ast.Statement) ([]Column, []type
 	default:
 		return nil, nil, "", sqlerr.Unsupported(stmt.Kind.String() + " in a function")
 	}
-	// A function counts as a transaction block for LOCK TABLE and SET LOCAL.
-	defer func(before txblock.State) { h.block = before }(h.block)
-	h.block = txblock.Open
+	defer h.tx.enterFunction()()
 	out := &collector{}
 	tag, err := h.utility(ctx, stmt, out, false, nil)
 	if stmt.Kind == ast.KindSet {
-		h.refreshSettings()
+		h.env.refreshSettings()
 	}
 	return out.columns, out.rows, tag, err
 }
@@ -106,4 +86,41 @@ func (c *collector) Begin(r Result) { c.columns = r.Columns }
 func (c *collector) Row(row types.Row) error {
 	c.rows = append(c.rows, row)
 	return nil
+}
+
+func (h host) ReserveDatabases(ctx context.Context, names []string) error {
+	h.tracer.log.Hold(access.Everything, hook.Write)
+	waiting, cancel := lock.WithTimeout(ctx, h.settings.Cached.LockTimeout)
+	defer cancel()
+	changed, err := h.db.occupant.Reserve(waiting, names)
+	if err != nil {
+		return err
+	}
+	return h.tx.advance(ctx, changed)
+}
+
+func (h host) VacateDatabase(ctx context.Context, name string, mayEnd func(role string) error) (int, error) {
+	if mayEnd != nil {
+		others, _ := h.db.occupant.Others(name)
+		for _, other := range others {
+			if err := mayEnd(other.Role); err != nil {
+				return 0, err
+			}
+		}
+		for _, other := range others {
+			other.End()
+		}
+	}
+	waiting, cancel := context.WithTimeout(ctx, vacateWait)
+	defer cancel()
+	others, left := h.db.occupant.AwaitAlone(waiting, name)
+	// A session that was told to end and is still there is on a frozen node. It runs nothing more.
+	if ctx.Err() != nil || len(others) > 0 && mayEnd == nil {
+		return len(others), context.Cause(ctx)
+	}
+	return 0, h.tx.advance(ctx, left)
+}
+
+func (h host) Restart(ctx context.Context, commit, chain bool) (*mvcc.Txn, error) {
+	return h.tx.restart(ctx, commit, chain)
 }

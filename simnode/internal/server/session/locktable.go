@@ -16,11 +16,11 @@ import (
 
 // awaitCopy waits for the lock of the table of COPY, which reads the table's columns before it has a program.
 func (s *Session) awaitCopy(ctx context.Context, node *ast.Copy) error {
-	txn, err := s.snapshot(ctx)
+	txn, err := s.tx.snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	rel, ok := s.path().Lookup(txn, node.Table.Schema, node.Table.Name)
+	rel, ok := s.env.searchPath().Lookup(txn, node.Table.Schema, node.Table.Name)
 	if !ok || rel.Table == nil {
 		return nil // COPY reports it
 	}
@@ -34,15 +34,15 @@ func (s *Session) awaitCopy(ctx context.Context, node *ast.Copy) error {
 
 // lockTable is LOCK TABLE.
 func (s *Session) lockTable(ctx context.Context, node *ast.LockTable) error {
-	if s.block == txblock.Single {
+	if s.tx.state() == txblock.Single {
 		return sqlerr.New("25P01", txblock.OutsideFormat, node.Tag())
 	}
 	mode, wait := lock.AccessShare<<(node.Mode-1), mvcc.Block
 	if node.NoWait {
 		wait = mvcc.NoWait
 	}
-	s.refreshSettings()
-	s.data().Locks.SetTimeout(s.settings.Cached.LockTimeout)
+	s.env.refreshSettings()
+	s.tx.txn().Locks.SetTimeout(s.settings.Cached.LockTimeout)
 	for i, name := range node.Tables {
 		// The name is looked up again after each lock, whose holder may have dropped or renamed the table.
 		for locked := []uint32(nil); ; {
@@ -57,7 +57,7 @@ func (s *Session) lockTable(ctx context.Context, node *ast.LockTable) error {
 			if next < 0 {
 				break
 			}
-			if err := s.data().Locks.LockTable(ctx, tables[next], mode, wait); err != nil {
+			if err := s.tx.txn().Locks.LockTable(ctx, tables[next], mode, wait); err != nil {
 				return err
 			}
 			locked = append(locked, tables[next].OID)
@@ -69,19 +69,18 @@ func (s *Session) lockTable(ctx context.Context, node *ast.LockTable) error {
 // tablesToLock gives a table with its heirs, a view with what it reads, and a partition with the
 // table that has its rows. As in PostgreSQL, it doesn't fix the snapshot of REPEATABLE READ.
 func (s *Session) tablesToLock(ctx context.Context, name ast.TableName, mode lock.Mode) ([]*catalog.Table, error) {
-	defer func(before bool) { s.tx.queried = before }(s.tx.queried)
-	txn, err := s.snapshot(ctx)
+	txn, err := s.tx.catalogSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	rel, ok := s.path().Lookup(txn, name.Schema, name.Name)
+	rel, ok := s.env.searchPath().Lookup(txn, name.Schema, name.Name)
 	if !ok {
 		return nil, missingRelation(name)
 	}
 	if err := lockable(rel); err != nil {
 		return nil, err
 	}
-	user := s.currentUser(txn)
+	user := s.identity.currentUser(txn)
 	if err := cmp.Or(user.RequireSchema(rel.Schema, "U"), user.Require(privilege.On(txn, rel), rightsToLock(mode))); err != nil {
 		return nil, err
 	}
@@ -130,12 +129,12 @@ func lockable(rel *catalog.Relation) error {
 // outlastDetached commits DETACH PARTITION CONCURRENTLY, and then waits for the transactions that
 // may still read the partition through its former parent.
 func (s *Session) outlastDetached(ctx context.Context, node *ast.AlterTable) error {
-	rel, ok := s.path().Lookup(s.data(), node.Table.Schema, node.Table.Name)
+	rel, ok := s.env.searchPath().Lookup(s.tx.txn(), node.Table.Schema, node.Table.Name)
 	if !ok || rel.Table == nil {
 		return nil
 	}
-	top, _ := rel.Table.Within(s.data())
-	txn, err := host{s}.Restart(ctx, true, false)
+	top, _ := rel.Table.Within(s.tx.txn())
+	txn, err := s.tx.restart(ctx, true, false)
 	if err != nil {
 		return err
 	}

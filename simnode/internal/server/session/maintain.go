@@ -8,20 +8,16 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/schema/privilege"
-	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 )
-
-// inBlock reports whether commands that want a transaction of their own are refused.
-func (s *Session) inBlock() bool { return s.block == txblock.Open || s.block == txblock.Series }
 
 // maintain is VACUUM, ANALYZE, REINDEX, CLUSTER and CHECKPOINT. Nodes keep their data in
 // memory and collect garbage by themselves, so they only check names and take locks.
 func (s *Session) maintain(ctx context.Context, node *ast.Maintenance) error {
-	if node.Alone != "" && s.inBlock() {
+	if node.Alone != "" && s.tx.inBlock() {
 		return sqlerr.New("25001", "%s cannot run inside a transaction block", node.Alone)
 	}
-	txn, err := s.snapshot(ctx)
+	txn, err := s.tx.snapshot(ctx)
 	if err != nil {
 		return err
 	}
@@ -33,14 +29,14 @@ func (s *Session) maintain(ctx context.Context, node *ast.Maintenance) error {
 	if node.Database != "" && node.Database != s.start.Database {
 		return sqlerr.New("0A000", "can only reindex the currently open database")
 	}
-	user := s.currentUser(txn)
+	user := s.identity.currentUser(txn)
 	if node.Command == "CHECKPOINT" && !user.MayCheckpoint() {
 		return sqlerr.New("42501", "must be superuser or have privileges of pg_checkpoint to do CHECKPOINT")
 	}
 	var named []*catalog.Table
 	for i := range node.Tables {
 		t := &node.Tables[i]
-		rel, ok := s.path().Lookup(txn, t.Schema, t.Name)
+		rel, ok := s.env.searchPath().Lookup(txn, t.Schema, t.Name)
 		if !ok {
 			return cmp.Or(missingSchema(txn, t.TableName), missingRelation(t.TableName))
 		}
@@ -87,7 +83,7 @@ func (s *Session) maintainOne(node *ast.Maintenance, rel *catalog.Relation, colu
 	}
 	if !table {
 		what := map[string]string{"VACUUM": "vacuum", "ANALYZE": "analyze"}[node.Command]
-		s.notice(&sqlerr.Error{
+		s.env.notice(&sqlerr.Error{
 			Severity: "WARNING", Code: "01000",
 			Message: "skipping \"" + rel.Name + "\" --- cannot " + what + " non-tables or special system tables",
 		})

@@ -19,7 +19,7 @@ import (
 // lockMaintained takes the locks of such a command. Without names it is about all tables that the
 // user owns, in its schema if it has one.
 func (s *Session) lockMaintained(ctx context.Context, node *ast.Maintenance, named []*catalog.Table) error {
-	txn := s.data()
+	txn := s.tx.txn()
 	txn.Locks.SetTimeout(s.settings.Cached.LockTimeout)
 	tables := named
 	if len(node.Tables) == 0 && (node.Command == "VACUUM" || node.Command == "ANALYZE" || node.Command == "REINDEX") {
@@ -40,7 +40,7 @@ func (s *Session) lockMaintained(ctx context.Context, node *ast.Maintenance, nam
 				return err
 			}
 			if skipped != "" && part == t && named != nil {
-				s.notice(&sqlerr.Error{Severity: "WARNING", Code: "01000", Message: "skipping " + skipped})
+				s.env.notice(&sqlerr.Error{Severity: "WARNING", Code: "01000", Message: "skipping " + skipped})
 			}
 		}
 	}
@@ -50,11 +50,11 @@ func (s *Session) lockMaintained(ctx context.Context, node *ast.Maintenance, nam
 // lockToMaintain locks one table, or says why it is skipped. Outside a block each table has a
 // transaction of its own, so the lock goes at once.
 func (s *Session) lockToMaintain(ctx context.Context, node *ast.Maintenance, t *catalog.Table) (skipped string, err error) {
-	txn, err := s.snapshot(ctx)
+	txn, err := s.tx.snapshot(ctx)
 	if err != nil {
 		return "", err
 	}
-	verb, user := strings.ToLower(node.Command), s.currentUser(txn)
+	verb, user := strings.ToLower(node.Command), s.identity.currentUser(txn)
 	rel, ok := txn.RelationByOID(t.OID)
 	if !ok {
 		return fmt.Sprintf("%s of \"%s\" --- relation no longer exists", verb, t.Name), nil
@@ -62,7 +62,7 @@ func (s *Session) lockToMaintain(ctx context.Context, node *ast.Maintenance, t *
 	if user.RequireOwner(privilege.On(txn, rel)) != nil && user.RequireOwner(privilege.OnDatabase(txn.Database())) != nil {
 		return fmt.Sprintf("\"%s\" --- only table or database owner can %s it", t.Name, verb), nil
 	}
-	if !s.inBlock() {
+	if !s.tx.inBlock() {
 		defer txn.RollbackTo(txn.Savepoint())
 	}
 	mode, wait := maintenanceMode(node), mvcc.Block

@@ -23,11 +23,11 @@ func (s *Session) otherCommand(ctx context.Context, node ast.Utility, x executio
 	case *ast.Declare:
 		return node.Tag(), s.declareCommand(ctx, node, x)
 	case *ast.CloseCursor:
-		return node.Tag(), s.closeCursor(node)
+		return node.Tag(), s.statements.closeCursor(node)
 	case *ast.Explain:
 		return node.Tag(), s.explainCommand(ctx, node, x)
 	case *ast.Maintenance:
-		if err := s.checkStatement(&prepared{stmt: &ast.Statement{Kind: ast.KindUtility, Node: node}}); err != nil {
+		if err := s.policy.checkStatement(&prepared{stmt: &ast.Statement{Kind: ast.KindUtility, Node: node}}, s.tx.inBlock()); err != nil {
 			return "", err
 		}
 		if err := s.maintain(ctx, node); err != nil {
@@ -58,16 +58,16 @@ func carried(stmt *ast.Statement) *ast.Statement {
 // countRows lets ANALYZE and VACUUM set pg_class.reltuples. As in PostgreSQL, ROLLBACK doesn't undo
 // that. The counts are estimates, so they are given up after a conflict.
 func (s *Session) countRows(ctx context.Context, node *ast.Maintenance) error {
-	if node.Command != "ANALYZE" && node.Command != "VACUUM" || s.cfg.ReadOnly != nil && s.cfg.ReadOnly() {
+	if node.Command != "ANALYZE" && node.Command != "VACUUM" || s.cfg.readOnly() {
 		return nil
 	}
-	s.refreshEnv(ctx)
-	counts, err := define.CountRows(ctx, &s.env, s.data(), node.Tables)
-	if len(counts) > 0 && s.tx.oneSnapshot() && !s.tx.readOnly && s.tx.rules == nil { // it must see what it has written
-		return define.StoreCounts(ctx, &s.env, s.data(), counts)
+	s.env.refresh(ctx)
+	counts, err := define.CountRows(ctx, &s.env.Env, s.tx.txn(), node.Tables)
+	if len(counts) > 0 && s.tx.modes().oneSnapshot() && !s.tx.modes().readOnly && !s.policy.optimistic() { // it must see what it has written
+		return define.StoreCounts(ctx, &s.env.Env, s.tx.txn(), counts)
 	}
 	if len(counts) > 0 {
-		_ = s.aside(ctx, func(side *mvcc.Txn) error { return define.StoreCounts(ctx, &s.env, side, counts) })
+		_ = s.db.retryAutonomous(ctx, func(side *mvcc.Txn) error { return define.StoreCounts(ctx, &s.env.Env, side, counts) })
 	}
 	return err
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/cursor"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
-	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -46,50 +45,43 @@ type bound struct {
 // column.
 func (s *Session) Bind(ctx context.Context, name, statement string, params []types.Datum, formats []Format) error {
 	s.endDecoding()
-	ctx, stop := s.limited(ctx)
+	ctx, stop := s.policy.withTimeout(ctx)
 	defer stop()
 	if err := s.bind(ctx, name, statement, params, formats); err != nil {
-		return s.failed(ctx, err)
+		return s.tx.fail(ctx, err)
 	}
 	return nil
 }
 
 func (s *Session) bind(ctx context.Context, name, statement string, params []types.Datum, formats []Format) error {
-	p, err := s.statement(statement)
+	p, err := s.statements.statement(statement)
 	if err != nil {
 		return err
 	}
-	s.concerns(p, params)
+	s.tracer.noteStatement(p, params)
 	if p.stmt == nil || !endsBlock(*p.stmt) {
-		if err := s.enter(txblock.OnCommand); err != nil { // unlike Parse, also for an empty text
+		if err := s.tx.enter(txblock.OnCommand); err != nil { // unlike Parse, also for an empty text
 			return err
 		}
 	}
 	if name == "" {
 		s.ClosePortal(name)
-	} else if err := s.nameIsFree(name); err != nil {
+	} else if err := s.statements.nameIsFree(name); err != nil {
 		return err
 	}
 	if p.program != nil {
 		if err := s.refresh(ctx, p); err != nil {
 			return err
 		}
-		if err := p.program.Fold(&s.env, params); err != nil {
+		if err := p.program.Fold(&s.env.Env, params); err != nil {
 			return err
 		}
 	}
-	formats, err = expandFormats(formats, s.columns(p))
+	formats, err = expandFormats(formats, s.statements.columns(p))
 	if err != nil {
 		return err
 	}
-	b := &s.unnamed
-	if name != "" {
-		b = new(bound)
-	}
-	b.statement = *p
-	b.statement.made = s.env.StmtTime
-	b.portal = portal{name: name, prepared: &b.statement, params: params, formats: formats, depth: len(s.tx.savepoints)}
-	s.portals[name] = &b.portal
+	s.statements.addPortal(portal{name: name, params: params, formats: formats, depth: s.tx.depth()}, p, s.env.StmtTime)
 	return nil
 }
 
@@ -115,57 +107,41 @@ func expandFormats(formats []Format, columns []Column) ([]Format, error) {
 	return nil, sqlerr.New("08P01", "bind message has %d result formats but query has %d columns", len(formats), len(columns))
 }
 
-func (s *Session) portal(name string) (*portal, error) {
-	if p, ok := s.portals[name]; ok {
-		return p, nil
-	}
-	if c := s.env.Open.Get(name); c != nil {
-		fetch := &ast.Statement{Node: &ast.Fetch{Name: name}}
-		return &portal{prepared: &prepared{stmt: fetch}, formats: formatsOf(c), ran: true, cursor: c}, nil
-	}
-	return nil, sqlerr.New("34000", "portal \"%s\" does not exist", name)
-}
-
 // DescribePortal gives a portal's columns (nil if it returns no rows) and their
 // formats.
 func (s *Session) DescribePortal(ctx context.Context, name string) ([]Column, []Format, error) {
-	p, err := s.portal(name)
-	if err == nil && s.block == txblock.Failed && s.columns(p.prepared) != nil {
+	p, err := s.statements.portal(name)
+	if err == nil && s.tx.state() == txblock.Failed && s.statements.columns(p.prepared) != nil {
 		err = txblock.Aborted()
 	}
 	if err != nil {
-		return nil, nil, s.failed(ctx, err)
+		return nil, nil, s.tx.fail(ctx, err)
 	}
-	return s.columns(p.prepared), p.formats, nil
+	return s.statements.columns(p.prepared), p.formats, nil
 }
 
 // ClosePortal forgets a portal; it need not exist.
-func (s *Session) ClosePortal(name string) {
-	delete(s.portals, name)
-	if c := s.env.Open.Get(name); c != nil {
-		c.Close()
-	}
-}
+func (s *Session) ClosePortal(name string) { s.statements.closePortal(name) }
 
 // Execute runs a portal, or goes on with it. maxRows 0 means all rows.
 func (s *Session) Execute(ctx context.Context, name string, maxRows int, out Output) error {
-	ctx, stop := s.limited(ctx)
+	ctx, stop := s.policy.withTimeout(ctx)
 	defer stop()
 	err := s.execute(ctx, name, maxRows, out)
 	if err == nil || errors.Is(err, ErrCut) {
 		return err
 	}
-	return s.failed(ctx, err)
+	return s.tx.fail(ctx, err)
 }
 
 func (s *Session) execute(ctx context.Context, name string, maxRows int, out Output) error {
-	p, err := s.portal(name)
+	p, err := s.statements.portal(name)
 	if err != nil {
 		return err
 	}
-	if s.call != nil {
-		s.concerns(p.prepared, p.params)
-		s.call.Runs = !p.ran
+	if s.tracer.call != nil {
+		s.tracer.noteStatement(p.prepared, p.params)
+		s.tracer.call.Runs = !p.ran
 	}
 	stmt := p.prepared.stmt
 	if stmt == nil {
@@ -173,7 +149,7 @@ func (s *Session) execute(ctx context.Context, name string, maxRows int, out Out
 		return nil
 	}
 	if !endsBlock(*stmt) {
-		if err := s.enter(txblock.OnCommand); err != nil {
+		if err := s.tx.enter(txblock.OnCommand); err != nil {
 			return err
 		}
 	}
@@ -188,7 +164,7 @@ func (s *Session) execute(ctx context.Context, name string, maxRows int, out Out
 		p.tag, err = s.utility(ctx, *stmt, out, false, p)
 	} else {
 		x := execution{prepared: p.prepared, params: p.params, formats: p.formats, out: out}
-		if maxRows > 0 && s.columns(p.prepared) != nil {
+		if maxRows > 0 && s.statements.columns(p.prepared) != nil {
 			x.hold = p
 		}
 		p.tag, err = s.run(ctx, x)
@@ -205,10 +181,10 @@ func (s *Session) execute(ctx context.Context, name string, maxRows int, out Out
 
 // resume executes a portal once more.
 func (s *Session) resume(ctx context.Context, name string, p *portal, maxRows int, out Output) error {
-	if s.columns(p.prepared) == nil {
+	if s.statements.columns(p.prepared) == nil {
 		return sqlerr.New("55000", "portal \"%s\" cannot be run", name)
 	}
-	if err := s.settle(ctx); err != nil {
+	if err := s.tx.waitStable(ctx); err != nil {
 		return err
 	}
 	return s.fetch(ctx, p, maxRows, out)
@@ -221,7 +197,7 @@ func (s *Session) open(ctx context.Context, p *portal) (opened bool, err error) 
 		return false, nil
 	}
 	c := &cursor.Cursor{Cursor: p.described()}
-	if err := query.Open(ctx, &s.env, s.data(), p.params, c); err != nil {
+	if err := query.Open(ctx, &s.env.Env, s.tx.txn(), p.params, c); err != nil {
 		return false, err
 	}
 	p.cursor = c
@@ -237,7 +213,7 @@ func (s *Session) fetch(ctx context.Context, p *portal, maxRows int, out Output)
 	if maxRows > 0 {
 		n = min(n, maxRows)
 	}
-	out.Begin(Result{Columns: s.columns(p.prepared), Formats: p.formats, Style: s.Style()})
+	out.Begin(Result{Columns: s.statements.columns(p.prepared), Formats: p.formats, Style: s.Style()})
 	for _, row := range p.rows[:n] {
 		if err := out.Row(row); err != nil {
 			return err

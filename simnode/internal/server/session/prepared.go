@@ -30,12 +30,12 @@ type prepared struct {
 // compile makes a statement's program, at the snapshot of a statement that begins
 // now.
 func (s *Session) compile(ctx context.Context, p *prepared) error {
-	txn, err := s.snapshot(ctx)
+	txn, err := s.tx.snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	s.refreshEnv(ctx)
-	program, err := s.cfg.Engine.Prepare(&s.env, txn, *p.stmt, p.given)
+	s.env.refresh(ctx)
+	program, err := s.cfg.Engine.Prepare(&s.env.Env, txn, *p.stmt, p.given)
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (s *Session) compile(ctx context.Context, p *prepared) error {
 
 // revalidate makes the program anew if a table that it uses has changed.
 func (s *Session) revalidate(p *prepared, txn *mvcc.Txn) error {
-	if p.program.Valid(&s.env, txn) {
+	if p.program.Valid(&s.env.Env, txn) {
 		return nil
 	}
 	return s.renew(p, txn)
@@ -53,11 +53,11 @@ func (s *Session) revalidate(p *prepared, txn *mvcc.Txn) error {
 
 // ready is dml.Ready for a statement of the client. It returns the transaction to run it in.
 func (s *Session) ready(ctx context.Context, p *prepared) (*mvcc.Txn, error) {
-	txn := s.data()
+	txn := s.tx.txn()
 	txn.Locks.SetTimeout(s.settings.Cached.LockTimeout)
-	s.refreshEnv(ctx)
-	return txn, dml.Ready(ctx, &s.env, txn, p.program, func() error {
-		_, err := s.snapshot(ctx)
+	s.env.refresh(ctx)
+	return txn, dml.Ready(ctx, &s.env.Env, txn, p.program, func() error {
+		_, err := s.tx.snapshot(ctx)
 		s.env.Types(txn)
 		return err
 	}, func() (Program, error) {
@@ -68,7 +68,7 @@ func (s *Session) ready(ctx context.Context, p *prepared) (*mvcc.Txn, error) {
 
 // renew makes the program anew. What the client was told of the result must still be true.
 func (s *Session) renew(p *prepared, txn *mvcc.Txn) error {
-	program, err := s.cfg.Engine.Prepare(&s.env, txn, *p.stmt, p.params)
+	program, err := s.cfg.Engine.Prepare(&s.env.Env, txn, *p.stmt, p.params)
 	if err != nil {
 		return err
 	}
@@ -84,54 +84,29 @@ func sameColumn(a, b Column) bool {
 	return a.Name == b.Name && a.Type == b.Type && a.TypMod == b.TypMod
 }
 
-// columns are the columns that a statement returns, nil if none.
-func (s *Session) columns(p *prepared) []Column {
-	switch {
-	case p.stmt == nil:
-		return nil
-	case p.program != nil:
-		return p.program.Columns()
-	}
-	switch node := p.stmt.Node.(type) {
-	case *ast.Show:
-		return s.showColumns(node)
-	case *ast.Explain:
-		return explainColumns(node)
-	case *ast.Fetch:
-		if !node.Move {
-			return s.cursorColumns(node.Name)
-		}
-	case *ast.Execute:
-		if target, ok := s.prepared[node.Name]; ok && node.Name != "" {
-			return s.columns(target)
-		}
-	}
-	return nil
-}
-
 // Parse prepares a statement of the extended protocol. A parameter type of 0, or
 // one that is missing at the end, is found out.
 func (s *Session) Parse(ctx context.Context, name, sql string, params []types.OID) error {
 	if err := s.arrive(ctx); err != nil {
 		return err
 	}
-	ctx, stop := s.limited(ctx)
+	ctx, stop := s.policy.withTimeout(ctx)
 	defer stop()
 	if err := s.parse(ctx, name, sql, params); err != nil {
-		return s.failed(ctx, err)
+		return s.tx.fail(ctx, err)
 	}
 	return nil
 }
 
 func (s *Session) parse(ctx context.Context, name, sql string, params []types.OID) error {
-	stmts, err := s.statements(ctx, sql)
+	stmts, err := s.parseText(ctx, sql)
 	if err != nil {
 		return err
 	}
 	if len(stmts) > 1 {
 		return sqlerr.New("42601", "cannot insert multiple commands into a prepared statement")
 	}
-	p := &prepared{given: params, params: params, source: sql, made: s.now()}
+	p := &prepared{given: params, params: params, source: sql, made: s.cfg.now()}
 	if len(stmts) == 1 {
 		p.stmt = &stmts[0]
 	}
@@ -141,8 +116,8 @@ func (s *Session) parse(ctx context.Context, name, sql string, params []types.OI
 		}
 	}
 	if name == "" {
-		delete(s.prepared, "")
-	} else if _, taken := s.prepared[name]; taken {
+		delete(s.statements.prepared, "")
+	} else if _, taken := s.statements.prepared[name]; taken {
 		return sqlerr.New("42P05", "prepared statement \"%s\" already exists", name)
 	}
 	if p.stmt != nil && !p.stmt.Kind.IsSession() {
@@ -156,53 +131,41 @@ func (s *Session) parse(ctx context.Context, name, sql string, params []types.OI
 		}
 		p.params = inner.params
 	}
-	s.prepared[name] = p
+	s.statements.prepared[name] = p
 	return nil
 }
 
 // enterExtended begins the transaction that an extended command runs in. An empty
 // query string is allowed even in a failed block.
 func (s *Session) enterExtended(p *prepared) error {
-	if p.stmt == nil && s.block == txblock.Failed {
+	if p.stmt == nil && s.tx.state() == txblock.Failed {
 		return nil
 	}
-	return s.enter(txblock.OnCommand)
-}
-
-func (s *Session) statement(name string) (*prepared, error) {
-	p, ok := s.prepared[name]
-	switch {
-	case ok:
-		return p, nil
-	case name == "":
-		return nil, sqlerr.New("26000", "unnamed prepared statement does not exist")
-	default:
-		return nil, sqlerr.New("26000", "prepared statement \"%s\" does not exist", name).From("FetchPreparedStatement")
-	}
+	return s.tx.enter(txblock.OnCommand)
 }
 
 // ParamTypes gives the types that the parameters of a prepared statement must be
 // decoded to. Bind or Fail follows it.
 func (s *Session) ParamTypes(ctx context.Context, statement string) ([]types.OID, error) {
-	p, err := s.statement(statement)
+	p, err := s.statements.statement(statement)
 	if err != nil {
-		return nil, s.failed(ctx, err)
+		return nil, s.tx.fail(ctx, err)
 	}
-	s.concerns(p, nil)
+	s.tracer.noteStatement(p, nil)
 	if err := s.arrive(ctx); err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(p.params, func(t types.OID) bool { return t >= catalog.FirstUserOID }) {
 		if err := s.enterExtended(p); err != nil {
-			return nil, s.failed(ctx, err)
+			return nil, s.tx.fail(ctx, err)
 		}
-		if s.block == txblock.Failed { // an empty statement
+		if s.tx.state() == txblock.Failed { // an empty statement
 			return p.params, nil
 		}
-		ctx, s.decoded = s.limited(ctx)           // the check of a domain may call any function
-		if err := s.refresh(ctx, p); err != nil { // now the types are known, too
+		ctx, s.decoded = s.policy.withTimeout(ctx) // the check of a domain may call any function
+		if err := s.refresh(ctx, p); err != nil {  // now the types are known, too
 			defer s.endDecoding()
-			return nil, s.failed(ctx, err)
+			return nil, s.tx.fail(ctx, err)
 		}
 	}
 	return p.params, nil
@@ -220,30 +183,30 @@ func (s *Session) endDecoding() {
 // returns no rows). If only the columns cannot be told, the parameter types come
 // with the error: PostgreSQL has sent them by then.
 func (s *Session) Describe(ctx context.Context, statement string) ([]types.OID, []Column, error) {
-	p, err := s.statement(statement)
+	p, err := s.statements.statement(statement)
 	if err != nil {
-		return nil, nil, s.failed(ctx, err)
+		return nil, nil, s.tx.fail(ctx, err)
 	}
-	s.concerns(p, nil)
-	if s.block == txblock.Failed && s.columns(p) != nil {
-		return nil, nil, s.failed(ctx, txblock.Aborted())
+	s.tracer.noteStatement(p, nil)
+	if s.tx.state() == txblock.Failed && s.statements.columns(p) != nil {
+		return nil, nil, s.tx.fail(ctx, txblock.Aborted())
 	}
 	params := p.params
 	if params == nil {
 		params = []types.OID{}
 	}
 	if err := s.recheck(ctx, p); err != nil {
-		return params, nil, s.failed(ctx, err)
+		return params, nil, s.tx.fail(ctx, err)
 	}
-	return params, s.columns(p), nil
+	return params, s.statements.columns(p), nil
 }
 
 // recheck makes sure that what is told of a statement's result still holds.
 func (s *Session) recheck(ctx context.Context, p *prepared) error {
-	if s.block == txblock.Failed {
+	if s.tx.state() == txblock.Failed {
 		return nil
 	}
-	if err := s.enter(txblock.OnCommand); err != nil {
+	if err := s.tx.enter(txblock.OnCommand); err != nil {
 		return err
 	}
 	if p.program == nil {
@@ -254,11 +217,11 @@ func (s *Session) recheck(ctx context.Context, p *prepared) error {
 
 // refresh is revalidate at the snapshot of a statement that begins now.
 func (s *Session) refresh(ctx context.Context, p *prepared) error {
-	txn, err := s.snapshot(ctx)
+	txn, err := s.tx.snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	s.refreshEnv(ctx)
+	s.env.refresh(ctx)
 	s.env.Types(txn)
 	if p.program == nil {
 		return nil
@@ -267,4 +230,4 @@ func (s *Session) refresh(ctx context.Context, p *prepared) error {
 }
 
 // CloseStatement forgets a prepared statement; it need not exist.
-func (s *Session) CloseStatement(name string) { delete(s.prepared, name) }
+func (s *Session) CloseStatement(name string) { delete(s.statements.prepared, name) }

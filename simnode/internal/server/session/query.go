@@ -16,12 +16,12 @@ func (s *Session) Query(ctx context.Context, sql string, out Output) error {
 		return err
 	}
 	// The unnamed statement and portal do not outlive a simple Query.
-	delete(s.prepared, "")
+	delete(s.statements.prepared, "")
 	s.ClosePortal("")
 	s.source = sql
-	stmts, err := s.statements(ctx, sql)
+	stmts, err := s.parseText(ctx, sql)
 	if err != nil {
-		return s.failed(ctx, err)
+		return s.tx.fail(ctx, err)
 	}
 	if len(stmts) == 0 {
 		out.Empty()
@@ -30,7 +30,7 @@ func (s *Session) Query(ctx context.Context, sql string, out Output) error {
 	if err := s.before(ctx, stmts[0].Node); errors.Is(err, ErrCut) {
 		return err
 	} else if err != nil {
-		return s.failed(ctx, err)
+		return s.tx.fail(ctx, err)
 	}
 	event := txblock.OnCommand
 	if len(stmts) > 1 {
@@ -39,10 +39,10 @@ func (s *Session) Query(ctx context.Context, sql string, out Output) error {
 	for i, stmt := range stmts {
 		tag, err := s.simple(ctx, stmt, event, out)
 		if err == nil && i == len(stmts)-1 {
-			err = s.finish(ctx, txblock.Step(s.block, txblock.OnEnd))
+			err = s.tx.endImplicit(ctx)
 		}
 		if err != nil {
-			return s.failed(ctx, err)
+			return s.tx.fail(ctx, err)
 		}
 		out.Complete(tag)
 	}
@@ -51,10 +51,10 @@ func (s *Session) Query(ctx context.Context, sql string, out Output) error {
 
 // simple carries out one command of a simple Query.
 func (s *Session) simple(ctx context.Context, stmt ast.Statement, event txblock.Event, out Output) (string, error) {
-	ctx, stop := s.limited(ctx)
+	ctx, stop := s.policy.withTimeout(ctx)
 	defer stop()
 	if !endsBlock(stmt) {
-		if err := s.enter(event); err != nil {
+		if err := s.tx.enter(event); err != nil {
 			return "", err
 		}
 	}
@@ -86,11 +86,11 @@ func endsBlock(stmt ast.Statement) bool {
 // Sync ends a sequence of extended commands: an implicit transaction commits.
 func (s *Session) Sync(ctx context.Context) error {
 	defer s.afterSync()
-	if err := s.checkAge(); err != nil {
-		return s.failed(ctx, err)
+	if err := s.policy.checkAge(); err != nil {
+		return s.tx.fail(ctx, err)
 	}
-	if err := s.finish(ctx, txblock.Step(s.block, txblock.OnEnd)); err != nil {
-		return s.failed(ctx, err)
+	if err := s.tx.endImplicit(ctx); err != nil {
+		return s.tx.fail(ctx, err)
 	}
 	return nil
 }

@@ -28,14 +28,7 @@ type execution struct {
 // run carries out a statement that is not the session's own. Its rows have left
 // for out, or lie in the portal, when it returns.
 func (s *Session) run(ctx context.Context, x execution) (string, error) {
-	txn, text := s.data(), x.prepared.stmt.Text
-	rows := txn.Locks.RowsLocked()
-	txn.Locks.SetEscalationTimeout(s.cfg.Locks.EscalationTimeout(text))
-	tag, err := s.runProgram(ctx, x)
-	if txn == s.tx.txn { // else a procedure has ended it
-		txn.Locks.SetEscalationTimeout(0)
-		s.tx.heaviest.weigh(text, txn.Locks.RowsLocked()-rows)
-	}
+	tag, err := s.tx.withEscalation(x.prepared.stmt.Text, func() (string, error) { return s.runProgram(ctx, x) })
 	if n, ok := x.prepared.stmt.Node.(*ast.AlterTable); ok && err == nil && n.Commands[0].Concurrently {
 		err = s.outlastDetached(ctx, n)
 	}
@@ -51,8 +44,8 @@ func (s *Session) runProgram(ctx context.Context, x execution) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s.starts(s.source)
-	defer s.rests()
+	s.reportActive()
+	defer s.tx.reportIdle()
 	if x.hold != nil {
 		if opened, err := s.open(ctx, x.hold); opened || err != nil {
 			return "", err
@@ -62,7 +55,7 @@ func (s *Session) runProgram(ctx context.Context, x execution) (string, error) {
 	defer rows.release()
 	if x.describe {
 		// A portal was checked by its Bind.
-		if err := p.program.Fold(&s.env, x.params); err != nil {
+		if err := p.program.Fold(&s.env.Env, x.params); err != nil {
 			return "", err
 		}
 	}
@@ -70,29 +63,29 @@ func (s *Session) runProgram(ctx context.Context, x execution) (string, error) {
 		// As PostgreSQL: the rows of a query are announced before it runs, those
 		// of RETURNING afterwards. The announcement stays in the buffer until the
 		// snapshot is settled.
-		s.owed = max(s.owed, s.lastSeen())
+		s.tx.deferWaitStable()
 		rows.announce()
 	}
-	tag, err := p.program.Run(ctx, &s.env, txn, x.params, rows.emit)
+	tag, err := p.program.Run(ctx, &s.env.Env, txn, x.params, rows.emit)
 	if err == nil && ctx.Err() != nil { // it came during work that can't be interrupted
 		err = context.Cause(ctx)
 	}
-	if err == nil && s.block == txblock.Open && s.tx.isolation == setting.Serializable {
-		err = s.cfg.Node.Doomed(ctx, s.data())
+	if err == nil && s.tx.state() == txblock.Open && s.tx.modes().isolation == setting.Serializable {
+		err = s.cfg.Node.Doomed(ctx, s.tx.txn())
 	}
 	if err != nil {
 		return "", err
 	}
-	return tag, rows.done(s.data()) // a procedure may have begun another transaction
+	return tag, rows.done(s.tx.txn()) // a procedure may have begun another transaction
 }
 
 // mayRun is 25006 for what a read-only transaction refuses, and 25001 for what wants a
 // transaction of its own.
 func (s *Session) mayRun(p *prepared) error {
-	if s.tx.readOnly && dml.NeedsReadWrite(p.program) {
+	if s.tx.modes().readOnly && dml.NeedsReadWrite(p.program) {
 		return sqlerr.New("25006", "cannot execute %s in a read-only transaction", commandName(p.stmt))
 	}
-	if err := s.checkStatement(p); err != nil {
+	if err := s.policy.checkStatement(p, s.tx.inBlock()); err != nil {
 		return err
 	}
 	alone := ""
@@ -110,13 +103,13 @@ func (s *Session) mayRun(p *prepared) error {
 			alone = "ALTER TABLE ... DETACH CONCURRENTLY"
 		}
 	case *ast.SetConstraints:
-		if !s.inBlock() {
+		if !s.tx.inBlock() {
 			warning := txblock.NoTransaction()
 			warning.Message = "SET CONSTRAINTS can only be used in transaction blocks"
-			s.notice(warning)
+			s.env.notice(warning)
 		}
 	}
-	if alone != "" && s.inBlock() {
+	if alone != "" && s.tx.inBlock() {
 		return sqlerr.New("25001", "%s cannot run inside a transaction block", alone)
 	}
 	return nil
@@ -181,7 +174,7 @@ func (r *rowSink) begin() error {
 	if r.settled {
 		return nil
 	}
-	if err := r.session.settle(r.ctx); err != nil {
+	if err := r.session.tx.waitStable(r.ctx); err != nil {
 		return err
 	}
 	r.settled = true
@@ -194,13 +187,13 @@ func (r *rowSink) begin() error {
 // before.
 func (r *rowSink) done(txn *mvcc.Txn) error {
 	s, p := r.session, r.x.prepared
-	if p.program.Columns() == nil && s.block != txblock.Open && txn.HasWrites() {
-		s.owed = max(s.owed, s.lastSeen())
+	if p.program.Columns() == nil && s.tx.state() != txblock.Open && txn.HasWrites() {
+		s.tx.deferWaitStable()
 		return nil
 	}
 	if r.x.hold != nil {
 		r.x.hold.rows = r.held
-		return s.settle(r.ctx)
+		return s.tx.waitStable(r.ctx)
 	}
 	if err := r.begin(); err != nil {
 		return err

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
 
@@ -12,7 +11,7 @@ import (
 type sequenceHost struct{ *Session }
 
 // Newest implements sequence.Host.
-func (h sequenceHost) Newest(oid uint32) (*catalog.Sequence, bool) { return h.data().Sequence(oid) }
+func (h sequenceHost) Newest(oid uint32) (*catalog.Sequence, bool) { return h.tx.txn().Sequence(oid) }
 
 // Reach implements sequence.Host. A read lease shows that the storage has just answered.
 func (h sequenceHost) Reach(ctx context.Context) error {
@@ -62,8 +61,8 @@ func (s *Session) sequenceNamed(ctx context.Context, text, writes string) (*cata
 	if len(parts) == 2 {
 		schema = parts[0]
 	}
-	txn := s.data()
-	seq, err := catalog.FindSequence(txn, s.path(), schema, parts[len(parts)-1])
+	txn := s.tx.txn()
+	seq, err := catalog.FindSequence(txn, s.env.searchPath(), schema, parts[len(parts)-1])
 	if err != nil {
 		return nil, err
 	}
@@ -73,29 +72,11 @@ func (s *Session) sequenceNamed(ctx context.Context, text, writes string) (*cata
 	if now, _ := txn.Sequence(seq.OID); now == nil { // dropped since the snapshot
 		return nil, sqlerr.New("42P01", "relation \"%s\" does not exist", seq.Name)
 	}
-	if writes != "" && s.tx.readOnly && !catalog.IsTemporary(seq.Schema) {
+	if writes != "" && s.tx.modes().readOnly && !catalog.IsTemporary(seq.Schema) {
 		return nil, sqlerr.New("25006", "cannot execute %s in a read-only transaction", writes)
 	}
 	if writes != "" {
-		s.tx.definition = nil // a new run would begin its sequences anew
+		s.policy.noteSequenceChange()
 	}
 	return seq, nil
 }
-
-// endSequences comes before a transaction is proposed. The caller tells ended whether it is known
-// to have committed.
-func (s *Session) endSequences(txn *mvcc.Txn) (ended func(committed bool)) {
-	dropped := txn.DroppedCounters()
-	s.seqs.Prepare(txn.Sequence)
-	if dropped == nil {
-		return func(bool) {}
-	}
-	return func(committed bool) {
-		for i := 0; committed && i < len(dropped); i++ {
-			s.seqs.Dropped(dropped[i])
-		}
-	}
-}
-
-// undoSequences comes with a rollback.
-func (s *Session) undoSequences() { s.seqs.Rollback() }

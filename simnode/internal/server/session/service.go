@@ -7,7 +7,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/server/setting"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -59,76 +58,6 @@ type Commit struct {
 	Propose func() error
 }
 
-// checkSetting asks the Service whether the client may change a setting.
-func (s *Session) checkSetting(name string, local bool) error {
-	if s.cfg.Service == nil {
-		return nil
-	}
-	return s.cfg.Service.CheckSetting(name, local && s.inBlock())
-}
-
-// checkStatement asks the Rules whether a statement may run. p.program is nil for a Utility.
-func (s *Session) checkStatement(p *prepared) error {
-	if s.tx.rules == nil {
-		return nil
-	}
-	writes := p.program != nil && !p.program.ReadOnly()
-	if err := s.tx.rules.CheckStatement(p.stmt, writes, s.inBlock()); err != nil {
-		return err
-	}
-	if writes && p.stmt.Kind == ast.KindDefinition {
-		s.tx.definition = &definition{p.program, s.path(), s.env.User}
-	}
-	return nil
-}
-
-// snapshotAtBegin gives a Service's new transaction block its snapshot. A BEGIN that fails opens no block.
-func (s *Session) snapshotAtBegin(ctx context.Context) error {
-	if s.tx.rules == nil {
-		return nil
-	}
-	if _, err := s.snapshot(ctx); err != nil {
-		s.block = txblock.Single
-		return err
-	}
-	s.tx.explicit = true
-	return nil
-}
-
-// checkAge ends the session of a transaction that has outlasted the Service's limit.
-func (s *Session) checkAge() error {
-	if s.tx.rules != nil && s.now().Sub(s.tx.began) > s.cfg.Service.MaxAge() {
-		return s.cfg.Service.TooOld()
-	}
-	return nil
-}
-
-// limitAge ends a command's context when its transaction gets too old for the Service.
-func (s *Session) limitAge(ctx context.Context) (context.Context, context.CancelFunc) {
-	left := s.cfg.Service.MaxAge()
-	if s.tx.rules != nil {
-		left -= s.now().Sub(s.tx.began)
-	}
-	return context.WithTimeoutCause(ctx, left+time.Microsecond, s.cfg.Service.TooOld())
-}
-
-// commitByRules is publish for a Service's transaction.
-func (s *Session) commitByRules(ctx context.Context) (published, error) {
-	var p published
-	err := s.tx.rules.Commit(ctx, Commit{
-		Txn: s.tx.txn, Node: s.cfg.Node, Explicit: s.tx.explicit,
-		Rerun: func() error { return s.rerunDefinition(ctx) },
-		Propose: func() (err error) {
-			p, err = s.publish(ctx)
-			return err
-		},
-	})
-	if s.tx.txn != nil { // the node hasn't taken it over
-		s.tx.txn.Finish()
-	}
-	return p, err
-}
-
 // definition is the schema change of a Service's transaction, and what gave its names their meaning.
 type definition struct {
 	program Program
@@ -136,24 +65,104 @@ type definition struct {
 	user    string
 }
 
+// servicePolicy is the policy of Config.Service. rules and definition are valid while tx is active.
+type servicePolicy struct {
+	cfg *Config
+	env *environment
+	tx  *transaction // only read
+
+	rules      Rules
+	definition *definition // definition is the schema change, while it can be run again.
+}
+
+func (sp *servicePolicy) initEnv() { sp.cfg.Service.InitEnv(&sp.env.Env) }
+
+func (sp *servicePolicy) isAdmin(role string) bool { return sp.cfg.Service.IsAdmin(role) }
+
+func (sp *servicePolicy) checkSetting(name string, local bool) error {
+	return sp.cfg.Service.CheckSetting(name, local)
+}
+
+// withTimeout ends a command when its transaction gets too old, instead of at statement_timeout.
+func (sp *servicePolicy) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, sp.timeLeft()+time.Microsecond, sp.cfg.Service.TooOld())
+}
+
+// timeLeft returns how much longer the transaction may last.
+func (sp *servicePolicy) timeLeft() time.Duration {
+	left := sp.cfg.Service.MaxAge()
+	if sp.tx.active() {
+		left -= sp.cfg.now().Sub(sp.tx.began)
+	}
+	return left
+}
+
+func (sp *servicePolicy) optimistic() bool { return true }
+
+func (sp *servicePolicy) begin() string {
+	sp.rules, sp.definition = sp.cfg.Service.NewRules(), nil
+	return setting.RepeatableRead
+}
+
+func (sp *servicePolicy) initTxn(txn *mvcc.Txn) {
+	if sp.tx.active() {
+		txn.SetOptimistic(sp.rules.CheckWrite)
+	}
+}
+
+func (sp *servicePolicy) beforeSnapshot(ctx context.Context) {
+	sp.cfg.Service.BeforeSnapshot(ctx, &sp.env.Env)
+}
+
+func (sp *servicePolicy) checkAge() error {
+	if sp.timeLeft() < 0 {
+		return sp.cfg.Service.TooOld()
+	}
+	return nil
+}
+
+func (sp *servicePolicy) checkStatement(p *prepared, inBlock bool) error {
+	writes := p.program != nil && !p.program.ReadOnly()
+	if err := sp.rules.CheckStatement(p.stmt, writes, inBlock); err != nil {
+		return err
+	}
+	if writes && p.stmt.Kind == ast.KindDefinition {
+		sp.definition = &definition{p.program, sp.env.searchPath(), sp.env.User}
+	}
+	return nil
+}
+
+// noteSequenceChange prevents a new run of the definition, which would begin its sequences anew.
+func (sp *servicePolicy) noteSequenceChange() { sp.definition = nil }
+
+func (sp *servicePolicy) commit(ctx context.Context, c committer) (published, error) {
+	var p published
+	err := sp.rules.Commit(ctx, Commit{
+		Txn: sp.tx.txn, Node: sp.cfg.Node, Explicit: sp.tx.explicit,
+		Rerun: func() error { return sp.rerunDefinition(ctx, c) },
+		Propose: func() (err error) {
+			p, err = c.publish(ctx)
+			return err
+		},
+	})
+	return p, err
+}
+
 // rerunDefinition implements Commit.Rerun. The client has the first run's result and notices.
-func (s *Session) rerunDefinition(ctx context.Context) error {
-	if s.tx.definition == nil {
+func (sp *servicePolicy) rerunDefinition(ctx context.Context, c committer) error {
+	d, env := sp.definition, sp.env
+	if d == nil {
 		return nil
 	}
-	s.undoSequences()
-	s.tx.txn.Finish()
-	s.tx.txn, s.tx.queried, s.tx.readOnly = nil, false, false
-	txn, err := s.snapshot(ctx)
+	txn, err := c.discardWrites(ctx)
 	if err != nil {
 		return err
 	}
-	s.refreshEnv(ctx)
-	d := s.tx.definition
-	s.env.Path, s.env.User, s.env.Notice = d.path, d.user, func(*sqlerr.Error) {}
-	s.env.Rerun = true
-	defer func() { s.env.Notice, s.env.Rerun = s.notice, false }()
-	s.env.Types(txn)
-	_, err = d.program.Run(ctx, &s.env, txn, nil, func(types.Row) error { return nil })
+	env.refresh(ctx)
+	env.Path, env.User, env.Notice = d.path, d.user, func(*sqlerr.Error) {}
+	env.Rerun = true
+	defer func() { env.Notice, env.Rerun = env.notice, false }()
+	env.Types(txn)
+	_, err = d.program.Run(ctx, &env.Env, txn, nil, func(types.Row) error { return nil })
 	return err
 }

@@ -2,50 +2,65 @@ package session
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
-	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
-	"github.com/anywriter/anywriter/simnode/internal/cache/occupancy"
 	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"
-	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/server/setting"
 )
 
 // Session is one client's session. One goroutine uses it at a time.
+//
+// Its methods carry out messages and commands, and its parts own the state. No part refers to the
+// Session; only programs call back into it, through the functions and hosts of their Env.
 type Session struct {
-	cfg      *Config
-	start    Startup
-	database uint32 // the OID of start.Database
-	occupant occupancy.Occupant
-	base     context.Context // lives as long as the connection; commits run under it
-	settings *setting.Values
-	block    txblock.State
-	tx       transaction
-	prepared map[string]*prepared
-	portals  map[string]*portal
-	unnamed  bound    // room for the portal ""
-	sink     *rowSink // of the last statement, for the next; nil while one runs
-	source   string   // the whole text that the running command is part of
-	env      Env
-	roles    map[string]uint32 // the created roles that it has taken, by their names at the time
-	listener *notify.Listener  // nil while the session listens to nothing
-	seqs     *sequence.Session
-	board    *board
-	activity activity
-	locks    *lock.Session
-	decoded  context.CancelFunc // ends the context in which parameters are decoded; may be nil
-	// owed is the snapshot of answers that are buffered but may not leave yet;
-	// 0 if none.
-	owed txlog.LSN
+	cfg   *Config
+	start Startup
+	board *board
 
-	tap    *seam.Tap  // may be nil
-	call   *seam.Call // of the present message; nil while the seam has no set
-	detail detail
+	db         database
+	settings   *setting.Values
+	identity   identity
+	env        environment
+	statements statementStore
+	tracer     tracer
+	listener   listener
+	activity   activity
+	locks      *lock.Session
+	seqs       *sequence.Session
+	policy     policy
+	tx         txManager
+
+	source  string             // the whole text that the running command is part of
+	sink    *rowSink           // of the last statement, for the next; nil while one runs
+	decoded context.CancelFunc // ends the context in which parameters are decoded; may be nil
+}
+
+// newSession connects the parts of a session that hasn't logged in.
+func (f *Factory) newSession(ctx context.Context, start Startup) *Session {
+	cfg, settings := &f.cfg, setting.New(f.defs, start.User)
+	s := &Session{cfg: cfg, start: start, board: &f.board, settings: settings}
+	current := &s.tx.current
+	s.db = database{cfg: cfg, connCtx: ctx}
+	s.identity = identity{cfg: cfg, db: &s.db, settings: settings, env: &s.env.Env, tx: current, login: start.User, roles: map[string]uint32{}}
+	s.env = environment{cfg: cfg, client: start.Client, settings: settings, identity: &s.identity, tx: current}
+	s.statements = statementStore{settings: settings, cursors: &s.env.Open, prepared: map[string]*prepared{}, portals: map[string]*portal{}}
+	s.tracer = tracer{tap: start.Tap}
+	s.listener = listener{db: &s.db, tracer: &s.tracer, wake: start.Wake}
+	s.policy = postgresPolicy{settings}
+	if cfg.Service != nil {
+		s.policy = &servicePolicy{cfg: cfg, env: &s.env, tx: current}
+	}
+	s.tx = txManager{
+		cfg: cfg, policy: s.policy, db: &s.db, settings: settings, env: &s.env, statements: &s.statements,
+		listener: &s.listener, tracer: &s.tracer, activity: &s.activity, block: txblock.Idle,
+	}
+	return s
 }
 
 // Open builds the session of an authenticated client. ctx lives as long as the
@@ -58,56 +73,31 @@ func (f *Factory) Open(ctx context.Context, start Startup) (*Session, error) {
 	}
 	s.initEnv()
 	s.env.Open.MaxBytes = f.cfg.MaxBufferedBytes
-	s.board.enter(s)
+	s.board.enter(&s.activity, &start, s.db.oid, f.cfg.now())
 	return s, nil
-}
-
-func (f *Factory) newSession(ctx context.Context, start Startup) *Session {
-	return &Session{
-		cfg:      &f.cfg,
-		start:    start,
-		base:     ctx,
-		tap:      start.Tap,
-		board:    &f.board,
-		settings: setting.New(f.defs, start.User),
-		block:    txblock.Idle,
-		prepared: map[string]*prepared{},
-		roles:    map[string]uint32{},
-		portals:  map[string]*portal{},
-	}
 }
 
 func nodeName(id txlog.NodeID) string { return strconv.Itoa(int(id)) }
 
 // Close rolls back what is open and gives everything back.
 func (s *Session) Close() {
-	s.rollback()
-	s.stopListening()
-	s.block = txblock.Idle
+	s.tx.abort()
+	s.listener.unlistenAll()
 	s.endTemporary()
 	s.env.Advisory.UnlockAll()
 	s.locks.Close()
-	s.board.leave(s)
-	s.occupant.Leave(s.cfg.Node.Applied())
-	clear(s.prepared)
+	s.board.leave(&s.activity)
+	s.db.occupant.Leave(s.cfg.Node.Applied())
+	clear(s.statements.prepared)
 	_ = s.env.Background.Wait(context.Background())
 }
 
 // Status is the byte of ReadyForQuery.
-func (s *Session) Status() byte {
-	switch s.block {
-	case txblock.Idle, txblock.Single:
-		return 'I'
-	case txblock.Failed:
-		return 'E'
-	default:
-		return 'T'
-	}
-}
+func (s *Session) Status() byte { return s.tx.status() }
 
 // StatusAtFlush is Status, but T also in an implicit transaction.
 func (s *Session) StatusAtFlush() byte {
-	if s.block == txblock.Single {
+	if s.tx.state() == txblock.Single {
 		return 'T'
 	}
 	return s.Status()
@@ -117,8 +107,8 @@ func (s *Session) StatusAtFlush() byte {
 func (s *Session) Style() Style {
 	style := s.settings.Cached.Style
 	style.Types = s.env.Types(nil)
-	if style.Now = s.tx.began; style.Now.IsZero() {
-		style.Now = s.now()
+	if style.Now = s.tx.began(); style.Now.IsZero() {
+		style.Now = s.cfg.now()
 	}
 	return style
 }
@@ -141,21 +131,35 @@ func (s *Session) IdleTimeout() (time.Duration, *sqlerr.Error) {
 	}
 }
 
-// notice sends a notice or warning if client_min_messages lets it through.
-func (s *Session) notice(e *sqlerr.Error) {
-	if e.Severity == "INFO" || setting.NoticeLevel(e.Severity) >= s.settings.Cached.MinLevel {
-		s.start.Client.Notice(e)
-	}
+// reportActive shows the running statement in pg_stat_activity.
+func (s *Session) reportActive() {
+	s.activity.setActive(s.source, s.settings.Value(setting.KeyApplicationName), s.env.StmtTime, s.tx.began())
 }
 
-// limited puts statement_timeout on a command's context. A Service has its own limit instead.
-func (s *Session) limited(ctx context.Context) (context.Context, context.CancelFunc) {
-	if s.cfg.Service != nil {
-		return s.limitAge(ctx)
+// Flush waits until everything answered so far may leave for the client.
+func (s *Session) Flush(ctx context.Context) error { return s.tx.flush(ctx) }
+
+// Fail tells the session that a message was refused before it reached it.
+func (s *Session) Fail() {
+	s.endDecoding()
+	_ = s.tx.fail(s.db.connCtx, sqlerr.New("08P01", "the message was refused"))
+}
+
+// clientError gives an error the form that a client sees: the reason of a cancel
+// stands for whatever the cancel made fail.
+func clientError(ctx context.Context, err error) error {
+	if errors.Is(err, ErrCut) {
+		return ErrCut
 	}
-	d := s.settings.Cached.StatementTimeout
-	if d == 0 {
-		return ctx, func() {}
+	var e *sqlerr.Error
+	if errors.As(err, &e) {
+		return e
 	}
-	return context.WithTimeoutCause(ctx, d, sqlerr.New("57014", "canceling statement due to statement timeout"))
+	if ctx.Err() != nil && errors.As(context.Cause(ctx), &e) {
+		return e
+	}
+	if errors.Is(err, context.Canceled) {
+		return sqlerr.Fatal("57P01", "terminating connection due to administrator command")
+	}
+	return sqlerr.New("XX000", "internal error: %v", err)
 }

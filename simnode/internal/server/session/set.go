@@ -22,15 +22,15 @@ func (s *Session) setCommand(node *ast.Set) (string, error) {
 	}
 	switch node.Scope {
 	case ast.ScopeTransaction:
-		if s.block == txblock.Single {
-			s.notice(outsideWarning("SET TRANSACTION"))
+		if s.tx.state() == txblock.Single {
+			s.env.notice(outsideWarning("SET TRANSACTION"))
 		}
-		return tag, s.setModes(node.Modes)
+		return tag, s.tx.setModes(node.Modes)
 	case ast.ScopeDefaults:
 		return tag, s.setDefaults(node.Modes)
 	case ast.ScopeLocal:
-		if s.block == txblock.Single {
-			s.notice(outsideWarning("SET LOCAL"))
+		if s.tx.state() == txblock.Single {
+			s.env.notice(outsideWarning("SET LOCAL"))
 		}
 	}
 	if node.Name == "" {
@@ -38,7 +38,7 @@ func (s *Session) setCommand(node *ast.Set) (string, error) {
 		return tag, nil
 	}
 	local := node.Scope == ast.ScopeLocal
-	if err := s.checkSetting(node.Name, local); err != nil {
+	if err := s.policy.checkSetting(node.Name, local && s.tx.inBlock()); err != nil {
 		return "", err
 	}
 	if node.Default || node.Reset {
@@ -80,10 +80,10 @@ func (s *Session) joined(node *ast.Set) (string, error) {
 func (s *Session) assign(name, value string, local bool) error {
 	key, canonical, err := s.settings.Check(name, value)
 	if err == nil {
-		err = s.maySet(key)
+		err = s.identity.maySet(key)
 	}
 	if err == nil && (key == setting.KeyCurrentRole || key == setting.KeyAuthorized) {
-		err = s.takeRole(key, canonical, local)
+		err = s.identity.takeRole(key, canonical, local)
 	}
 	if err != nil {
 		return err
@@ -100,13 +100,13 @@ func (s *Session) assignTransaction(key, value string) (handled bool, err error)
 	on := value == "on"
 	switch key {
 	case setting.KeyTxIsolation:
-		return true, s.setModes(ast.TransactionModes{Isolation: value})
+		return true, s.tx.setModes(ast.TransactionModes{Isolation: value})
 	case setting.KeyTxReadOnly:
-		return true, s.setModes(ast.TransactionModes{ReadOnly: &on})
+		return true, s.tx.setModes(ast.TransactionModes{ReadOnly: &on})
 	case setting.KeyTxDeferrable:
-		return true, s.setModes(ast.TransactionModes{Deferrable: &on})
+		return true, s.tx.setModes(ast.TransactionModes{Deferrable: &on})
 	case setting.KeyReadAfter:
-		if s.tx.queried && s.tx.oneSnapshot() && s.inBlock() && value != s.settings.Value(key) {
+		if s.tx.snapshotFixed() && s.tx.inBlock() && value != s.settings.Value(key) {
 			return true, sqlerr.New("25001", "%s must be set before the transaction's first query", key)
 		}
 	}
@@ -167,11 +167,11 @@ func (s *Session) show(name string) (canonical, value string, err error) {
 	onOff := map[bool]string{true: "on", false: "off"}
 	switch key {
 	case setting.KeyTxIsolation:
-		return d.Name, s.tx.isolation, nil
+		return d.Name, s.tx.modes().isolation, nil
 	case setting.KeyTxReadOnly:
-		return d.Name, onOff[s.tx.readOnly], nil
+		return d.Name, onOff[s.tx.modes().readOnly], nil
 	case setting.KeyTxDeferrable:
-		return d.Name, onOff[s.tx.deferrable], nil
+		return d.Name, onOff[s.tx.modes().deferrable], nil
 	case setting.KeyReady:
 		return d.Name, "on", s.cfg.Node.Ready()
 	case setting.KeyRole:
@@ -196,26 +196,13 @@ func (s *Session) role() string {
 		return "standby"
 	case !s.cfg.Node.HearsMajority():
 		return "no majority"
-	case s.cfg.ReadOnly != nil && s.cfg.ReadOnly(), s.cfg.Leaving != nil && s.cfg.Leaving():
+	case s.cfg.readOnly(), s.cfg.Leaving != nil && s.cfg.Leaving():
 		return "read-only"
 	case s.settings.Cached.ReadOnly:
 		return "writer, read-only by choice"
 	default:
 		return "writer"
 	}
-}
-
-// showColumns are the columns of SHOW.
-func (s *Session) showColumns(node *ast.Show) []Column {
-	text := func(name string) Column { return Column{Name: name, Type: types.Text, TypMod: types.NoTypmod} }
-	if strings.EqualFold(node.Name, "all") {
-		return []Column{text("name"), text("setting"), text("description")}
-	}
-	name := node.Name
-	if d, _ := s.settings.Define(name); d != nil {
-		name = d.Name
-	}
-	return []Column{text(name)}
 }
 
 // showCommand is SHOW.
@@ -230,7 +217,7 @@ func (s *Session) showCommand(node *ast.Show, out Output, describe bool, p *port
 		}
 		rows[0] = types.Row{value}
 	}
-	result := Result{Columns: s.showColumns(node), Style: s.Style(), Describe: describe}
+	result := Result{Columns: s.statements.showColumns(node), Style: s.Style(), Describe: describe}
 	if p != nil {
 		result.Formats = p.formats
 	}

@@ -16,31 +16,26 @@ import (
 // a commit takes milliseconds, and a node without a quorum must still be able to close.
 const goodbyeTime = time.Second
 
-// path is the search path, with the session's temporary relations in it.
-func (s *Session) path() catalog.Path {
-	return s.settings.Cached.Path.WithTemporary(s.env.Temporary.Schema)
-}
-
 // discardTemporary is DISCARD TEMP.
 func (s *Session) discardTemporary(ctx context.Context) error {
 	if s.env.Temporary.Schema == "" {
 		return nil
 	}
-	txn, err := s.snapshot(ctx)
+	txn, err := s.tx.snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	if s.tx.readOnly {
+	if s.tx.modes().readOnly {
 		return sqlerr.Unsupported("DISCARD TEMP in a read-only transaction")
 	}
-	s.refreshEnv(ctx)
-	return define.DropTemporary(ctx, &s.env, txn)
+	s.env.refresh(ctx)
+	return define.DropTemporary(ctx, &s.env.Env, txn)
 }
 
 // endTemporary drops the temporary relations of a session that ends. If that fails, it becomes a
 // chore of the cluster.
 func (s *Session) endTemporary() {
-	if s.env.Temporary.Schema != "" && s.dropTemporary(context.WithoutCancel(s.base), 0) {
+	if s.env.Temporary.Schema != "" && s.dropTemporary(context.WithoutCancel(s.db.connCtx), 0) {
 		s.locks.Leaves(lock.Leftover{})
 	}
 }
@@ -48,13 +43,13 @@ func (s *Session) endTemporary() {
 // dropTemporary drops the temporary relations in a transaction of its own, whose snapshot includes
 // an LSN, and reports whether they are gone.
 func (s *Session) dropTemporary(ctx context.Context, after txlog.LSN) bool {
-	if s.cfg.ReadOnly != nil && s.cfg.ReadOnly() {
+	if s.cfg.readOnly() {
 		return false
 	}
 	ctx, cancel := s.cfg.Node.WithTimeout(ctx, goodbyeTime, nil)
 	defer cancel()
 	defer s.locks.EndTx()
-	txn := s.newTxn(mvcc.ReadCommitted, false)
+	txn := s.db.newTxn(mvcc.ReadCommitted, false)
 	txn.Locks.SetSession(s.locks)
 	err := s.locks.CatchUp(ctx, after)
 	if err == nil {
@@ -62,21 +57,21 @@ func (s *Session) dropTemporary(ctx context.Context, after txlog.LSN) bool {
 	}
 	if err == nil {
 		txn.SetSnapshot(after)
-		s.refreshEnv(ctx)
-		err = define.DropTemporary(ctx, &s.env, txn)
+		s.env.refresh(ctx)
+		err = define.DropTemporary(ctx, &s.env.Env, txn)
 	}
 	if err != nil || !txn.HasWrites() {
 		txn.Finish()
 		return err == nil
 	}
-	_, err = s.commitFenced(ctx, txn)
+	_, err = s.tx.commitFenced(ctx, txn)
 	return err == nil
 }
 
 // dropLeftover drops the temporary relations of a lost session, and reports whether they are gone.
 func (f *Factory) dropLeftover(ctx context.Context, c lock.Chore) bool {
 	s := f.newSession(ctx, Startup{User: catalog.Bootstrap, Terminate: func() {}})
-	s.database = c.Leftover.Database
+	s.db.oid = c.Leftover.Database
 	s.initEnv()
 	defer s.locks.Close()
 	defer s.locks.Leaves(lock.Leftover{}) // the chore stands for them

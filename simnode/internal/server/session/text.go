@@ -7,13 +7,13 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 )
 
-// statements parses a client's text.
-func (s *Session) statements(ctx context.Context, sql string) ([]ast.Statement, error) {
+// parseText parses a client's text.
+func (s *Session) parseText(ctx context.Context, sql string) ([]ast.Statement, error) {
 	sql = s.settings.Cached.Strings.Standard(sql)
 	if len(sql) < dml.LongText {
 		return s.cfg.Engine.Parse(sql)
 	}
-	ctx, stop := s.limited(ctx)
+	ctx, stop := s.policy.withTimeout(ctx)
 	defer stop()
-	return dml.Read(ctx, &s.env, sql, s.cfg.Engine.Parse)
+	return dml.Read(ctx, &s.env.Env, sql, s.cfg.Engine.Parse)
 }

@@ -25,21 +25,21 @@ func (slowParser) Parse(string) ([]ast.Statement, error) {
 
 func TestCancelWhileParsing(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		s := &Session{cfg: &Config{Engine: slowParser{}}, settings: setting.New(setting.NewCatalogue("", "", ""), "")}
+		s := (&Factory{cfg: Config{Engine: slowParser{}}, defs: setting.NewCatalogue("", "", "")}).newSession(t.Context(), Startup{})
 		sql, began := strings.Repeat(" ", dml.LongText), time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		_, err := s.statements(ctx, sql)
+		_, err := s.parseText(ctx, sql)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Equal(t, time.Millisecond, time.Since(began))
 
-		stmts, err := s.statements(t.Context(), sql)
+		stmts, err := s.parseText(t.Context(), sql)
 		require.NoError(t, err)
 		require.Len(t, stmts, 1)
 		require.Equal(t, 2*time.Second, time.Since(began), "one parser at a time")
 
 		s.settings.Set(setting.KeyStatementTimeout, "5ms", false)
-		_, err = s.statements(t.Context(), sql)
+		_, err = s.parseText(t.Context(), sql)
 		require.True(t, sqlerr.HasCode(err, "57014"), err)
 		require.NoError(t, s.env.Background.Wait(t.Context()))
 	})
