@@ -83,8 +83,7 @@ func (t *transaction) Commit(ctx context.Context, c session.Commit) error {
 	if t.content == writesRows && c.Txn.ChangesSchema() { // a query has called a function with DDL
 		return dialect.DDLWithWrites.Err()
 	}
-	keys, _ := c.Txn.Proposal()
-	turn := t.commits.enter(keys, c.Node)
+	turn := t.commits.enter(c.Txn.ProposalKeys(), c.Node)
 	defer t.commits.leave(turn)
 	if err := t.commits.wait(ctx, turn); err != nil {
 		return err

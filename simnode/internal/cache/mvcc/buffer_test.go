@@ -57,7 +57,9 @@ func TestLargeLikeSmall(outer *testing.T) {
 				buffered += own.buffer.len()
 			}
 		}
+		onlyKeys := txs[1].ProposalKeys()
 		keys, writes := txs[1].Proposal()
+		require.Equal(t, keys, onlyKeys)
 		require.Equal(t, fmt.Sprint(keys, writes), inParts(txs[1]))
 	})
 	require.Positive(outer, buffered)

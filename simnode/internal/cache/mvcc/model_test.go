@@ -410,6 +410,7 @@ func (m *machine) Commit(t *rapid.T) {
 	x := m.pick(t)
 	defer m.end(x)
 	keys, writes := x.tx.Proposal()
+	require.Equal(t, keys, x.tx.ProposalKeys())
 	strong := slices.ContainsFunc(keys, func(k txlog.KeyRef) bool { return k.Mode != txlog.ModeShared })
 	require.Equal(t, strong, x.tx.HasWrites())
 	if m.conflicts(keys) {

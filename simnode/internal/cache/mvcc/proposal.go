@@ -19,6 +19,13 @@ func (t *Txn) Proposal() (keys []txlog.KeyRef, writes []txlog.Write) {
 	return keys, writes
 }
 
+// ProposalKeys returns the keys of Proposal, and encodes no row.
+func (t *Txn) ProposalKeys() []txlog.KeyRef {
+	p := proposer{Txn: t, maxKeys: math.MaxInt, keysOnly: true, watch: watch{ctx: context.Background()}}
+	keys, _, _ := p.run()
+	return keys
+}
+
 // ProposalInParts is Proposal that hands full parts to send as it goes, and returns the rest:
 // all, if it fits into one. send may keep the slice of keys, but not that of writes. Its error
 // ends the work, and so does ctx if there is much.
@@ -26,10 +33,34 @@ func (t *Txn) ProposalInParts(
 	ctx context.Context, maxKeys, maxWrites int, send func([]txlog.KeyRef, []txlog.Write) error,
 ) ([]txlog.KeyRef, []txlog.Write, error) {
 	p := proposer{Txn: t, maxKeys: maxKeys, maxWrites: maxWrites, send: send, watch: watch{ctx: ctx}}
+	return p.run()
+}
+
+// partBytes ends a part, unless it has only one row. Copying so much takes a fraction of a
+// millisecond at each stop.
+const partBytes = 512 << 10
+
+// proposer is one call of ProposalInParts or ProposalKeys.
+type proposer struct {
+	*Txn
+	watch              // its err is also that of send
+	maxKeys, maxWrites int
+	keysOnly           bool // leave the writes out
+	send               func([]txlog.KeyRef, []txlog.Write) error
+	rest               []txlog.KeyRef // touched, and not added yet
+	keys               []txlog.KeyRef
+	out                []txlog.Write
+	bytes              int           // of keys and out
+	ends               []txlog.Write // see addEnds
+	arena              rowArena
+}
+
+func (p *proposer) run() ([]txlog.KeyRef, []txlog.Write, error) {
+	t := p.Txn
 	if p.rest = t.writes.touched.Sorted(p.over, t.reads.granuleKeys(&p.watch, &t.writes)); p.err != nil {
 		return nil, nil, p.err
 	}
-	p.arena.free, p.keys = make([]byte, 0, 64), make([]txlog.KeyRef, 0, min(len(p.rest)+1, maxKeys))
+	p.arena.free, p.keys = make([]byte, 0, 64), make([]txlog.KeyRef, 0, min(len(p.rest)+1, p.maxKeys))
 	// The table's OID leads every key, so descriptors come before rows.
 	for _, oid := range slices.Sorted(maps.Keys(t.writes.tables)) {
 		p.addTable(t.writes.tables[oid])
@@ -47,24 +78,6 @@ func (t *Txn) ProposalInParts(
 		p.flush()
 	}
 	return p.keys, p.out, p.err
-}
-
-// partBytes ends a part, unless it has only one row. Copying so much takes a fraction of a
-// millisecond at each stop.
-const partBytes = 512 << 10
-
-// proposer is one call of ProposalInParts.
-type proposer struct {
-	*Txn
-	watch              // its err is also that of send
-	maxKeys, maxWrites int
-	send               func([]txlog.KeyRef, []txlog.Write) error
-	rest               []txlog.KeyRef // touched, and not added yet
-	keys               []txlog.KeyRef
-	out                []txlog.Write
-	bytes              int           // of keys and out
-	ends               []txlog.Write // see addEnds
-	arena              rowArena
 }
 
 func (p *proposer) flush() {
@@ -85,6 +98,9 @@ func (p *proposer) addKey(k txlog.KeyRef) {
 }
 
 func (p *proposer) addWrite(w txlog.Write) {
+	if p.keysOnly {
+		return
+	}
 	size := len(w.Key) + len(w.Row) + len(w.MovedTo)
 	if len(p.out) == p.maxWrites || len(p.out) > 0 && p.full(size) {
 		p.flush()
@@ -119,7 +135,11 @@ func (p *proposer) addTable(own *ownTable) {
 	}
 	own.rows.Scan(func(key txlog.Key, r *ownRow) bool {
 		addBuffered(key)
-		add(txlog.Write{Table: table.Place(), Key: key, Row: p.arena.encode(table, r.latest().row), MovedTo: r.movedTo()}, r.base)
+		if p.keysOnly {
+			p.addRowKey(table, key, r.base)
+		} else {
+			add(txlog.Write{Table: table.Place(), Key: key, Row: p.arena.encode(table, r.latest().row), MovedTo: r.movedTo()}, r.base)
+		}
 		return p.err == nil
 	})
 	addBuffered("")
