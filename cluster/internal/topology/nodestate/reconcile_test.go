@@ -133,3 +133,20 @@ func TestSubscriberStaysForbiddenIfItRefusesAQuery(t *testing.T) {
 	require.Equal(t, OneWaySubscriber, c.nodes[1].Prohibition())
 	require.Empty(t, usable(c, Request{Access: ReadWrite}))
 }
+
+func TestStandbyOfNewClusterInheritsNoRole(t *testing.T) {
+	c := newCluster(t, 2)
+	c.policy.Used = true
+	c.join(t, 0, "x", "1", primary(1))
+	c.join(t, 1, "x", "2", primary(1))
+	c.join(t, 1, "y", "3", readOnly(role.ReasonRecovery))
+	require.Equal(t, ForeignCluster, c.nodes[1].Prohibition())
+
+	c.join(t, 0, "y", "4", primary(1))
+	require.Equal(t, Allowed, c.nodes[1].Prohibition())
+	require.False(t, c.nodes[1].Available(), "its claim is still that of the former writer")
+
+	c.apply(1, Probed{Claim: readOnly(role.ReasonRecovery)})
+	require.True(t, c.nodes[1].Available())
+	require.False(t, c.nodes[1].TakesWrites())
+}

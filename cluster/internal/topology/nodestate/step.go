@@ -204,6 +204,11 @@ func (e Probed) apply(s *State, now time.Time) Effects {
 		s.claimedAt = e.SentAt
 	}
 	if s.Mismatch.Found() {
+		// The node keeps its last claim in the members' cluster. If the members follow it into its
+		// new cluster, it must not get work in a role that its server doesn't have.
+		if claim.Role != s.Claim.Role {
+			s.RoleKnown, s.Overruled = false, false
+		}
 		return Effects{}
 	}
 	if claim.RunID == "" && claim.System == s.Claim.System { // a refused query must not lift a prohibition
