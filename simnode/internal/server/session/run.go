@@ -62,7 +62,7 @@ func (s *Session) runProgram(ctx context.Context, x execution) (string, error) {
 	if p.stmt.Kind == ast.KindSelect && x.hold == nil && !x.late {
 		// As PostgreSQL: the rows of a query are announced before it runs, those
 		// of RETURNING afterwards. The announcement stays in the buffer until the
-		// snapshot is settled.
+		// snapshot is stable.
 		s.tx.deferWaitStable()
 		rows.announce()
 	}
@@ -125,7 +125,7 @@ type rowSink struct {
 	x         execution
 	buffering bool
 	announced bool // out knows the columns
-	settled   bool // rows may leave
+	stable    bool // rows may leave
 	held      []types.Row
 	bytes     int
 }
@@ -171,13 +171,13 @@ func (r *rowSink) announce() {
 
 // begin waits until rows may leave, and announces them.
 func (r *rowSink) begin() error {
-	if r.settled {
+	if r.stable {
 		return nil
 	}
 	if err := r.session.tx.waitStable(r.ctx); err != nil {
 		return err
 	}
-	r.settled = true
+	r.stable = true
 	r.announce()
 	return nil
 }
