@@ -94,6 +94,7 @@ func (s *Store) applyRelation(td *tableData, key txlog.Key, v *version) error {
 		}
 		v.rel = rel
 	}
+	s.catalogChanged.Store(max(s.catalogChanged.Load(), uint64(v.lsn)))
 	if v.rel == nil || v.rel.Entry == nil || v.rel.Entry.Class != catalog.ClassRowCount {
 		s.schemaChanged.Store(max(s.schemaChanged.Load(), uint64(v.lsn)))
 	}

@@ -27,6 +27,8 @@ type Store struct {
 	applied atomic.Uint64
 	// schemaChanged is the last LSN that has changed a descriptor, other than a count of rows.
 	schemaChanged atomic.Uint64
+	// catalogChanged is the last LSN that has changed any descriptor.
+	catalogChanged atomic.Uint64
 	// tables has the data of the storages.
 	tables directory[tableData]
 	// descriptors has the system table's rows of tables by tableID: a statement asks for them

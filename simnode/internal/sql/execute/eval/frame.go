@@ -8,6 +8,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
+	"github.com/anywriter/anywriter/simnode/internal/sql/function/pgcatalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/sysid"
@@ -33,8 +34,8 @@ type Run struct {
 	lookups map[*lookup]*lookupTable
 	lists   map[*list]*keySet
 	seen    int // rows that loops have handled
-	// catalogs has the rows of system catalogs as they were when a cursor was opened.
-	catalogs map[*catalog.Table][]types.Row
+	// catalogs has system catalogs as they were when a cursor was opened, or when the run first read them.
+	catalogs map[*catalog.Table]*pgcatalog.Contents
 	// held counts kept, lookups and whatever else may stay until the run ends.
 	held  memory.Hold
 	first smallFrame // most statements need no other

@@ -3,58 +3,94 @@ package pgcatalog
 import (
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
-// cacheable are the large catalogs that depend only on the descriptors and the search path.
-// Migrations and pg_dump read them once for each object.
-var cacheable = []string{
-	"pg_attribute", "pg_class", "pg_constraint", "pg_depend", "pg_description", "pg_index", "pg_proc", "pg_type",
-	"pg_amop", "pg_amproc", "pg_opclass", "pg_operator", "pg_opfamily",
+// Contents has the rows of a catalog, and hash indexes that are built at their first use. It belongs
+// to one session.
+type Contents struct {
+	// Rows are shared and must not be changed.
+	Rows    []types.Row
+	indexes map[int]map[types.Datum][]types.Row
 }
 
-// cache has the rows that a session has made of some descriptors, which are immutable.
-type cache struct {
-	relations []*catalog.Relation
-	path      catalog.Path
-	rows      map[string][]types.Row
-	byOID     map[keyColumn]map[types.Datum][]types.Row
-}
-
-type keyColumn struct {
-	catalog string
-	column  int
-}
-
-// RowsWith is Rows, but may leave out those that have another value in a column of OIDs.
-func (s *Source) RowsWith(t *catalog.Table, column int, oid types.Datum) ([]types.Row, error) {
-	all, err := s.Rows(t)
-	if err != nil || s.Session == nil || !slices.Contains(cacheable, t.Name) {
-		return all, err
-	}
-	c, key := s.Session.CatalogRows.(*cache), keyColumn{t.Name, column} // Rows has brought it up to date
-	if c.byOID[key] == nil {
-		groups := map[types.Datum][]types.Row{}
-		for _, row := range all {
-			groups[row[column]] = append(groups[row[column]], row)
+// With returns the rows that have a value in a column of OIDs or names, in their order.
+func (c *Contents) With(column int, value types.Datum) []types.Row {
+	index := c.indexes[column]
+	if index == nil {
+		index = map[types.Datum][]types.Row{}
+		for _, row := range c.Rows {
+			index[row[column]] = append(index[row[column]], row)
 		}
-		c.byOID[key] = groups
+		c.indexes[column] = index
 	}
-	return c.byOID[key][oid], nil
+	return index[value]
 }
 
-// cached returns the session's rows by catalog, emptied if the database has changed. It returns
-// nil if the named catalog isn't kept.
-func (s *Source) cached(name string) map[string][]types.Row {
-	if s.Session == nil || !slices.Contains(cacheable, name) {
+// Contents is Rows by way of the session's cache. That keeps the tables of pg_catalog, which depend
+// only on the descriptors and the search path, but no view such as pg_locks.
+func (s *Source) Contents(t *catalog.Table) (*Contents, error) {
+	var kept map[*catalog.Table]*Contents
+	if s.Session != nil && t.Kind() == catalog.KindTable {
+		if kept = s.currentCache().catalogs; kept[t] != nil {
+			return kept[t], nil
+		}
+	}
+	rows, err := s.Rows(t)
+	if err != nil {
+		return nil, err
+	}
+	contents := &Contents{Rows: rows, indexes: map[int]map[types.Datum][]types.Row{}}
+	if kept != nil {
+		kept[t] = contents
+	}
+	return contents, nil
+}
+
+// RowsOf returns the rows of a table of pg_catalog that have an OID in their first column.
+func (s *Source) RowsOf(table string, oid uint32) ([]types.Row, error) {
+	contents, err := s.Contents(catalog.SystemTable(table))
+	if err != nil {
+		return nil, err
+	}
+	return contents.With(0, oid), nil
+}
+
+// Cell returns a column of the row that has an OID in a catalog; nil if there is no such row.
+func (s *Source) Cell(table string, oid uint32, column string) types.Datum {
+	rows, _ := s.RowsOf(table, oid)
+	if len(rows) == 0 {
 		return nil
 	}
-	relations := s.Reader.Relations()
+	return rows[0][formOf(catalog.SystemTable(table)).at[column]]
+}
+
+// cache has what a session has made of some descriptors, which are immutable.
+type cache struct {
+	relations []*catalog.Relation
+	// version stands for relations, unless it is zero.
+	version  mvcc.CatalogVersion
+	path     catalog.Path
+	catalogs map[*catalog.Table]*Contents
+}
+
+// currentCache returns the session's cache, emptied if the database has changed.
+func (s *Source) currentCache() *cache {
+	var version, unknown mvcc.CatalogVersion
+	if tx, ok := s.Reader.(*mvcc.Txn); ok {
+		version = tx.CatalogVersion()
+	}
 	c, ok := s.Session.CatalogRows.(*cache)
-	if !ok || !slices.Equal(c.relations, relations) || !slices.Equal(c.path, s.Path) {
-		c = &cache{relations: relations, path: s.Path, rows: map[string][]types.Row{}, byOID: map[keyColumn]map[types.Datum][]types.Row{}}
+	ok = ok && slices.Equal(c.path, s.Path)
+	if ok && version != unknown && version == c.version {
+		return c
+	}
+	if relations := s.Reader.Relations(); !ok || !slices.Equal(c.relations, relations) {
+		c = &cache{relations: relations, path: s.Path, catalogs: map[*catalog.Table]*Contents{}}
 		s.Session.CatalogRows = c
 	}
-	return c.rows
+	c.version = version
+	return c
 }

@@ -4,7 +4,7 @@
 //
 // It owns the rows of tables in pg_catalog, and of those views that tell of the session or
 // the server. All other views are queries over these tables; package catalog has them. It
-// stores nothing; a session keeps the rows of large catalogs until a descriptor changes.
+// stores nothing; a session keeps the rows of the tables until a descriptor changes.
 //
 // Open source.go first, then form.go (how a row is put together).
 package pgcatalog

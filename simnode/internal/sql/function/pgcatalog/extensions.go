@@ -44,15 +44,3 @@ func (s *Source) amend(to *rows, prefix string, oid uint32, owner string, acl ca
 		}
 	}
 }
-
-// Cell returns a column of the row that has an OID in a catalog; nil if there is no such row.
-func (s *Source) Cell(table string, oid uint32, column string) types.Datum {
-	t := catalog.SystemTable(table)
-	all, _ := s.Rows(t)
-	for _, row := range all {
-		if row[0] == oid {
-			return row[formOf(t).at[column]]
-		}
-	}
-	return nil
-}

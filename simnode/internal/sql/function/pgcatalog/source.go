@@ -93,17 +93,10 @@ func (s *Source) Rows(t *catalog.Table) ([]types.Row, error) {
 	produce := producers[t.Name]
 	switch {
 	case produce != nil || pgdata.Extends(t.Name):
-		made := s.cached(t.Name)
-		if all, ok := made[t.Name]; ok {
-			return all, nil
-		}
 		to := &rows{form: f, all: slices.Clip(f.fixed)}
 		var err error
 		if s.extensionRows(t, to); produce != nil {
 			err = produce(s, to)
-		}
-		if err == nil && made != nil {
-			made[t.Name] = to.all
 		}
 		return to.all, err
 	case len(f.fixed) > 0 || slices.Contains(empty, t.Name):

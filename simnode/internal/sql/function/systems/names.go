@@ -76,9 +76,9 @@ func typeOf(call core.Call) core.Code {
 
 // comment finds a comment in pg_description.
 func comment(s *pgcatalog.Source, oid, class uint32, part int32) (types.Datum, error) {
-	rows, err := s.Rows(catalog.SystemTable("pg_description"))
+	rows, err := s.RowsOf("pg_description", oid)
 	for _, r := range rows {
-		if r[0] == oid && (class == 0 || r[1] == class) && r[2] == part {
+		if (class == 0 || r[1] == class) && r[2] == part {
 			return r[3], nil
 		}
 	}

@@ -154,6 +154,9 @@ func (p *search) relation(u *unit, quals []qual, known Set) Node {
 	}
 	l, local := lookupOf(u.rel, quals)
 	input := p.relScan(u.rel, local, false)
+	if len(direct.Keys) > len(input.Keys) {
+		return direct
+	}
 	if direct.Cost < input.Cost/2 && direct.Filter != nil && l.Keys != nil { // a key may narrow it further
 		l.Direct, l.Input, l.Budget, l.Estimated = direct, input, input.Cost, direct.Estimated
 		return l
@@ -198,12 +201,17 @@ func (p *search) relScan(rel int, quals []qual, alone bool) *RelScan {
 			n.Rows *= anyShare
 		}
 	}
+	if isCatalog(n.Of) {
+		p.searchCatalog(n, quals)
+	}
 	return n
 }
 
 func (p *search) estimate(r *tree.Rel) Estimated {
 	rows := float64(relationRows)
 	switch {
+	case isCatalog(r):
+		rows = catalogRows
 	case r.Query != nil:
 		return p.plan(r.Query).Estimated
 	case r.Set != nil:

@@ -8,5 +8,5 @@
 //
 // Open query.go first, then join.go (the order of joins), method.go (their methods),
 // path.go (indexes), match.go (the conditions that an index can use), sequence.go (the order in
-// which conditions are checked) and estimate.go.
+// which conditions are checked), estimate.go and catalog.go (system catalogs).
 package plan

@@ -47,7 +47,9 @@ type Shortcut struct {
 type RelScan struct {
 	Rel int
 	// Of is the relation with the conditions that it checks itself.
-	Of     *tree.Rel
+	Of *tree.Rel
+	// Keys are conditions of Filter by which a system catalog can be searched.
+	Keys   []CatalogKey
 	Filter tree.Expr
 	Estimated
 }

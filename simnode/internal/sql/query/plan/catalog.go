@@ -1,0 +1,90 @@
+package plan
+
+import (
+	"math"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// Guesses for the tables of pg_catalog, whose rows aren't made until a statement runs.
+const (
+	catalogRows = 10000 // pg_attribute with a few hundred tables
+	// catalogFanout is by how much the rows multiply with each column of an index that has no value.
+	catalogFanout = 5
+)
+
+// CatalogKey is a condition column = value by which a system catalog can be searched. Both are
+// OIDs, or both are strings that are compared by their bytes.
+type CatalogKey struct {
+	Column int
+	Value  tree.Expr // the same for the whole scan
+}
+
+func isCatalog(r *tree.Rel) bool {
+	return r.Table != nil && r.Table.System() && r.Table.Kind() == catalog.KindTable
+}
+
+// searchCatalog gives keys to the scan of a system catalog where PostgreSQL has an index for its
+// conditions. Tools rely on those indexes when they send a query for each table.
+func (p *search) searchCatalog(n *RelScan, quals []qual) {
+	t := n.Of.Table
+	values := map[string]tree.Expr{}
+	for _, q := range quals {
+		column, value := p.comparedColumn(q.expr, n.Rel)
+		// A value from another row usually narrows more than a literal does.
+		if column != nil && (values[t.Columns[column.Attr].Name] == nil || tree.Has[*tree.Column](value)) {
+			values[t.Columns[column.Attr].Name] = value
+		}
+	}
+	if len(values) == 0 {
+		return
+	}
+	for _, ix := range pgdata.IndexesOf(t.OID) {
+		var keys []CatalogKey
+		open := len(ix.Columns)
+		for _, name := range ix.Columns {
+			i, ok := t.Column(name)
+			if !ok || values[name] == nil {
+				break
+			}
+			if open--; sameDatum(t.Columns[i].Type, values[name].Type()) {
+				keys = append(keys, CatalogKey{i, values[name]})
+			}
+		}
+		if !ix.Unique {
+			open++
+		}
+		if rows := math.Pow(catalogFanout, float64(open)); keys != nil {
+			n.Keys, n.Rows, n.Cost = append(n.Keys, keys...), min(n.Rows, rows), min(n.Cost, rows)
+		}
+	}
+}
+
+// comparedColumn takes apart column = value, where the column is of rel and the value is the same
+// for all its rows. It returns nil for any other condition.
+func (p *search) comparedColumn(e tree.Expr, rel int) (*tree.Column, tree.Expr) {
+	c, ok := e.(*tree.Call)
+	if !ok || c.Op != "=" || len(c.Args) != 2 || p.usersOwn(c) {
+		return nil, nil
+	}
+	for side, arg := range c.Args {
+		column, ok := bare(arg).(*tree.Column)
+		value := c.Args[1-side]
+		own := ok && column.Up == 0 && column.Rel == rel && column.Attr >= 0
+		if own && RelsOf(value)&setOf(rel) == 0 && !tree.Volatile(value) {
+			return column, value
+		}
+	}
+	return nil, nil
+}
+
+// sameDatum reports whether a column and a value that are equal in SQL are equal in Go.
+func sameDatum(column, value types.OID) bool {
+	if column == types.Name {
+		return value == types.Name || types.IsString(value)
+	}
+	return column == types.OidOID && value == types.OidOID
+}
