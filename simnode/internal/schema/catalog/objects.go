@@ -178,7 +178,7 @@ func (c Classes) plainTypeNamed(word string) (uint32, error) {
 		if err := CheckSchema(c.Reader, parts[0]); err != nil {
 			return 0, err
 		}
-		if t := pgdata.TypeByName(parts[1]); t != nil && parts[0] == SchemaCatalog {
+		if t := pgdata.TypeByName(parts[1]); t != nil && parts[0] == builtinTypeSchema(t.OID) {
 			return t.OID, nil
 		}
 		if oid, ok := FindType(c.Reader, c.Path, parts[0], parts[1]); ok {
@@ -188,8 +188,19 @@ func (c Classes) plainTypeNamed(word string) (uint32, error) {
 		if oid, ok := FindType(c.Reader, c.Path, "", parts[0]); ok {
 			return oid, nil
 		}
+		if t := pgdata.TypeByName(parts[0]); t != nil && slices.Contains(c.Path.schemas(), builtinTypeSchema(t.OID)) {
+			return t.OID, nil
+		}
 	}
 	return 0, sqlerr.New("42704", "type \"%s\" does not exist", strings.Join(parts, "."))
+}
+
+// builtinTypeSchema gives the schema of a type that PostgreSQL brings along.
+func builtinTypeSchema(oid types.OID) string {
+	if oid >= pgdata.FirstInformationOID && oid < FirstUserOID && !pgdata.OfExtension(oid) {
+		return SchemaInformation
+	}
+	return SchemaCatalog
 }
 
 func lastWord(s string) string { return s[strings.LastIndexByte(s, ' ')+1:] }
@@ -197,6 +208,9 @@ func lastWord(s string) string { return s[strings.LastIndexByte(s, ' ')+1:] }
 // TypeName is format_type: the name of a type as SQL finds it along the path.
 func (c Classes) TypeName(oid types.OID, typmod int32) string {
 	if _, ok := types.Lookup(oid); ok && !pgdata.OfExtension(oid) || c.Reader == nil {
+		if builtinTypeSchema(oid) == SchemaInformation && !slices.Contains(c.Path.schemas(), SchemaInformation) {
+			return SchemaInformation + "." + types.FormatType(oid, typmod)
+		}
 		return types.FormatType(oid, typmod)
 	}
 	rel, ok := c.Reader.RelationByOID(oid)
