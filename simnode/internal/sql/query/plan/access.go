@@ -145,7 +145,7 @@ func (p *search) amortized(l *Lookup) *Lookup {
 // relation plans what is no stored table.
 func (p *search) relation(u *unit, quals []qual, known Set) Node {
 	direct := p.relScan(u.rel, quals, true)
-	if u.needs != 0 || known == 0 && !p.repeated() {
+	if u.needs != 0 || known == 0 && !p.repeated() || searchesByRow(direct, tree.Has[*tree.Column]) {
 		return direct
 	}
 	alone := &tree.Query{Rels: []*tree.Rel{p.q.Rels[u.rel]}}
@@ -154,9 +154,6 @@ func (p *search) relation(u *unit, quals []qual, known Set) Node {
 	}
 	l, local := lookupOf(u.rel, quals)
 	input := p.relScan(u.rel, local, false)
-	if len(direct.Keys) > len(input.Keys) {
-		return direct
-	}
 	if direct.Cost < input.Cost/2 && direct.Filter != nil && l.Keys != nil { // a key may narrow it further
 		l.Direct, l.Input, l.Budget, l.Estimated = direct, input, input.Cost, direct.Estimated
 		return l

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"math"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -61,6 +62,13 @@ func (p *search) searchCatalog(n *RelScan, quals []qual) {
 			n.Keys, n.Rows, n.Cost = append(n.Keys, keys...), min(n.Rows, rows), min(n.Cost, rows)
 		}
 	}
+}
+
+// searchesByRow reports whether a node finds a few rows of a system catalog by a value of another row.
+// No hash table beats that, because the session keeps the catalog's index.
+func searchesByRow(n Node, fromRow func(tree.Expr) bool) bool {
+	scan, ok := n.(*RelScan)
+	return ok && scan.Cost <= catalogFanout*catalogFanout && slices.ContainsFunc(scan.Keys, func(k CatalogKey) bool { return fromRow(k.Value) })
 }
 
 // comparedColumn takes apart column = value, where the column is of rel and the value is the same

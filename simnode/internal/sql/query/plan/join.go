@@ -27,7 +27,7 @@ func (p *search) join(from []tree.FromItem, above []qual, known Set, g goal) Nod
 		if best != nil && len(units) > manyUnits && i >= fewStarts {
 			break
 		}
-		if best = g.cheaper(best, p.from(first, units, quals, known, g)); best != nil && p.stopped() {
+		if best = g.cheaper(best, p.from(first, units, quals, known, g, best)); best != nil && p.stopped() {
 			break
 		}
 	}
@@ -78,10 +78,15 @@ func (g goal) cheaper(a, b Node) Node {
 	return a
 }
 
-func (p *search) from(first *unit, units []*unit, quals []qual, known Set, g goal) Node {
+// from joins the units, beginning with first. It gives up, and returns nil, once that costs as much as
+// rival, which may be nil.
+func (p *search) from(first *unit, units []*unit, quals []qual, known Set, g goal, rival Node) Node {
 	mine, rest := applicable(quals, known, first.rels, true)
 	n, done := p.access(first, mine, known, g), first.rels
 	for n != nil && done != allRels(units) {
+		if g.cheaper(rival, n) == rival {
+			return nil
+		}
 		var best Node
 		var rels Set
 		var least float64

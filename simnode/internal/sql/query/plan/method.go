@@ -30,7 +30,7 @@ func (p *search) method(j pair, g goal) Node {
 	}
 	loop := &Loop{Kind: j.kind, Outer: j.outer, Inner: searched, Filter: j.filter}
 	loop.Estimated = Estimated{Rows: rows, Cost: o.Cost + o.Rows*(each.Cost+1), Startup: o.Startup + each.Startup}
-	if j.inner.needs&j.done != 0 {
+	if j.inner.needs&j.done != 0 || searchesByRow(searched, func(e tree.Expr) bool { return RelsOf(e)&j.done != 0 }) {
 		return loop
 	}
 	inside, between := split(j.on, func(q qual) bool { return q.rels&j.done == 0 })

@@ -9,8 +9,9 @@ import (
 )
 
 // maxMerged bounds the relations of a query that has taken in its subqueries: the search for
-// a join order grows with their third power.
-const maxMerged = 20
+// a join order grows with their third power. information_schema.columns alone has twelve, and tools
+// join it with as many catalogs.
+const maxMerged = 25
 
 // pullUp gives q with the relations of a subquery in the subquery's place, nil if that could
 // change the result.
