@@ -44,7 +44,6 @@ var queries = map[string]string{
 	"keywords":  `select concat_ws(e'\t', word, catcode, barelabel, catdesc, baredesc) from pg_get_keywords()`,
 	"tokens":    `select concat_ws(e'\t', tokid, alias, description) from ts_token_type('default')`,
 	"encodings": `select pg_encoding_to_char(i) from generate_series(0, 41) i`,
-	"indexes":   `select indexrelid || e'\t' || pg_get_indexdef(indexrelid) from pg_index where indexrelid < 12000 order by indexrelid`,
 	"settings": `select concat_ws(e'\t', name, context, vartype, coalesce(unit, ''), coalesce(array_to_string(enumvals, ','), ''))
 		from pg_settings order by name collate "C"`,
 	"zones": `select name from pg_timezone_names where name !~ '^(posix|right|localtime)' order by name collate "C"`,

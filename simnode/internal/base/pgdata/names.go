@@ -70,15 +70,6 @@ var encodingsOnce = sync.OnceValue(func() []string { return column("encodings") 
 // Encodings lists the names of character encodings by their numbers. The result must not be changed.
 func Encodings() []string { return encodingsOnce() }
 
-var indexesOnce = sync.OnceValue(func() map[OID]string {
-	out := map[OID]string{}
-	lines("indexes", 2, func(l line) { out[l.oid(0)] = l[1] })
-	return out
-})
-
-// IndexDefinition returns CREATE INDEX for an index of a catalog, "" for any other OID.
-func IndexDefinition(oid OID) string { return indexesOnce()[oid] }
-
 // Setting is what pg_settings says of a parameter, whatever its value.
 type Setting struct {
 	Context, Type, Unit string

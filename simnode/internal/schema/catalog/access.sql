@@ -8,7 +8,8 @@ FROM pg_policy p JOIN pg_class c ON c.oid = p.polrelid JOIN pg_namespace n ON n.
 
 -- view pg_publication_tables
 SELECT p.pubname, n.nspname AS schemaname, c.relname AS tablename,
-       ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum) AS attnames, NULL::text AS rowfilter
-FROM pg_publication p, pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE p.puballtables AND c.relkind = 'r' AND c.relpersistence = 'p' AND c.oid >= 16384
-   OR (p.oid, c.oid) IN (SELECT prpubid, prrelid FROM pg_publication_rel)
+       (SELECT array_agg(attname ORDER BY attnum) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) AS attnames, NULL::text AS rowfilter
+FROM pg_publication p
+     CROSS JOIN pg_get_publication_tables(p.pubname::text) sent
+     JOIN pg_class c ON c.oid = sent.relid
+     JOIN pg_namespace n ON n.oid = c.relnamespace

@@ -47,7 +47,19 @@ func (c Classes) ClassOf(oid uint32) types.Regclass {
 	if class, ok := Auxiliary(oid); ok {
 		return class
 	}
+	if class, ok := c.composite(oid); ok {
+		return class
+	}
 	return types.UnknownClass(oid)
+}
+
+// composite finds the relation of a composite type, which has the type's OID.
+func (c Classes) composite(oid uint32) (types.Regclass, bool) {
+	rel, ok := c.Reader.RelationByOID(oid)
+	if !ok || rel.Type == nil || rel.Type.Kind != 'c' || rel.Type.Table != 0 {
+		return types.Regclass{}, false
+	}
+	return types.Regclass{OID: oid, Name: c.TypeName(oid, types.NoTypmod)}, true
 }
 
 func (c Classes) value(rel *Relation) types.Regclass {
@@ -74,6 +86,8 @@ func (c Classes) find(text string) (class types.Regclass, schema, name string, e
 		class = c.value(rel)
 	} else if found, ok := auxiliaryNamed(schema, name); ok {
 		class = found
+	} else if oid, ok := FindType(c.Reader, c.Path, schema, name); ok {
+		class, _ = c.composite(oid)
 	}
 	return class, schema, name, nil
 }

@@ -24,6 +24,8 @@ type Column struct {
 	// Storage and Statistics are what ALTER COLUMN has set; only the catalogs read them.
 	Storage    byte   `json:",omitempty"`
 	Statistics *int32 `json:",omitempty"`
+	// ExtraDims counts the declared dimensions of an array after the first; only the catalogs read it.
+	ExtraDims int32 `json:",omitempty"`
 	// Inherited marks a column that only the table's parents define.
 	Inherited bool `json:",omitempty"`
 	ACL       ACL  `json:",omitzero"`

@@ -421,11 +421,8 @@ create view merged as select id from pets full join owners using (id)
 -- Differs: a column that a FULL JOIN merges is written back as the COALESCE that it stands for.
 select pg_get_viewdef('merged')
 
--- Differs: the functions of an extension are built in, and their definitions say so.
-select pg_get_functiondef('akeys(hstore)'::regprocedure)
-
--- Differs: the SQL-standard bodies of PostgreSQL's own functions aren't kept, and C libraries aren't named.
-select pg_get_functiondef('lpad(text, int)'::regprocedure), pg_get_functiondef('dsnowball_init'::regproc)
+-- Differs: the SQL-standard bodies of PostgreSQL's own functions aren't kept.
+select pg_get_functiondef('lpad(text, int)'::regprocedure)
 
 -- Differs: clients come by the simulated network, so a session has no addresses, as on a Unix socket.
 select inet_client_addr() is null, inet_server_port() is null

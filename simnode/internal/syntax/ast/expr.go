@@ -339,6 +339,7 @@ type TypeName struct {
 	Array        bool   // [] in any number and size
 	SetOf        bool   // SETOF, in the result of a function
 	Of           string // with name%TYPE the column, and Schema and Name are its table's
+	ExtraDims    int32  // how many [] follow the first
 }
 
 func (*Const) expr()       {}

@@ -73,6 +73,7 @@ func (t *translator) typeName(n *pgquery.TypeName) ast.TypeName {
 	}
 	schema, name := t.qualified(n.Names)
 	out := ast.TypeName{At: t.at(n.Location), Schema: schema, Name: name, Array: len(n.ArrayBounds) > 0, SetOf: n.Setof}
+	out.ExtraDims = int32(max(len(n.ArrayBounds)-1, 0))
 	for _, m := range n.Typmods {
 		c := m.GetAConst()
 		if _, ok := c.GetVal().(*pgquery.A_Const_Ival); !ok {

@@ -163,7 +163,7 @@ func (c *command) createRange(t *catalog.Type, subtype ast.TypeName) (err error)
 		{Name: multi.Name, Result: multi.OID, Source: source + "1", Args: []types.OID{t.OID}},
 		{Name: multi.Name, Result: multi.OID, Source: source + "2", Args: []types.OID{t.Array}, AllArgs: []types.OID{t.Array}, Modes: "v", Variadic: t.OID},
 	} {
-		p.Kind, p.Volatility = 'f', 'i'
+		p.Kind, p.Volatility, p.Strict = 'f', 'i', p.Result == multi.OID
 		if err := c.storeRoutine(&catalog.Function{Proc: p, Schema: t.Schema, Language: "c"}, false); err != nil {
 			return err
 		}

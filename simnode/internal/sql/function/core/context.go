@@ -166,6 +166,8 @@ type Expression struct {
 	Type    types.OID
 	TypMod  int32
 	Columns []int // positions of the columns that it reads
+	// Targets describes each target of a stored query. Only a plain column has Columns.
+	Targets []Expression
 }
 
 // Classes finds relations for regclass, as r sees the database.

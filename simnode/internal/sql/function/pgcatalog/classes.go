@@ -209,7 +209,7 @@ func (s *Source) attribute(to *rows, relation uint32, number int16, c catalog.Co
 	dims := int32(0)
 	if layout.isArray {
 		if r, ok := s.Reader.RelationByOID(c.Type); !ok || r.Kind != catalog.KindType { // not a domain
-			dims = 1
+			dims = 1 + c.ExtraDims
 		}
 	}
 	target := int32(-1)
@@ -299,7 +299,7 @@ func (s *Source) partitioned(to *rows) error {
 			}
 		}
 		to.add(append(cells, "partattrs", types.NewVector(types.Int2, datums(attributes)), "partclass", types.NewVector(types.OidOID, datums(classes)),
-			"partcollation", types.NewVector(types.OidOID, datums(collations)), "partexprs", textOr(strings.Join(exprs, ", ")))...)
+			"partcollation", types.NewVector(types.OidOID, datums(collations)), "partexprs", keepExprs(exprs))...)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 )
 
 func (s *Source) constraints(to *rows) error {
+	keepDomainChecks(to)
 	for _, t := range s.tables() {
 		common := []any{"connamespace", s.schema(t.Schema), "conrelid", t.OID, "conislocal", true, "convalidated", true, "connoinherit", true}
 		for i := range t.Indexes {
@@ -39,7 +40,8 @@ func (s *Source) constraints(to *rows) error {
 	for _, r := range s.relations(catalog.KindType) {
 		for _, c := range r.Type.Checks {
 			to.add("oid", c.OID, "conname", c.Name, "connamespace", s.schema(r.Schema), "contype", "c", "convalidated", !c.NotValid,
-				"contypid", r.OID, "conislocal", true, "conbin", c.SQL, "confupdtype", " ", "confdeltype", " ", "confmatchtype", " ")
+				"contypid", r.OID, "conislocal", true, "conbin", keepList(core.Kept{SQL: c.SQL, Value: r.Type.Base}),
+				"confupdtype", " ", "confdeltype", " ", "confmatchtype", " ")
 		}
 	}
 	return nil

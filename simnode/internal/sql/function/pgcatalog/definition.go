@@ -27,7 +27,7 @@ func (s *Source) tableName(t *catalog.Table, pretty bool) string {
 func (s *Source) IndexDefinition(oid uint32, pretty bool) (string, error) {
 	r, ok := s.Reader.RelationByOID(oid)
 	if !ok || r.Kind != catalog.KindIndex {
-		return pgdata.IndexDefinition(oid), nil
+		return s.builtinIndex(oid, pretty), nil
 	}
 	t, ix := s.indexOf(r)
 	if ix == nil {
@@ -90,10 +90,37 @@ func (s *Source) IndexKey(t *catalog.Table, ix *catalog.Index, i int, pretty boo
 		}
 	}
 	sql, err := s.write(core.Kept{SQL: ix.Exprs[nth], Table: t.OID, Pretty: pretty})
-	if err != nil || isCall(sql) {
-		return sql, err
+	return asKey(sql), err
+}
+
+// IndexColumn writes column i of an index: "" if it has no such column, and NULL if there is no such index.
+func (s *Source) IndexColumn(oid uint32, i int, pretty bool) (types.Datum, error) {
+	if ix := pgdata.IndexByOID(oid); ix != nil {
+		if i < 0 || i >= len(ix.Columns) {
+			return "", nil
+		}
+		return ix.Columns[i], nil
 	}
-	return "(" + sql + ")", nil
+	r, ok := s.Reader.RelationByOID(oid)
+	if !ok || r.Kind != catalog.KindIndex {
+		return nil, nil
+	}
+	t, ix := s.indexOf(r)
+	switch {
+	case ix == nil:
+		return nil, nil
+	case i < 0 || i >= len(ix.Columns)+len(ix.Include):
+		return "", nil
+	}
+	return s.IndexKey(t, ix, i, pretty)
+}
+
+// asKey adds the parentheses that an expression needs in a list of keys.
+func asKey(sql string) string {
+	if isCall(sql) {
+		return sql
+	}
+	return "(" + sql + ")"
 }
 
 // isCall reports whether an expression is nothing but the call of a function.
@@ -152,10 +179,11 @@ func columnList(t *catalog.Table, columns []int) string {
 // ConstraintDefinition writes a constraint as ALTER TABLE … ADD would have it, "" if there
 // is no such constraint.
 func (s *Source) ConstraintDefinition(oid uint32, pretty bool) (string, error) {
-	for _, t := range s.tables() {
-		if text, err := s.ConstraintOf(t, oid, pretty); text != "" || err != nil {
-			return text, err
-		}
+	if oid < catalog.FirstUserOID {
+		return s.builtinConstraint(oid, pretty)
+	}
+	if t := s.tableOf("pg_constraint", oid, "conrelid"); t != nil {
+		return s.ConstraintOf(t, oid, pretty)
 	}
 	for _, r := range s.relations(catalog.KindType) {
 		for i := range r.Type.Checks {
@@ -165,6 +193,15 @@ func (s *Source) ConstraintDefinition(oid uint32, pretty bool) (string, error) {
 		}
 	}
 	return "", nil
+}
+
+// tableOf returns the table that a column names in a catalog's row; nil if there is none.
+func (s *Source) tableOf(table string, oid uint32, column string) *catalog.Table {
+	of, _ := s.Cell(table, oid, column).(uint32)
+	if r, ok := s.Reader.RelationByOID(of); ok && r.Table != nil {
+		return s.shown(r.Table)
+	}
+	return nil
 }
 
 // ConstraintOf is ConstraintDefinition for a constraint of one table.
@@ -262,7 +299,7 @@ func (s *Source) foreignKeyDefinition(t *catalog.Table, k *catalog.ForeignKey) s
 
 // TriggerDefinition writes CREATE TRIGGER, "" if there is no such trigger.
 func (s *Source) TriggerDefinition(oid uint32, pretty bool) (string, error) {
-	for _, t := range s.tables() {
+	if t := s.tableOf("pg_trigger", oid, "tgrelid"); t != nil {
 		for i := range t.Triggers {
 			if t.Triggers[i].OID == oid {
 				return s.triggerDefinition(t, &t.Triggers[i], pretty)
@@ -337,6 +374,7 @@ func (s *Source) exclusionDefinition(t *catalog.Table, ix *catalog.Index, pretty
 	if len(ix.Include) > 0 {
 		out += " INCLUDE (" + columnList(t, ix.Include) + ")"
 	}
+	out += parameters(ix.With)
 	if ix.Where != "" {
 		where, err := s.write(core.Kept{SQL: ix.Where, Table: t.OID, Pretty: pretty})
 		if err != nil {

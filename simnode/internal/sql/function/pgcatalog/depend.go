@@ -213,7 +213,7 @@ func (s *Source) rules(to *rows) error {
 	for _, t := range s.tables() {
 		if t.View != nil {
 			to.add("oid", t.OID, "rulename", "_RETURN", "ev_class", t.OID, "ev_type", "1", "ev_enabled", "O", "is_instead", true,
-				"ev_qual", "<>", "ev_action", t.View.SQL)
+				"ev_qual", emptyNode, "ev_action", t.View.SQL)
 		}
 	}
 	return nil

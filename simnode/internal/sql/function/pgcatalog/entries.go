@@ -1,11 +1,11 @@
 package pgcatalog
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -63,6 +63,21 @@ func (s *Source) eventTriggers(to *rows) error {
 	return nil
 }
 
+// PublishedTables lists the tables whose changes a publication would send. A partitioned table stands
+// for its partitions, unless the publication has publish_via_partition_root.
+func (s *Source) PublishedTables(e *catalog.Entry) []*catalog.Table {
+	listed := func(t *catalog.Table) bool {
+		return slices.Contains(e.OIDs, t.OID) || catalog.IsOn(e.Options, "all") && t.View == nil && persistence(t) == "p"
+	}
+	return slices.DeleteFunc(s.tables(), func(t *catalog.Table) bool {
+		byParent := slices.ContainsFunc(t.Lineage(s.Reader), func(above *catalog.Table) bool { return above.OID != t.OID && listed(above) })
+		if catalog.IsOn(e.Options, "publish_via_partition_root") {
+			return byParent || !listed(t)
+		}
+		return t.Kind() == catalog.KindPartitioned || !byParent && !listed(t)
+	})
+}
+
 func (s *Source) published(to *rows) error {
 	for _, e := range s.entries(catalog.ClassPublication) {
 		for i, t := range catalog.Tables(s.Reader, e.OIDs) {
@@ -70,41 +85,6 @@ func (s *Source) published(to *rows) error {
 		}
 	}
 	return nil
-}
-
-func (s *Source) statistics(to *rows) error {
-	for _, e := range s.entries(catalog.ClassStatistics) {
-		var kinds []types.Datum
-		for _, kind := range e.Options {
-			kinds = append(kinds, map[string]string{"ndistinct": "d", "dependencies": "f", "mcv": "m"}[kind])
-		}
-		to.add("oid", e.OID, "stxrelid", e.OIDs[0], "stxname", e.Name, "stxnamespace", s.schema(e.Schema), "stxowner", s.owner(e.Owner),
-			"stxstattarget", e.TargetPlusOne-1, "stxkeys", types.NewVector(types.Int2, datums(e.Keys.Tables[0].Used)), "stxkind", types.NewArray(types.CharOID, kinds))
-	}
-	return nil
-}
-
-// StatisticsKeys writes the keys of extended statistics, "" if there are no such statistics.
-func (s *Source) StatisticsKeys(oid uint32, _ bool) (string, error) {
-	r, ok := s.Reader.RelationByOID(oid)
-	if !ok || r.Entry == nil || r.Entry.Keys == nil {
-		return "", nil
-	}
-	return s.write(core.Kept{Table: r.Entry.OIDs[0], Policy: r.Entry.Keys})
-}
-
-// StatisticsDefinition writes CREATE STATISTICS, "" if there are no such statistics.
-func (s *Source) StatisticsDefinition(oid uint32, pretty bool) (string, error) {
-	keys, err := s.StatisticsKeys(oid, pretty)
-	if keys == "" {
-		return "", err
-	}
-	r, _ := s.Reader.RelationByOID(oid)
-	out := "CREATE STATISTICS " + qualified(r.Schema, r.Entry.Name)
-	if n := len(r.Entry.Options); n == 1 || n == 2 {
-		out += " (" + strings.Join(r.Entry.Options, ", ") + ")"
-	}
-	return out + " ON " + keys + " FROM " + s.TableName(r.Entry.OIDs[0]), err
 }
 
 func (s *Source) casts(to *rows) error {

@@ -68,7 +68,7 @@ func fixedValue(oid types.OID, text string) types.Datum {
 	case text == pgdata.Null:
 		return nil
 	case oid == types.NodeTree:
-		return text
+		return textNode + text
 	case oid == types.RegprocOID:
 		d, err := types.ParseText(types.OidOID, types.NoTypmod, text)
 		if err != nil {

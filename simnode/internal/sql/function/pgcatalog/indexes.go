@@ -229,7 +229,7 @@ func (s *Source) indexes(to *rows) error {
 			"indisvalid", !ix.Invalid && s.complete(t, r.OID), "indisready", !ix.Unready, "indislive", true,
 			"indkey", types.NewVector(types.Int2, datums(append(keys, numbersOf(t, ix.Include)...))),
 			"indcollation", types.NewVector(types.OidOID, datums(collations)), "indclass", types.NewVector(types.OidOID, datums(classes)),
-			"indoption", types.NewVector(types.Int2, datums(options)), "indexprs", textOr(strings.Join(ix.Exprs, ", ")), "indpred", textOr(ix.Where))
+			"indoption", types.NewVector(types.Int2, datums(options)), "indexprs", keepExprs(ix.Exprs), "indpred", textOr(ix.Where))
 	}
 	return nil
 }

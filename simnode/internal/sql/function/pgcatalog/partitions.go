@@ -66,6 +66,26 @@ func (s *Source) parentTrigger(t *catalog.Table, name string) uint32 {
 	return 0
 }
 
+// PartitionKey writes what follows PARTITION BY, "" for a relation that isn't partitioned.
+func (s *Source) PartitionKey(oid uint32, pretty bool) (string, error) {
+	r, ok := s.Reader.RelationByOID(oid)
+	if !ok || r.Kind != catalog.KindPartitioned {
+		return "", nil
+	}
+	keys := slices.Clone(r.Table.Partition.Keys)
+	for i, key := range keys {
+		if !strings.HasPrefix(key, "(") {
+			continue // a column
+		}
+		sql, err := s.write(core.Kept{SQL: key, Table: oid, Pretty: pretty})
+		if err != nil {
+			return "", err
+		}
+		keys[i] = asKey(sql)
+	}
+	return strings.ToUpper(r.Table.Partition.Strategy) + " (" + strings.Join(keys, ", ") + ")", nil
+}
+
 // PartitionConstraint writes the condition of a partition's rows, "" for any other relation.
 func (s *Source) PartitionConstraint(oid uint32, pretty bool) (string, error) {
 	r, ok := s.Reader.RelationByOID(oid)

@@ -241,7 +241,7 @@ func (s *Source) function(to *rows, f *catalog.Function) {
 		"proretset", f.ReturnsSet, "provolatile", letter(f.Volatility), "proparallel", letter(cmp.Or(f.Parallel, 'u')),
 		"proacl", s.acl(f.ACL, f.Owner), "prosecdef", f.Definer, "proleakproof", f.Leakproof, "pronargs", int16(len(f.Args)),
 		"pronargdefaults", int16(len(f.Defaults)), "prorettype", f.Result, "proargtypes", types.NewVector(types.OidOID, datums(f.Args)),
-		"proargdefaults", textOr(strings.Join(f.Defaults, ", ")), "prosrc", s.BodyText(f),
+		"proargdefaults", keepArgumentDefaults(f), "prosrc", s.BodyText(f),
 	}
 	if f.AllArgs != nil && strings.Trim(f.Modes, "i") != "" {
 		modes := make([]types.Datum, len(f.Modes))

@@ -1,7 +1,7 @@
 package systems
 
 import (
-	"strings"
+	"cmp"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -23,11 +23,13 @@ func definitions() map[string]core.Code {
 		"pg_get_viewdef": view, "pg_get_viewdef_ext": view, "pg_get_viewdef_wrap": view,
 		"pg_get_viewdef_name": view, "pg_get_viewdef_name_ext": view,
 		"pg_get_ruledef": defined(ruleDefinition), "pg_get_ruledef_ext": defined(ruleDefinition),
-		"pg_get_partkeydef": over(partitionKey), "pg_get_partition_constraintdef": defined((*pgcatalog.Source).PartitionConstraint),
-		"pg_get_statisticsobjdef":         defined((*pgcatalog.Source).StatisticsDefinition),
-		"pg_get_statisticsobjdef_columns": defined((*pgcatalog.Source).StatisticsKeys),
-		"pg_get_replica_identity_index":   always(nil),
-		"pg_trigger_depth":                over(func(s *pgcatalog.Source, _ []types.Datum) (types.Datum, error) { return s.Session.TriggerDepth, nil }),
+		"pg_get_partkeydef": defined((*pgcatalog.Source).PartitionKey), "pg_get_partition_constraintdef": defined((*pgcatalog.Source).PartitionConstraint),
+		"pg_get_statisticsobjdef":             defined((*pgcatalog.Source).StatisticsDefinition),
+		"pg_get_statisticsobjdef_columns":     defined((*pgcatalog.Source).StatisticsKeys),
+		"pg_get_replica_identity_index":       over(replicaIdentityIndex),
+		"pg_get_statisticsobjdef_expressions": over(statisticsExpressions),
+		"pg_get_publication_tables":           core.Listed(publicationTables),
+		"pg_trigger_depth":                    over(func(s *pgcatalog.Source, _ []types.Datum) (types.Datum, error) { return s.Session.TriggerDepth, nil }),
 	}
 }
 
@@ -55,8 +57,7 @@ func defined(f func(s *pgcatalog.Source, oid uint32, pretty bool) (string, error
 
 func expression(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
 	pretty := len(args) == 3 && args[2].(bool)
-	text, err := s.Written(args[0].(string), args[1].(uint32), pretty)
-	return textOr(text), err
+	return s.Written(args[0].(string), args[1].(uint32), pretty)
 }
 
 func indexDefinition(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
@@ -65,23 +66,13 @@ func indexDefinition(s *pgcatalog.Source, args []types.Datum) (types.Datum, erro
 		text, err := s.IndexDefinition(oid, pretty)
 		return textOr(text), err
 	}
-	r, ok := s.Reader.RelationByOID(oid)
-	if !ok || r.Kind != catalog.KindIndex {
-		return nil, nil
-	}
-	on, ok := s.Reader.RelationByOID(r.IndexOf)
-	if !ok {
-		return nil, nil
-	}
-	ix := on.Table.Index(oid)
-	if column < 0 || column > len(ix.Columns)+len(ix.Include) {
-		return "", nil
-	}
-	text, err := s.IndexKey(on.Table, ix, column-1, pretty)
-	return text, err
+	return s.IndexColumn(oid, column-1, pretty)
 }
 
 func viewDefinition(s *pgcatalog.Source, oid uint32, pretty bool) (string, error) {
+	if text := s.NativeViewDefinition(oid); text != "" {
+		return text, nil
+	}
 	if s.Session.Definition == nil {
 		return "", sqlerr.Unsupported("the definition of a view here")
 	}
@@ -94,14 +85,41 @@ func ruleDefinition(s *pgcatalog.Source, oid uint32, pretty bool) (string, error
 		return "", nil
 	}
 	text, err := viewDefinition(s, oid, pretty)
-	return "CREATE RULE \"_RETURN\" AS\n    ON SELECT TO " + s.ClassOf(oid).Name + " DO INSTEAD " + text, err
+	name := s.TableName(oid)
+	if !pretty {
+		name = catalog.QuoteIdentifier(rel.Schema) + "." + catalog.QuoteIdentifier(rel.Name)
+	}
+	return "CREATE RULE \"_RETURN\" AS\n    ON SELECT TO " + name + " DO INSTEAD " + text, err
 }
 
-func partitionKey(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
-	rel, ok := s.Reader.RelationByOID(args[0].(uint32))
-	if !ok || rel.Kind != catalog.KindPartitioned {
-		return nil, nil
+func statisticsExpressions(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
+	return s.StatisticsExpressions(args[0].(uint32))
+}
+
+func replicaIdentityIndex(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
+	for _, t := range catalog.Tables(s.Reader, []uint32{args[0].(types.Regclass).OID}) {
+		ix := t.Index(t.ReplicaIndex)
+		if cmp.Or(t.Replica, 'd') == 'd' {
+			ix = t.Primary()
+		}
+		if ix != nil && !ix.Deferrable {
+			return s.ClassOf(ix.OID), nil
+		}
 	}
-	p := rel.Table.Partition
-	return strings.ToUpper(p.Strategy) + " (" + catalog.Unbound(strings.Join(p.Keys, ", ")) + ")", nil
+	return nil, nil
+}
+
+func publicationTables(c *core.Context, args []types.Datum) (rows []types.Datum, _ error) {
+	s, err := sourceOf(c)
+	if err != nil {
+		return nil, err
+	}
+	e := catalog.FindEntry(s.Reader, catalog.ClassPublication, "", args[0].(string))
+	if e.OID == 0 {
+		return nil, sqlerr.New("42704", "publication \"%s\" does not exist", args[0])
+	}
+	for _, t := range s.PublishedTables(e) {
+		rows = append(rows, record(t.OID, nil, nil)) // publications have no column lists or row filters here
+	}
+	return rows, nil
 }

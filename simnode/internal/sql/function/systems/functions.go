@@ -1,6 +1,7 @@
 package systems
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -46,7 +47,7 @@ type parameter struct {
 func parameters(p *pgdata.Proc) []parameter {
 	all, modes := p.AllArgs, p.Modes
 	if len(all) == 0 || modes == "" {
-		all, modes = p.Args, strings.Repeat("i", len(p.Args))
+		all, modes = p.Args, cmp.Or(modes, strings.Repeat("i", len(p.Args)))
 	}
 	out := make([]parameter, len(all))
 	place := 0
@@ -171,7 +172,7 @@ func functionDefinition(s *pgcatalog.Source, args []types.Datum) (types.Datum, e
 		return nil, sqlerr.New("42809", "\"%s\" is an aggregate function", p.Name)
 	}
 	support := ""
-	if f == nil {
+	if f == nil || pgdata.OfExtension(p.OID) || f.ConstructsRange() {
 		f, support = builtIn(s, p)
 	}
 	list, err := argumentList(s, p, true)
@@ -207,9 +208,8 @@ func builtIn(s *pgcatalog.Source, p *pgdata.Proc) (f *catalog.Function, support 
 		return f, "" // its extension is not installed
 	}
 	f.Parallel, f.Leakproof, f.Cost, f.Rows = parallel[0], cell("proleakproof").(bool), cell("procost").(float32), cell("prorows").(float32)
-	if p.Source == "" {
-		f.Language, f.Body = "sql", cell("prosrc").(string)
-	}
+	f.Schema, _ = catalog.SchemaName(s.Reader, cell("pronamespace").(uint32))
+	f.Language, f.Body = pgdata.NamesOf("pg_language").ByOID[cell("prolang").(uint32)], cell("prosrc").(string)
 	if by := pgdata.ProcByOID(cell("prosupport").(types.Object).OID); by != nil {
 		support = by.Name
 	}
@@ -244,7 +244,7 @@ func traitsOf(f *catalog.Function, support string) []string {
 		traits = append(traits, "LEAKPROOF")
 	}
 	usual := float32(100)
-	if f.Language == "internal" {
+	if f.Language == "internal" || f.Language == "c" {
 		usual = 1
 	}
 	if f.Cost != 0 && f.Cost != usual {
@@ -275,7 +275,12 @@ func bodyText(s *pgcatalog.Source, f *catalog.Function) string {
 	for n := 1; strings.Contains(f.Body, tag); n++ {
 		tag = strings.TrimRight(tag, "$0123456789") + strconv.Itoa(n) + "$"
 	}
-	return "AS " + tag + s.BodyText(f) + tag
+	library := ""
+	if f.Language == "c" {
+		file, _ := s.Cell("pg_proc", f.OID, "probin").(string)
+		library = "'" + file + "', "
+	}
+	return "AS " + library + tag + s.BodyText(f) + tag
 }
 
 // quoted writes the value of a setting; those that are lists have their names quoted

@@ -117,20 +117,26 @@ func serialSequence(s *pgcatalog.Source, args []types.Datum) (types.Datum, error
 		return nil, err
 	}
 	name := args[1].(string)
-	rel, ok := s.Reader.RelationByOID(class.OID)
-	if !ok || rel.Table == nil {
-		return nil, sqlerr.New("42809", "\"%s\" is not a table", class.Name)
-	}
-	i, ok := rel.Table.Column(name)
-	if !ok {
-		return nil, sqlerr.New("42703", "column \"%s\" of relation \"%s\" does not exist", name, rel.Name)
-	}
-	for _, r := range s.Reader.Relations() {
-		if r.Kind == catalog.KindSequence && r.Sequence.OwnedByTable == rel.OID && r.Sequence.OwnedByColumn == i {
-			return catalog.QuoteIdentifier(r.Schema) + "." + catalog.QuoteIdentifier(r.Name), nil
+	for _, t := range catalog.Tables(s.Reader, []uint32{class.OID}) {
+		if i, ok := t.Column(name); ok {
+			return ownedSequence(s, t, i), nil
 		}
 	}
-	return nil, nil
+	attributes, err := s.RowsOf("pg_attribute", class.OID)
+	if err != nil || slices.ContainsFunc(attributes, func(row types.Row) bool { return row[1] == name }) {
+		return nil, err
+	}
+	return nil, sqlerr.New("42703", "column \"%s\" of relation \"%s\" does not exist", name, s.Cell("pg_class", class.OID, "relname"))
+}
+
+// ownedSequence names the sequence that a column owns, NULL for none.
+func ownedSequence(s *pgcatalog.Source, t *catalog.Table, column int) types.Datum {
+	for _, r := range s.Reader.Relations() {
+		if r.Kind == catalog.KindSequence && r.Sequence.OwnedByTable == t.OID && r.Sequence.OwnedByColumn == column {
+			return catalog.QuoteIdentifier(r.Schema) + "." + catalog.QuoteIdentifier(r.Name)
+		}
+	}
+	return nil
 }
 
 // describe is pg_describe_object for what messages name most.
@@ -224,7 +230,7 @@ func visibilities() map[string]core.Code {
 			if oid := args[0].(uint32); pgdata.OfExtension(oid) && pgdata.Extends(of) {
 				return onPath(s, s.Cell(of, oid, prefixes[of]+"namespace")), nil
 			}
-			if _, ok := pgdata.NamesOf(of).ByOID[args[0].(uint32)]; ok {
+			if of != "" && s.Cell(of, args[0].(uint32), "oid") != nil {
 				return true, nil
 			}
 			return nil, nil

@@ -81,11 +81,15 @@ func describeTargets(c analyze.Context, namer deparse.Namer, k core.Kept) (core.
 	for _, c := range t.Columns {
 		options.Columns = append(options.Columns, catalog.QuoteIdentifier(c.Name))
 	}
-	texts := make([]string, len(q.Targets))
+	texts, targets := make([]string, len(q.Targets)), make([]core.Expression, len(q.Targets))
 	for i, x := range q.Targets {
 		if texts[i], err = deparse.Expr(x, options); err != nil {
 			break
 		}
+		targets[i].SQL = texts[i]
+		if column, ok := x.(*tree.Column); ok && column.Attr >= 0 {
+			targets[i].Columns = []int{column.Attr}
+		}
 	}
-	return core.Expression{SQL: strings.Join(texts, ", ")}, err
+	return core.Expression{SQL: strings.Join(texts, ", "), Targets: targets}, err
 }

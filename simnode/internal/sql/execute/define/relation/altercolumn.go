@@ -170,6 +170,7 @@ func (d *draft) alterType(i int, a *ast.AlterCommand) error {
 	}
 	c.Type, c.TypMod, c.Collation = oid, typmod, collation
 	d.fills[i].cast, d.fills[i].using, d.moved = true, a.Using, true
+	c.ExtraDims = a.Column.Type.ExtraDims
 	if c.Generated != "" {
 		return nil
 	}

@@ -39,7 +39,8 @@ func (d *draft) addColumn(def *ast.ColumnDef) error {
 		return err
 	}
 	column := catalog.Column{
-		Name: def.Name, Type: oid, TypMod: typmod, NotNull: def.NotNull || serial || def.Identity != nil, Collation: d.orDefault(stored, oid),
+		Name: def.Name, Type: oid, TypMod: typmod, ExtraDims: def.Type.ExtraDims,
+		NotNull: def.NotNull || serial || def.Identity != nil, Collation: d.orDefault(stored, oid),
 	}
 	clash := ""
 	switch {

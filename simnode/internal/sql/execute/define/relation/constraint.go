@@ -125,7 +125,7 @@ func (d *draft) addExclusion(k *ast.Constraint) error {
 	}
 	ix := &newIndex{keys: e.Keys, include: k.Include, where: e.Where}
 	ix.Name, ix.Method, ix.Where, ix.Operators = k.Name, e.Method, e.WhereSQL, e.Operators
-	ix.Constraint, ix.Deferrable, ix.Deferred = true, k.Deferrable, k.Deferred
+	ix.Constraint, ix.Deferrable, ix.Deferred, ix.With = true, k.Deferrable, k.Deferred, k.With
 	if err := d.addIndex(ix, "excl"); err != nil {
 		return err
 	}
