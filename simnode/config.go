@@ -9,6 +9,9 @@ import (
 	"maps"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define"
+	"github.com/anywriter/anywriter/simnode/internal/server/session"
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode/internal/control/singlewriter"
 	"github.com/anywriter/anywriter/simnode/internal/dsql"
@@ -64,6 +67,10 @@ type Config struct {
 	// RootCertificate and docs/reference/dsql.md. It can't be combined with Postgres, SingleWriter,
 	// Aurora, Eventual, Roles or SequenceBlocks. An Image must come from a cluster of the same kind.
 	DSQL bool
+	// ServerVersion is the major version of PostgreSQL that the nodes stand for, 15 or 16: see
+	// docs/reference/sql.md. 0 means the version of the Image, 16 with DSQL, and otherwise 15. It
+	// can't be combined with Postgres, whose server has its own version.
+	ServerVersion int
 	// PromoteAfter is how long the single writer must be killed, frozen, drained or cut off from
 	// the storage until a replica takes its place. 0 means 5 s, which keeps a test short: Aurora
 	// typically needs up to 30 s.
@@ -158,6 +165,13 @@ func (c Config) withDefaults() Config {
 	}
 	if c.DSQL {
 		c.MaxConnections = cmp.Or(c.MaxConnections, login.MaxConnections)
+		c.ServerVersion = cmp.Or(c.ServerVersion, 16)
+	}
+	if c.Image != nil {
+		c.ServerVersion = cmp.Or(c.ServerVersion, c.Image.version)
+	}
+	if c.Postgres == "" {
+		c.ServerVersion = cmp.Or(c.ServerVersion, 15)
 	}
 	c.MaxConnections = cmp.Or(c.MaxConnections, 100)
 	if c.SingleWriter = c.SingleWriter || c.Aurora; c.SingleWriter {
@@ -205,7 +219,23 @@ func (c Config) validate() error {
 	case c.InMemory && c.Port != 0:
 		return fmt.Errorf("simnode: Port %d is set together with InMemory, which has no listeners", c.Port)
 	}
-	return cmp.Or(c.validateDSQL(), c.validateSingleWriter())
+	return cmp.Or(c.validateDSQL(), c.validateSingleWriter(), c.validateServerVersion())
+}
+
+func (c Config) validateServerVersion() error {
+	switch {
+	case c.ServerVersion == 0:
+		return nil
+	case c.Postgres != "":
+		return errors.New("simnode: ServerVersion is set together with Postgres, whose server has its own")
+	case c.ServerVersion != 15 && c.ServerVersion != 16:
+		return fmt.Errorf("simnode: ServerVersion is %d, allowed are 15 and 16", c.ServerVersion)
+	case c.DSQL && c.ServerVersion != 16:
+		return fmt.Errorf("simnode: ServerVersion is %d, but DSQL has version 16", c.ServerVersion)
+	case c.Image != nil && c.Image.version != c.ServerVersion:
+		return fmt.Errorf("simnode: ServerVersion is %d, but Image comes from a cluster of version %d", c.ServerVersion, c.Image.version)
+	}
+	return nil
 }
 
 func (c Config) validateSingleWriter() error {
@@ -246,15 +276,22 @@ func (c Config) validateDSQL() error {
 
 // firstImage returns the image that the cluster begins with, nil for none. With DSQL even a new
 // cluster has the role admin and the schema sys.
-func (c Config) firstImage() (*Image, error) {
-	if c.Image != nil || !c.DSQL {
+func (c Config) firstImage() (_ *Image, err error) {
+	if c.Image != nil || c.ServerVersion <= 15 {
 		return c.Image, nil
 	}
-	rows, err := system.Image()
+	im := &Image{dsql: c.DSQL, version: c.ServerVersion}
+	if c.DSQL {
+		im.engine = dsql.NewSQL()
+		im.rows, err = system.Image()
+	} else {
+		im.engine = session.NewSQL()
+		im.rows, err = define.EmptyImage(pgdata.Version(c.ServerVersion))
+	}
 	if err != nil {
 		return nil, fmt.Errorf("simnode: %w", err)
 	}
-	return &Image{rows: rows, dsql: true, engine: dsql.NewSQL()}, nil
+	return im, nil
 }
 
 // server reads Config.Postgres and makes sure that the server lets its user in. Without

@@ -26,6 +26,7 @@ type Image struct {
 	generation   uint64
 	roles        map[string]string // Config.Roles
 	dsql         bool              // Config.DSQL
+	version int // Config.ServerVersion
 	// engine has the parsed texts, which depend on no schema. A suite sends the same ones to each cluster.
 	engine *session.SQL
 }
@@ -47,7 +48,7 @@ func (s *Sim) Image(ctx context.Context) (*Image, error) {
 		return nil, fmt.Errorf("simnode: Image: %w", err)
 	}
 	// The counters are read after the rows, so they are ahead of every value in a row.
-	im := &Image{transactions: s.ledger.Given(), generation: s.generation + 1, roles: maps.Clone(s.cfg.Roles), dsql: s.cfg.DSQL, engine: s.engine}
+	im := &Image{transactions: s.ledger.Given(), generation: s.generation + 1, roles: maps.Clone(s.cfg.Roles), dsql: s.cfg.DSQL, version: s.cfg.ServerVersion, engine: s.engine}
 	s.sequences.CopyTo(&im.sequences)
 	if im.rows, err = mvcc.NewImage(base, define.Computed); err != nil {
 		return nil, fmt.Errorf("simnode: Image: %w", err)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"
@@ -23,11 +24,11 @@ var definitions string
 func Image() (*mvcc.Image, error) { return image() }
 
 var image = sync.OnceValues(func() (*mvcc.Image, error) {
-	store := mvcc.NewStore()
-	store.SetCompile(define.Computed)
-	tx := store.Begin(mvcc.RepeatableRead, false)
+	tx, err := define.BeginCluster(context.Background(), pgdata.V16)
+	if err != nil {
+		return nil, fmt.Errorf("system: %w", err)
+	}
 	defer tx.Finish()
-	tx.SetSnapshot(0)
 	if err := install(context.Background(), tx); err != nil {
 		return nil, fmt.Errorf("system: making the schema sys: %w", err)
 	}

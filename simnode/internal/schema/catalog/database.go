@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 )
 
@@ -36,6 +37,18 @@ const OptionByteOrder = "byte_order"
 
 // ByteOrder reports whether the collation of a database is "C". e may be nil.
 func (e *Entry) ByteOrder() bool { return e != nil && Option(e.Options, OptionByteOrder) != "" }
+
+// ServerVersion returns the version of PostgreSQL that r's database stands for. r may be nil. The
+// version is stored with the database, so that it is also known where no session runs, as when a
+// node computes an index.
+func ServerVersion(r Reader) pgdata.Version {
+	if r != nil {
+		if e := r.Database(); e != nil && e.ServerVersion != 0 {
+			return e.ServerVersion
+		}
+	}
+	return pgdata.V15
+}
 
 // Initial gives the descriptors of a store to which nothing was applied yet: three databases, each
 // with the schema public. Like any others they can be dropped.

@@ -60,6 +60,8 @@ type Entry struct {
 	ACL          ACL              `json:",omitzero"`
 	// TargetPlusOne is the target of extended statistics, shifted so that 0 is the default, -1.
 	TargetPlusOne int32 `json:",omitempty"`
+	// ServerVersion is the version of a database, the same in the whole cluster. 0 means 15.
+	ServerVersion pgdata.Version `json:",omitempty"`
 }
 
 // Relation is the entry's row in the system table.

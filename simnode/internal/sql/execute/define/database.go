@@ -46,6 +46,7 @@ func (c *command) createDatabase(n *ast.CreateDatabase) error {
 	if err != nil {
 		return err
 	}
+	e.ServerVersion = template.ServerVersion
 	if err := c.storeEntry(e); err != nil {
 		return err
 	}

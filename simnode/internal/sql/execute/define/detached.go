@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/routine"
@@ -25,8 +24,10 @@ func Computed(t *catalog.Table, r catalog.Reader) (catalog.Computed, error) {
 // transaction runs, and an immutable function needs no more than that.
 func detachedCaller(r catalog.Reader, path catalog.Path) (dml.Caller, error) {
 	ctx := context.Background()
-	tx := mvcc.NewStore().Begin(mvcc.RepeatableRead, false)
-	tx.SetSnapshot(0)
+	tx, err := BeginCluster(ctx, catalog.ServerVersion(r))
+	if err != nil {
+		return nil, err
+	}
 	all := r.Relations()
 	for _, kind := range []catalog.Kind{catalog.KindSchema, catalog.KindExtension, catalog.KindType, catalog.KindFunctions, catalog.KindEntry} {
 		for _, rel := range all {
