@@ -9,15 +9,15 @@ import (
 	"maps"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define"
-	"github.com/anywriter/anywriter/simnode/internal/server/session"
-	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/internal/scratchdb"
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/control/singlewriter"
 	"github.com/anywriter/anywriter/simnode/internal/dsql"
 	"github.com/anywriter/anywriter/simnode/internal/dsql/login"
 	"github.com/anywriter/anywriter/simnode/internal/dsql/system"
 	"github.com/anywriter/anywriter/simnode/internal/server/relay"
+	"github.com/anywriter/anywriter/simnode/internal/server/session"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define"
 )
 
 // MaxNodes is the largest cluster that Start builds. Every node is proposed

@@ -26,7 +26,7 @@ type Image struct {
 	generation   uint64
 	roles        map[string]string // Config.Roles
 	dsql         bool              // Config.DSQL
-	version int // Config.ServerVersion
+	version      int               // Config.ServerVersion
 	// engine has the parsed texts, which depend on no schema. A suite sends the same ones to each cluster.
 	engine *session.SQL
 }

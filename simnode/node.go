@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/internal/word"
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/control/address"
@@ -276,7 +277,7 @@ func (n *Node) launch() (*process, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{node: core, cancel: cancel}
 	cfg := session.Config{
-		Node: core, Engine: n.sim.engine, Roles: n.sim.roles, Version: version,
+		Node: core, Engine: n.sim.engine, Roles: n.sim.roles, Version: version, ServerVersion: pgdata.Version(n.sim.cfg.ServerVersion),
 		Seam: &n.sim.seam, Seed: n.sim.cfg.Seed, Random: n.sim.random, Now: n.sim.sqlTime,
 		Ledger:    &n.sim.ledger,
 		Occupancy: &n.sim.occupancy,

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/internal/scratchdb"
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
@@ -163,7 +164,7 @@ func build(cfg Config) (_ *Sim, err error) {
 		auth:      store,
 		cancels:   wire.NewCancelRegistry(),
 		engine:    session.NewSQL(),
-		roles:     catalog.Roles(slices.Collect(maps.Keys(cfg.Roles))),
+		roles:     catalog.RolesAt(pgdata.Version(cfg.ServerVersion), slices.Collect(maps.Keys(cfg.Roles))),
 		log:       evlog.New(0),
 		changing:  make(chan struct{}, 1),
 		over:      make(chan struct{}),

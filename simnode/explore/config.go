@@ -133,6 +133,9 @@ type Config struct {
 	// requires TLS. A program that fails at its first conflict is a finding. It can't be set together with
 	// Postgres or Lag, and an Image must come from a cluster with DSQL.
 	DSQL bool
+	// ServerVersion is the major version of PostgreSQL that is simulated: see simnode.Config.ServerVersion.
+	// It can't be set together with Postgres.
+	ServerVersion int
 
 	// Invariant, if not nil, is called after each run, also one in which a program has failed. Its
 	// error is a finding.
@@ -226,6 +229,10 @@ func (c Config) validate() error {
 		return errors.New("an Image needs the simulated storage, not Postgres: use Init")
 	case c.DSQL && c.Postgres != "":
 		return fmt.Errorf("%s can't be used with %s: it needs the simulated storage", c.option("DSQL", "--dsql"), c.option("Postgres", "--postgres"))
+	case c.ServerVersion != 0 && c.Postgres != "":
+		return fmt.Errorf("%s can't be used with %s: that server has its own version", c.option("ServerVersion", "--server-version"), c.option("Postgres", "--postgres"))
+	case c.ServerVersion == 15 && c.DSQL:
+		return fmt.Errorf("%s is 15, but %s has version 16", c.option("ServerVersion", "--server-version"), c.option("DSQL", "--dsql"))
 	case c.DSQL && c.Lag:
 		return fmt.Errorf("%s can't be used with %s: no endpoint of DSQL lags", c.option("DSQL", "--dsql"), c.option("Lag", "--lag"))
 	case c.Template != "" && c.Postgres == "":

@@ -45,16 +45,17 @@ func changed(ctx context.Context, sim *simnode.Sim, change func(*simnode.Sim) er
 // simulated is a database on the simulated storage.
 type simulated struct {
 	rows
-	image *simnode.Image
-	dsql  bool
-	watch *migrationwatch.Watch // may be nil
+	image   *simnode.Image
+	dsql    bool
+	version int                   // 0 for that of the image
+	watch   *migrationwatch.Watch // may be nil
 }
 
 func (simulated) Simulated() bool { return true }
 
 func (d simulated) Start(ctx context.Context) (*simnode.Sim, func() error, error) {
 	// Without a seed, random values differ between any two runs, and so the masks learn them.
-	sim, err := simnode.Start(ctx, simnode.Config{Nodes: 1, InMemory: true, Image: d.image, DSQL: d.dsql})
+	sim, err := simnode.Start(ctx, simnode.Config{Nodes: 1, InMemory: true, Image: d.image, DSQL: d.dsql, ServerVersion: d.version})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -68,7 +68,7 @@ func New(t testing.TB, schema *Schema, options ...Option) *DB {
 	var scope *scratchdb.Scope
 	if where.server != nil {
 		scope = where.server.newDatabase(t, built.template)
-		s.cluster.Postgres = scope.DSN()
+		s.cluster.Postgres, s.cluster.ServerVersion = scope.DSN(), 0
 	} else if built.image != nil {
 		s.cluster.Image = built.image
 	}

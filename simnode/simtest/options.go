@@ -32,6 +32,8 @@ type settings struct {
 	postgresByOption bool
 	// dsql is set by OnDSQL, whichever option comes last.
 	dsql bool
+	// version is set by ServerVersion, whichever option comes last.
+	version int
 }
 
 // failScope says which transactions fail at their first attempt.
@@ -108,6 +110,11 @@ func OnPostgres(dsn string) Option {
 // it. The option excludes [OnPostgres], and the test ignores ANYWRITER_POSTGRES.
 func OnDSQL() Option { return func(s *settings) { s.dsql = true } }
 
+// ServerVersion sets the major version of PostgreSQL that is simulated, 15 or 16, also for the schema's
+// build; see simnode.Config.ServerVersion. With [OnPostgres] or ANYWRITER_POSTGRES the test runs on that
+// server, whatever its version.
+func ServerVersion(major int) Option { return func(s *settings) { s.version = major } }
+
 // resolveOptions applies options to the defaults of the environment.
 func resolveOptions(options []Option) (s settings, err error) {
 	if s.failFirst, err = parseFailScope(os.Getenv(failFirstVariable)); err != nil {
@@ -123,8 +130,8 @@ func resolveOptions(options []Option) (s settings, err error) {
 // resolveExplorerOptions is resolveOptions for an Explorer, which configures its own cluster, driver and faults.
 func resolveExplorerOptions(options []Option) (s settings, err error) {
 	s.apply(options)
-	if !reflect.DeepEqual(s.cluster, simnode.Config{DSQL: s.dsql}) || s.driver != nil || s.failFirst != failNone {
-		return s, errors.New("the only options of an Explorer are OnPostgres and OnDSQL")
+	if !reflect.DeepEqual(s.cluster, simnode.Config{DSQL: s.dsql, ServerVersion: s.version}) || s.driver != nil || s.failFirst != failNone {
+		return s, errors.New("the only options of an Explorer are ServerVersion, OnPostgres and OnDSQL")
 	}
 	return s, nil
 }
@@ -137,6 +144,7 @@ func (s *settings) apply(options []Option) {
 		}
 	}
 	s.cluster.DSQL = s.cluster.DSQL || s.dsql
+	s.cluster.ServerVersion = cmp.Or(s.version, s.cluster.ServerVersion)
 }
 
 func parseFailScope(text string) (failScope, error) {

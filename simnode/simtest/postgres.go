@@ -29,7 +29,7 @@ type server struct {
 // target chooses between the simulated storage and a server, or ends the test.
 func (s settings) target(t testing.TB) target {
 	t.Helper()
-	simulated := target{virtualTime: inBubble(), dsql: s.cluster.DSQL}
+	simulated := target{virtualTime: inBubble(), dsql: s.cluster.DSQL, version: s.cluster.ServerVersion}
 	if s.postgres == "" {
 		return simulated
 	}

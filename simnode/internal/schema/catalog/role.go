@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 )
 
@@ -51,9 +52,12 @@ const (
 	publicOwnerOID uint32 = 6171
 )
 
-// Roles gives the roles of a cluster: the bootstrap role, those that PostgreSQL 15
+// Roles is RolesAt for version 15.
+func Roles(names []string) []Role { return RolesAt(pgdata.V15, names) }
+
+// RolesAt gives the roles of a cluster: the bootstrap role, those that its version of PostgreSQL
 // brings along, and the ones named, in the order of their names. Those are superusers.
-func Roles(names []string) []Role {
+func RolesAt(v pgdata.Version, names []string) []Role {
 	roles := []Role{
 		{OID: bootstrapOID, Name: Bootstrap, Super: true, Login: true},
 		{OID: 3373, Name: "pg_monitor"},
@@ -68,6 +72,9 @@ func Roles(names []string) []Role {
 		{OID: publicOwnerOID, Name: publicOwner},
 		{OID: 6181, Name: "pg_read_all_data"},
 		{OID: 6182, Name: "pg_write_all_data"},
+	}
+	if v >= pgdata.V16 {
+		roles = append(roles, Role{OID: 4550, Name: "pg_use_reserved_connections"}, Role{OID: 6304, Name: "pg_create_subscription"})
 	}
 	oid := FirstUserOID
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {

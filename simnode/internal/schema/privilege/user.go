@@ -89,7 +89,7 @@ func roleNamed(r catalog.Reader, name string) *catalog.Role {
 		return nil
 	}
 	if strings.HasPrefix(name, "pg_") {
-		for _, role := range catalog.Roles(nil) {
+		for _, role := range catalog.RolesAt(catalog.ServerVersion(r), nil) {
 			if role.Name == name {
 				return &role
 			}

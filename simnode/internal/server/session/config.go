@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/hook"
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
@@ -87,6 +88,8 @@ type Config struct {
 	Roles []catalog.Role
 	// Version is reported as simnode.version; "" means "dev".
 	Version string
+	// ServerVersion selects the settings. It is the version of the databases; 0 means 15.
+	ServerVersion pgdata.Version
 	// Seed is reported as simnode.seed unless it is 0.
 	Seed uint64
 	// Random is the source of random() and of UUIDs, safe for concurrent use. Nil means the process's own.
@@ -184,7 +187,7 @@ func NewFactory(cfg Config) (*Factory, error) {
 	cfg.Ledger = cmp.Or(cfg.Ledger, new(xact.Ledger))
 	cfg.Occupancy = cmp.Or(cfg.Occupancy, new(occupancy.Register))
 	clusterID, node := cfg.Node.Identity()
-	defs := cfg.SingleWriter.settings(setting.NewCatalogue(clusterID, nodeName(node), cfg.Version).WithNodes().WithSeed(cfg.Seed))
+	defs := cfg.SingleWriter.settings(setting.NewCatalogue(clusterID, nodeName(node), cfg.Version).WithServerVersion(cfg.ServerVersion).WithNodes().WithSeed(cfg.Seed))
 	if cfg.Service != nil {
 		defs = cfg.Service.Settings(defs)
 	}

@@ -72,7 +72,7 @@ func NewCatalogue(clusterID, nodeID, version string) Catalogue {
 // common has the definitions that all nodes share. Building them would be half of a node's start.
 var common = sync.OnceValue(func() Catalogue {
 	c := Catalogue{}
-	for _, d := range slices.Concat(effective(), ineffective(), standard()) {
+	for _, d := range slices.Concat(effective(), ineffective(), standard(standardSettings)) {
 		c.add(d)
 	}
 	return c

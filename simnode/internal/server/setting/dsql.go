@@ -12,8 +12,6 @@ func (c Catalogue) WithDSQL() Catalogue {
 		c.add(d)
 	}
 	c.add(Definition{"dsql.enable_batched_nestloop", "on", false, checkBool, noEffect})
-	delete(c, "lc_collate") // PostgreSQL 16 has neither
-	delete(c, "lc_ctype")
 	c.hideIdentity()
 	return c
 }

@@ -16,10 +16,10 @@ var standardSettings string
 const onlyDefault = ` array_nulls transform_null_equals quote_all_identifiers backslash_quote allow_system_table_mods
  timezone_abbreviations lc_monetary lc_numeric lc_time temp_tablespaces default_toast_compression exit_on_error `
 
-// standard lists them.
-func standard() []Definition {
+// standard reads a table in the form of standardSettings.
+func standard(table string) []Definition {
 	var out []Definition
-	for line := range strings.Lines(standardSettings) {
+	for line := range strings.Lines(table) {
 		f := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
 		d := Definition{Name: f[0], boot: f[7], Description: noEffect}
 		if f[1] == "user" {

@@ -33,7 +33,7 @@ type Context struct {
 	// nil Catalog is that of a context where no statement runs.
 	Path    catalog.Path
 	Catalog catalog.Reader
-	// Version is version(); "" means the constant Version.
+	// Version is version(); "" means the simulator's own text.
 	Version string
 	// Native runs the functions in the language catalog.Native.
 	Native func(f *catalog.Function, args []types.Datum) (types.Datum, error)

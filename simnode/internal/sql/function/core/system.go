@@ -2,6 +2,7 @@ package core
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -9,9 +10,11 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
-// Version is what version() gives. It begins as PostgreSQL's own does, because
-// clients read the number behind the name.
-const Version = "PostgreSQL 15.0 (anywriter simnode)"
+// version is version(). It begins as PostgreSQL's own does, because clients read the number behind
+// the name.
+func version(c *Context) (types.Datum, error) {
+	return cmp.Or(c.Version, fmt.Sprintf("PostgreSQL %d.0 (anywriter simnode)", catalog.ServerVersion(c.Catalog))), nil
+}
 
 func addSystem(r *Registry) {
 	stable := func(name string, result types.OID, fn func(c *Context) (types.Datum, error)) {
@@ -19,7 +22,7 @@ func addSystem(r *Registry) {
 			return fn(c)
 		}})
 	}
-	stable("version", types.Text, func(c *Context) (types.Datum, error) { return cmp.Or(c.Version, Version), nil })
+	stable("version", types.Text, version)
 	stable("current_database", types.Name, func(c *Context) (types.Datum, error) { return c.Database, nil })
 	stable("current_catalog", types.Name, func(c *Context) (types.Datum, error) { return c.Database, nil })
 	stable("current_schema", types.Name, func(c *Context) (types.Datum, error) {
