@@ -76,10 +76,9 @@ type Setting struct {
 	Choices             []string
 }
 
-// Settings returns PostgreSQL's parameters by name.
-func Settings() map[string]Setting {
+func readSettings(table string) map[string]Setting {
 	out := map[string]Setting{}
-	lines("settings", 5, func(l line) { out[l[0]] = Setting{l[1], l[2], l[3], l.words(4)} })
+	lines(table, 5, func(l line) { out[l[0]] = Setting{l[1], l[2], l[3], l.words(4)} })
 	return out
 }
 

@@ -20,9 +20,11 @@ type Column struct {
 	NotNull bool
 }
 
-var relationsOnce = sync.OnceValue(func() []*Relation {
+var relationsOnce = sync.OnceValue(func() []*Relation { return readRelations("relations") })
+
+func readRelations(table string) []*Relation {
 	var all []*Relation
-	lines("relations", 9, func(l line) {
+	lines(table, 9, func(l line) {
 		if n := len(all); n == 0 || all[n-1].OID != l.oid(0) {
 			all = append(all, &Relation{OID: l.oid(0), Schema: l[1], Name: l[2], Kind: l.letter(3), RowType: l.oid(4)})
 		}
@@ -30,7 +32,7 @@ var relationsOnce = sync.OnceValue(func() []*Relation {
 		r.Columns = append(r.Columns, Column{Name: l[5], Type: l.oid(6), TypMod: int32(l.int(7)), NotNull: l.bool(8)})
 	})
 	return all
-})
+}
 
 // Relations lists the catalogs by OID. The result must not be changed.
 func Relations() []*Relation { return relationsOnce() }

@@ -59,8 +59,10 @@ SELECT name, default_version, (SELECT extversion FROM pg_extension WHERE extname
 FROM pg_available_extensions()
 
 -- view pg_stat_all_tables
-SELECT c.oid AS relid, n.nspname AS schemaname, c.relname, 0 AS seq_scan, 0 AS seq_tup_read, CASE WHEN c.relhasindex THEN 0 END AS idx_scan,
+SELECT c.oid AS relid, n.nspname AS schemaname, c.relname, 0 AS seq_scan, /*16 NULL::timestamptz AS last_seq_scan, */
+       0 AS seq_tup_read, CASE WHEN c.relhasindex THEN 0 END AS idx_scan, /*16 NULL::timestamptz AS last_idx_scan, */
        CASE WHEN c.relhasindex THEN 0 END AS idx_tup_fetch, 0 AS n_tup_ins, 0 AS n_tup_upd, 0 AS n_tup_del, 0 AS n_tup_hot_upd,
+       /*16 0 AS n_tup_newpage_upd, */
        0 AS n_live_tup, 0 AS n_dead_tup, 0 AS n_mod_since_analyze, 0 AS n_ins_since_vacuum, NULL::timestamptz AS last_vacuum,
        NULL::timestamptz AS last_autovacuum, NULL::timestamptz AS last_analyze, NULL::timestamptz AS last_autoanalyze,
        0 AS vacuum_count, 0 AS autovacuum_count, 0 AS analyze_count, 0 AS autoanalyze_count
@@ -75,6 +77,7 @@ SELECT * FROM pg_stat_all_tables WHERE schemaname IN ('pg_catalog', 'information
 
 -- view pg_stat_xact_all_tables
 SELECT relid, schemaname, relname, seq_scan, seq_tup_read, idx_scan, idx_tup_fetch, n_tup_ins, n_tup_upd, n_tup_del, n_tup_hot_upd
+       /*16 , n_tup_newpage_upd */
 FROM pg_stat_all_tables
 
 -- view pg_stat_xact_user_tables
@@ -95,7 +98,8 @@ SELECT * FROM pg_statio_all_tables WHERE schemaname NOT IN ('pg_catalog', 'infor
 SELECT * FROM pg_statio_all_tables WHERE schemaname IN ('pg_catalog', 'information_schema', 'pg_toast')
 
 -- view pg_stat_all_indexes
-SELECT indrelid, indexrelid, nspname, tab.relname, idx.relname, 0 AS idx_scan, 0 AS idx_tup_read, 0 AS idx_tup_fetch
+SELECT indrelid, indexrelid, nspname, tab.relname, idx.relname, 0 AS idx_scan, /*16 NULL::timestamptz AS last_idx_scan, */
+       0 AS idx_tup_read, 0 AS idx_tup_fetch
 FROM pg_index
      JOIN pg_class tab ON tab.oid = indrelid
      JOIN pg_class idx ON idx.oid = indexrelid
@@ -124,6 +128,7 @@ WHERE c.relkind = 'S'
 
 -- view pg_stat_database_conflicts
 SELECT oid AS datid, datname, 0 AS confl_tablespace, 0 AS confl_lock, 0 AS confl_snapshot, 0 AS confl_bufferpin, 0 AS confl_deadlock
+       /*16 , 0 AS confl_active_logicalslot */
 FROM pg_database
 
 -- view pg_stat_bgwriter

@@ -21,35 +21,54 @@ type system struct {
 	byOID  map[uint32]*Relation
 }
 
-var catalogs = sync.OnceValue(func() *system {
+var systems = map[pgdata.Version]func() *system{
+	pgdata.V15: sync.OnceValue(func() *system { return newSystem(pgdata.V15) }),
+	pgdata.V16: sync.OnceValue(func() *system { return newSystem(pgdata.V16) }),
+}
+
+// catalogs returns those of r's version. r may be nil.
+func catalogs(r Reader) *system { return systems[ServerVersion(r)]() }
+
+func newSystem(v pgdata.Version) *system {
 	s := &system{byName: map[string]*Relation{}, byOID: map[uint32]*Relation{}}
-	for _, r := range pgdata.Relations() {
-		t := &Table{OID: r.OID, Schema: r.Schema, Name: r.Name, RowType: r.RowType, system: Kind(r.Kind)}
+	for _, r := range v.Relations() {
+		t := &Table{OID: r.OID, Schema: r.Schema, Name: r.Name, RowType: r.RowType, system: Kind(r.Kind), version: v}
 		for _, c := range r.Columns {
 			t.Columns = append(t.Columns, Column{Name: c.Name, Type: c.Type, TypMod: c.TypMod, NotNull: c.NotNull})
 		}
 		if r.Kind == byte(KindTable) {
 			t.Columns = append(t.Columns, Column{Name: "tableoid", Type: types.OidOID, TypMod: types.NoTypmod, NotNull: true, Hidden: true})
 		}
-		if sql := viewQuery(r.Schema, r.Name); sql != "" {
+		if sql := viewQuery(v, r.Schema, r.Name); sql != "" {
 			t.View = &View{SQL: sql, Path: []string{SchemaCatalog}}
 		}
 		rel := &Relation{OID: r.OID, Schema: r.Schema, Name: r.Name, Kind: t.system, Table: t.Seal()}
 		s.byName[r.Schema+"."+r.Name], s.byOID[r.OID] = rel, rel
 	}
 	return s
-})
+}
 
-// SystemTable gives one of the tables or views of pg_catalog, which must exist.
-func SystemTable(name string) *Table { return catalogs().byName[SchemaCatalog+"."+name].Table }
+// SystemTable gives one of the tables or views of pg_catalog, which must exist, as version 15 has it.
+// Its OID is that of every version. To read its rows, use SystemTableIn.
+func SystemTable(name string) *Table { return SystemTableIn(nil, name) }
+
+// SystemTableIn is SystemTable for the version of r.
+func SystemTableIn(r Reader, name string) *Table {
+	return catalogs(r).byName[SchemaCatalog+"."+name].Table
+}
+
+// ServerVersion returns the version that a system catalog belongs to.
+func (t *Table) ServerVersion() pgdata.Version { return t.version }
 
 // isSystemSchema reports whether a schema is one of those that only PostgreSQL fills.
 func isSystemSchema(name string) bool { return name == SchemaCatalog || name == SchemaInformation }
 
 // relationByOID is r's, with the catalogs and only with what pg_class lists.
 func relationByOID(r Reader, oid uint32) (*Relation, bool) {
-	if rel, ok := catalogs().byOID[oid]; ok {
-		return rel, true
+	if oid < FirstUserOID {
+		if rel, ok := catalogs(r).byOID[oid]; ok {
+			return rel, true
+		}
 	}
 	rel, ok := r.RelationByOID(oid)
 	return rel, ok && !strings.Contains(Space(".", rel.Kind), "\x00") && rel.Kind != KindSchema
@@ -58,7 +77,7 @@ func relationByOID(r Reader, oid uint32) (*Relation, bool) {
 // relationByName is r's, with the catalogs.
 func relationByName(r Reader, schema, name string) (*Relation, bool) {
 	if isSystemSchema(schema) {
-		rel, ok := catalogs().byName[schema+"."+name]
+		rel, ok := catalogs(r).byName[schema+"."+name]
 		return rel, ok
 	}
 	return r.RelationByName(schema, name)
@@ -75,7 +94,7 @@ func systemSchema(name string) (*Schema, bool) {
 // Auxiliary finds an index or a TOAST table of the system catalogs. These have a row in pg_class,
 // but no descriptor.
 func Auxiliary(oid uint32) (types.Regclass, bool) {
-	if oid >= FirstUserOID || catalogs().byOID[oid] != nil {
+	if oid >= FirstUserOID || catalogs(nil).byOID[oid] != nil {
 		return types.Regclass{}, false
 	}
 	name, ok := pgdata.NamesOf("pg_class").ByOID[oid]
@@ -112,8 +131,8 @@ func (p Path) findsBuiltin(schema, function string) bool {
 // SystemFields gives the fields of the row type of a system catalog, nil for any other type.
 func SystemFields(rowType types.OID) []types.Field {
 	t := pgdata.TypeByOID(rowType)
-	if t == nil || t.Relation == 0 || catalogs().byOID[t.Relation] == nil {
+	if t == nil || t.Relation == 0 || catalogs(nil).byOID[t.Relation] == nil {
 		return nil
 	}
-	return catalogs().byOID[t.Relation].Table.Fields()
+	return catalogs(nil).byOID[t.Relation].Table.Fields()
 }

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -145,8 +146,9 @@ type Table struct {
 	Comment       string `json:",omitempty"`
 
 	columnTypes []types.OID
-	derived     *derived // nil unless an index or a row needs it
-	system      Kind     // of a catalog of PostgreSQL's; KindUnknown for a user's table
+	derived     *derived       // nil unless an index or a row needs it
+	system      Kind           // of a catalog of PostgreSQL's; KindUnknown for a user's table
+	version     pgdata.Version // of such a catalog
 }
 
 // Sequence describes a sequence. Its position is not here: package sequence keeps that, and

@@ -2,8 +2,11 @@ package catalog
 
 import (
 	_ "embed" // for the queries
+	"regexp"
 	"strings"
 	"sync"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 )
 
 //go:embed catalog.sql
@@ -31,5 +34,14 @@ var viewQueries = sync.OnceValue(func() map[string]string {
 	return out
 })
 
+// since16 matches a comment of a query that is a part of the query from version 16 on.
+var since16 = regexp.MustCompile(`/\*16(.*?)\*/`)
+
 // viewQuery gives the SQL of a view, "" for one that the cluster doesn't have.
-func viewQuery(schema, name string) string { return viewQueries()[schema+"."+name] }
+func viewQuery(v pgdata.Version, schema, name string) string {
+	sql := viewQueries()[schema+"."+name]
+	if v >= pgdata.V16 {
+		return since16.ReplaceAllString(sql, "$1")
+	}
+	return sql
+}

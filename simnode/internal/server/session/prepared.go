@@ -27,6 +27,16 @@ type prepared struct {
 	fromSQL bool // made by PREPARE
 }
 
+// resultTypes returns nil for a statement that returns no rows.
+func (p *prepared) resultTypes() (out []types.OID) {
+	if p.program != nil {
+		for _, c := range p.program.Columns() {
+			out = append(out, c.Type)
+		}
+	}
+	return out
+}
+
 // compile makes a statement's program, at the snapshot of a statement that begins
 // now.
 func (s *Session) compile(ctx context.Context, p *prepared) error {

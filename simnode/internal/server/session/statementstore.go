@@ -170,7 +170,7 @@ func (st *statementStore) showColumns(node *ast.Show) []Column {
 func (st *statementStore) listStatements() (out []core.Statement) {
 	for _, name := range slices.Sorted(maps.Keys(st.prepared)) {
 		if p := st.prepared[name]; name != "" {
-			out = append(out, core.Statement{Name: name, Text: p.source, Made: p.made, Params: p.params, FromSQL: p.fromSQL})
+			out = append(out, core.Statement{Name: name, Text: p.source, Made: p.made, Params: p.params, Results: p.resultTypes(), FromSQL: p.fromSQL})
 		}
 	}
 	return out

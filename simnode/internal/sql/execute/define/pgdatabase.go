@@ -35,7 +35,7 @@ func updatesDatabases(env *dml.Env, tx *mvcc.Txn, n *ast.Update) bool {
 		return false
 	}
 	t, _ := analyze.FindTable(env.Meaning(tx), n.Table)
-	return t == catalog.SystemTable("pg_database")
+	return t == catalog.SystemTableIn(tx, "pg_database")
 }
 
 func prepareDatabaseUpdate(env *dml.Env, tx *mvcc.Txn, n *ast.Update, used int, params []types.OID) (_ Program, err error) {

@@ -122,7 +122,8 @@ type Statement struct {
 	Name, Text string
 	Made       time.Time
 	Params     []types.OID
-	FromSQL    bool // made by PREPARE
+	Results    []types.OID // nil if it returns no rows
+	FromSQL    bool        // made by PREPARE
 }
 
 // Cursor is a row of pg_cursors.

@@ -51,7 +51,7 @@ func (s *Source) Contents(t *catalog.Table) (*Contents, error) {
 
 // RowsOf returns the rows of a table of pg_catalog that have an OID in their first column.
 func (s *Source) RowsOf(table string, oid uint32) ([]types.Row, error) {
-	contents, err := s.Contents(catalog.SystemTable(table))
+	contents, err := s.Contents(catalog.SystemTableIn(s.Reader, table))
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (s *Source) Cell(table string, oid uint32, column string) types.Datum {
 	if len(rows) == 0 {
 		return nil
 	}
-	return rows[0][formOf(catalog.SystemTable(table)).at[column]]
+	return rows[0][formOf(catalog.SystemTableIn(s.Reader, table)).at[column]]
 }
 
 // cache has what a session has made of some descriptors, which are immutable.

@@ -122,14 +122,22 @@ func (s *Source) statements(to *rows) error {
 		return nil
 	}
 	for _, p := range s.Session.Statements() {
-		params := make([]types.Datum, len(p.Params))
-		for i, oid := range p.Params {
-			params[i] = types.Object{Of: types.RegtypeOID, OID: oid, Name: s.ObjectName(types.RegtypeOID, oid)}
+		var results types.Datum
+		if p.Results != nil {
+			results = s.regtypes(p.Results)
 		}
-		to.add("name", p.Name, "statement", p.Text, "prepare_time", p.Made, "parameter_types", types.NewArray(types.RegtypeOID, params),
+		to.add("name", p.Name, "statement", p.Text, "prepare_time", p.Made, "parameter_types", s.regtypes(p.Params), "result_types", results,
 			"from_sql", p.FromSQL, "generic_plans", int64(0), "custom_plans", int64(0))
 	}
 	return nil
+}
+
+func (s *Source) regtypes(oids []types.OID) types.Datum {
+	out := make([]types.Datum, len(oids))
+	for i, oid := range oids {
+		out[i] = types.Object{Of: types.RegtypeOID, OID: oid, Name: s.ObjectName(types.RegtypeOID, oid)}
+	}
+	return types.NewArray(types.RegtypeOID, out)
 }
 
 func (s *Source) cursors(to *rows) error {
@@ -147,7 +155,7 @@ func (s *Source) settings(to *rows) error {
 	if s.Session == nil || s.Session.Settings == nil {
 		return nil
 	}
-	known := pgdata.Settings()
+	known := catalog.ServerVersion(s.Reader).Settings()
 	for _, v := range s.Session.Settings() {
 		k := known[v.Name]
 		v.Value = inUnit(v.Value, k.Unit)

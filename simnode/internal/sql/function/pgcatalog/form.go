@@ -15,10 +15,16 @@ type form struct {
 	fixed []types.Row
 }
 
-var forms sync.Map // of *form, by the OID of the catalog
+var forms sync.Map // of *form, by formKey
+
+type formKey struct {
+	catalog uint32
+	version pgdata.Version
+}
 
 func formOf(t *catalog.Table) *form {
-	if f, ok := forms.Load(t.OID); ok {
+	key := formKey{t.OID, t.ServerVersion()}
+	if f, ok := forms.Load(key); ok {
 		return f.(*form)
 	}
 	f := &form{at: map[string]int{}, zero: make(types.Row, len(t.Columns))}
@@ -31,14 +37,14 @@ func formOf(t *catalog.Table) *form {
 			f.zero[i] = zeroOf(c.Type)
 		}
 	}
-	for _, text := range pgdata.Rows(t.Name) {
+	for _, text := range key.version.Rows(t.Name) {
 		row := append(types.Row{}, f.zero...)
 		for i, field := range text {
 			row[i] = fixedValue(t.Columns[i].Type, field)
 		}
 		f.fixed = append(f.fixed, row)
 	}
-	kept, _ := forms.LoadOrStore(t.OID, f)
+	kept, _ := forms.LoadOrStore(key, f)
 	return kept.(*form)
 }
 
@@ -109,11 +115,19 @@ type rows struct {
 	all []types.Row
 }
 
-// add appends a row of names of columns, each followed by its value.
+// add appends a row of names of columns, each followed by its value. It skips the columns of a
+// later version, and narrows an int32 where the version has a smallint.
 func (r *rows) add(cells ...any) {
 	row := append(types.Row{}, r.zero...)
 	for i := 0; i < len(cells); i += 2 {
-		row[r.at[cells[i].(string)]] = cells[i+1]
+		at, ok := r.at[cells[i].(string)]
+		if !ok {
+			continue
+		}
+		row[at] = cells[i+1]
+		if n, ok := row[at].(int32); ok && r.zero[at] == int16(0) {
+			row[at] = int16(n)
+		}
 	}
 	r.all = append(r.all, row)
 }
