@@ -28,7 +28,7 @@ func (t *Table) PoliciesFor(r Reader, user string) (policies []Policy, secured b
 	if role == nil || role.Super || role.BypassRLS {
 		return nil, false
 	}
-	roles := append(RolesOf(r, role.OID, true), Public)
+	roles := append(RolesOf(r, role.OID, ViaInherit), Public)
 	if !t.ForceSecurity && slices.Contains(roles, RoleOID(nil, r, t.Owner)) {
 		return nil, false
 	}

@@ -18,7 +18,7 @@ const (
 	ClassStatistics  Class = "statistics object"  // OIDs has the table, Options the kinds, Keys the keys
 	ClassPublication Class = "publication"        // OIDs has the tables, Options name=value, with all=true for all tables
 	ClassCast        Class = "cast"               // OIDs has source, target and function, 0 for INOUT; Options the letter of the context
-	ClassMembership  Class = "membership"         // OIDs has the member, then its roles
+	ClassMembership  Class = "membership"         // OIDs has the member, Memberships its roles
 	ClassSettings    Class = "settings"           // OIDs has the database and the role, 0 for all; Options has name=value
 	ClassDatabase    Class = "database"           // Options has OptionTemplate and its kin
 	ClassRowCount    Class = "row count"          // OIDs has the table, Options the rows that ANALYZE has counted
@@ -56,6 +56,7 @@ type Entry struct {
 	Options      []string         `json:",omitempty"`
 	Tags         []string         `json:",omitempty"`
 	Mappings     []pgdata.Mapping `json:",omitempty"`
+	Memberships  []Membership     `json:",omitempty"`
 	Keys         *View            `json:",omitempty"`
 	ACL          ACL              `json:",omitzero"`
 	// TargetPlusOne is the target of extended statistics, shifted so that 0 is the default, -1.
@@ -75,7 +76,7 @@ func FindEntry(r Reader, class Class, schema string, key ...any) *Entry {
 	e := Entry{Class: class, Schema: schema, Name: fmt.Sprint(key...)}
 	if rel, ok := r.RelationByName(e.Relation().Key()); ok {
 		e = *rel.Entry
-		e.OIDs, e.Options = slices.Clone(e.OIDs), slices.Clone(e.Options)
+		e.OIDs, e.Options, e.Memberships = slices.Clone(e.OIDs), slices.Clone(e.Options), slices.Clone(e.Memberships)
 	}
 	return &e
 }

@@ -115,28 +115,6 @@ func RoleOID(roles []Role, r Reader, name string) uint32 {
 	return bootstrapOID
 }
 
-// RolesOf returns a role and those that it is a member of, directly or not. With inherited it
-// stops at roles that have NOINHERIT.
-func RolesOf(r Reader, role uint32, inherited bool) []uint32 {
-	out := []uint32{role}
-	for i := 0; i < len(out); i++ {
-		if rel, ok := r.RelationByOID(out[i]); inherited && ok && rel.Role != nil && rel.Role.NoInherit {
-			continue
-		}
-		for _, oid := range FindEntry(r, ClassMembership, "", out[i]).OIDs {
-			if !slices.Contains(out, oid) {
-				out = append(out, oid)
-			}
-		}
-	}
-	if database := r.Database(); database != nil {
-		if owner := StoredRole(r, database.Owner); owner != nil && slices.Contains(out, owner.OID) {
-			out = append(out, publicOwnerOID)
-		}
-	}
-	return out
-}
-
 // StoredRole finds a role that CREATE ROLE has made; nil for any other. For a name from DroppedRole
 // it returns a role without attributes.
 func StoredRole(r Reader, name string) *Role {

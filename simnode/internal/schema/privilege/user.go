@@ -104,7 +104,7 @@ func Of(r catalog.Reader, name string) *User {
 	if role == nil || role.Super {
 		return nil
 	}
-	return &User{role, r, append(catalog.RolesOf(r, role.OID, true), catalog.Public)}
+	return &User{role, r, append(catalog.RolesOf(r, role.OID, catalog.ViaInherit), catalog.Public)}
 }
 
 // Public returns a user with only the privileges of PUBLIC.

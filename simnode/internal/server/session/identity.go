@@ -104,7 +104,7 @@ func (id *identity) mayTake(r catalog.Reader, key, own, name string) error {
 		return sqlerr.New("22023", "role \"%s\" does not exist", name)
 	}
 	user, wanted := privilege.Of(r, id.roleNow(r, own)), catalog.RoleOID(id.cfg.Roles, r, name)
-	if user == nil || user.OID == wanted || key == setting.KeyCurrentRole && slices.Contains(catalog.RolesOf(r, user.OID, false), wanted) {
+	if user == nil || user.OID == wanted || key == setting.KeyCurrentRole && slices.Contains(catalog.RolesOf(r, user.OID, catalog.ViaSet), wanted) {
 		return nil
 	}
 	return sqlerr.New("42501", "permission denied to set %s \"%s\"", strings.ReplaceAll(key, "_", " "), name)

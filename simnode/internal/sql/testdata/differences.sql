@@ -126,14 +126,11 @@ create table logged (n int); create procedure note() begin atomic insert into lo
 -- the names that it was written with.
 select pg_get_function_sqlbody('note'::regproc)
 
-create role guest; create role host; grant host to guest with admin option; grant usage on schema public to guest;
+create role guest; grant usage on schema public to guest;
 create type hidden as enum (); revoke usage on type hidden from public; set role guest
 
 -- Differs: USAGE on types is recorded but not checked, since it guards no data.
 create temporary table uses (h hidden)
-
--- Differs: a membership has no admin option. It takes CREATEROLE to change one.
-revoke host from guest
 
 -- Differs: of information_schema, only schemata, tables and columns hide what a role can't use.
 select count(*) from information_schema.sequences

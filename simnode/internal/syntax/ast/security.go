@@ -42,7 +42,14 @@ type Grant struct {
 	Objects    []Object
 	Schemas    []string // of ALL … IN SCHEMA
 	Grantees   []Role
+	Membership MembershipOptions // with OfRoles
+	// ByBootstrap is GRANTED BY postgres, the only grantor that a membership can have.
+	ByBootstrap bool
 }
+
+// MembershipOptions are the options of the grant of a role; nil if not given. REVOKE … OPTION FOR
+// gives false.
+type MembershipOptions struct{ Admin, Inherit, Set *bool }
 
 // CreateExtension is CREATE EXTENSION.
 type CreateExtension struct {

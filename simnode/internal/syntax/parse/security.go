@@ -3,6 +3,7 @@ package parse
 import (
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 )
 
@@ -48,15 +49,7 @@ func (t *translator) securityCommand(n *pgquery.Node) ast.Node {
 	case *pgquery.Node_GrantStmt:
 		return t.grant(s.GrantStmt)
 	case *pgquery.Node_GrantRoleStmt:
-		t.carry(s.GrantRoleStmt, "granted_roles", "grantee_roles", "is_grant", "opt", "behavior")
-		if !s.GrantRoleStmt.IsGrant && len(s.GrantRoleStmt.Opt) > 0 {
-			t.unsupported("REVOKE ADMIN OPTION")
-		}
-		out := &ast.Grant{Revoke: !s.GrantRoleStmt.IsGrant, OfRoles: true, Grantees: t.roles(s.GrantRoleStmt.GranteeRoles)}
-		for _, p := range s.GrantRoleStmt.GrantedRoles {
-			out.Privileges = append(out.Privileges, p.GetAccessPriv().GetPrivName())
-		}
-		return out
+		return t.grantRoles(s.GrantRoleStmt)
 	case *pgquery.Node_AlterDefaultPrivilegesStmt:
 		return t.defaultPrivileges(s.AlterDefaultPrivilegesStmt)
 	case *pgquery.Node_CreateExtensionStmt:
@@ -113,6 +106,29 @@ func (t *translator) grant(s *pgquery.GrantStmt) *ast.Grant {
 				continue
 			}
 			out.Objects = append(out.Objects, t.object("GRANT or REVOKE ON", s.Objtype, n))
+		}
+	}
+	return out
+}
+
+func (t *translator) grantRoles(s *pgquery.GrantRoleStmt) *ast.Grant {
+	out := &ast.Grant{Revoke: !s.IsGrant, OfRoles: true, Grantees: t.roles(s.GranteeRoles), ByBootstrap: s.Grantor.GetRolename() == "postgres"}
+	if !out.ByBootstrap { // pg_dumpall writes that one
+		t.carry(s, "granted_roles", "grantee_roles", "is_grant", "opt", "behavior")
+	}
+	for _, p := range s.GrantedRoles {
+		out.Privileges = append(out.Privileges, p.GetAccessPriv().GetPrivName())
+	}
+	for _, o := range t.options(s.Opt) {
+		switch on := o.Value == "true"; o.Name {
+		case "admin":
+			out.Membership.Admin = &on
+		case "inherit":
+			out.Membership.Inherit = &on
+		case "set":
+			out.Membership.Set = &on
+		default:
+			t.fail(sqlerr.New("42601", "unrecognized role option \"%s\"", o.Name).At(o.Position()))
 		}
 	}
 	return out

@@ -221,11 +221,12 @@ func (g *guard) onDatabase(n ast.Definition) {
 			g.manages(n.Role.Name)
 		}
 	case *ast.Owned:
-		g.member(n.Roles...)
-		g.member(n.To)
+		g.memberVia(catalog.ViaInherit, n.Roles...)
+		g.memberVia(catalog.ViaInherit, n.To)
 	case *ast.Grant:
-		if g.member(n.For...); n.OfRoles {
-			g.manages(n.Privileges...)
+		if g.memberVia(g.actsVia(), n.For...); n.OfRoles {
+			g.administers(n.Privileges...)
+			g.unless(!n.ByBootstrap, "must be superuser to set grantor")
 		}
 		for _, o := range n.Objects {
 			g.note(g.user.RequireSchema(o.Schema, "U"))
@@ -252,10 +253,30 @@ func (g *guard) manages(roles ...string) {
 	}
 }
 
-func (g *guard) member(roles ...ast.Role) {
+// administers asks for the right to grant and revoke roles.
+func (g *guard) administers(roles ...string) {
+	for _, name := range roles {
+		if rel, err := g.FindRole(name); err != nil || rel.Role.Super || !catalog.IsAdmin(g.Tx, g.user.OID, rel.OID, g.actsVia()) {
+			g.manages(name)
+		}
+	}
+}
+
+// actsVia returns the memberships by which the user may grant on behalf of a role.
+func (g *guard) actsVia() catalog.Via {
+	if catalog.ServerVersion(g.Tx) >= pgdata.V16 {
+		return catalog.ViaInherit
+	}
+	return catalog.ViaSet // every membership without the options of 16
+}
+
+// member asks for the right to make a role an owner.
+func (g *guard) member(role ast.Role) { g.memberVia(catalog.ViaSet, role) }
+
+func (g *guard) memberVia(via catalog.Via, roles ...ast.Role) {
 	for _, r := range roles {
 		if rel, err := g.FindRole(r.Name); err == nil {
-			g.unless(slices.Contains(catalog.RolesOf(g.Tx, g.user.OID, false), rel.OID), "must be member of role \"%s\"", r.Name)
+			g.unless(slices.Contains(catalog.RolesOf(g.Tx, g.user.OID, via), rel.OID), "must be member of role \"%s\"", r.Name)
 		}
 	}
 }

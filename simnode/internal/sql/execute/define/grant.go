@@ -193,17 +193,6 @@ func changedACL(acl catalog.ACL, kind byte, word string, n *ast.Grant, roles []u
 	return acl
 }
 
-func (c *command) grantRoles(n *ast.Grant) error {
-	for _, role := range n.Privileges {
-		for _, member := range n.Grantees {
-			if err := c.setMember(ast.Role{Name: role}, member, !n.Revoke); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // grantDefaults is ALTER DEFAULT PRIVILEGES. What it says for a schema adds to what holds for all.
 func (c *command) grantDefaults(n *ast.Grant, roles []uint32) error {
 	owners, schemas, kind := n.For, n.Schemas, aclKinds[n.Kind]

@@ -177,49 +177,6 @@ func (c *command) roleOIDs(roles []ast.Role) ([]uint32, error) {
 	return out, nil
 }
 
-// memberOptions carries out IN ROLE, ROLE and ADMIN.
-func (c *command) memberOptions(name string, options []ast.RoleOption) error {
-	for _, o := range options {
-		for _, member := range o.Roles {
-			role := ast.Role{Name: name}
-			if o.Name == "addroleto" {
-				role, member = member, role
-			}
-			if err := c.setMember(role, member, true); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (c *command) setMember(role, member ast.Role, add bool) error {
-	oids, err := c.roleOIDs([]ast.Role{role, member})
-	if err != nil {
-		return err
-	}
-	e := catalog.FindEntry(c.Tx, catalog.ClassMembership, "", oids[1])
-	if e.OID == 0 {
-		e.OIDs = oids[1:]
-	}
-	name := cmp.Or(member.Name, c.Env.User)
-	switch i := slices.Index(e.OIDs, oids[0]); {
-	case member.Public || role.Public:
-		return sqlerr.New("42704", "role \"public\" does not exist")
-	case add && slices.Contains(catalog.RolesOf(c.Tx, oids[0], false), oids[1]):
-		return sqlerr.New("0LP01", "role \"%s\" is a member of role \"%s\"", role.Name, name)
-	case add && i > 0:
-		c.Env.Tell(sqlerr.New("00000", "role \"%s\" is already a member of role \"%s\"", name, role.Name))
-	case add:
-		e.OIDs = append(e.OIDs, oids[0])
-	case i > 0:
-		e.OIDs = slices.Delete(e.OIDs, i, i+1)
-	default:
-		c.Env.Warn(sqlerr.New("01000", "role \"%s\" is not a member of role \"%s\"", name, role.Name))
-	}
-	return c.storeEntry(e)
-}
-
 func (c *command) alterSettings(n *ast.AlterSettings) error {
 	var database, role uint32
 	if n.Database != "" {

@@ -57,9 +57,10 @@ func (s *Source) policies(to *rows) error {
 
 func (s *Source) members(to *rows) error {
 	for _, e := range s.entries(catalog.ClassMembership) {
-		for _, role := range e.OIDs[1:] {
-			if _, ok := s.roleName(role); ok {
-				to.add("roleid", role, "member", e.OIDs[0], "grantor", s.owner(""))
+		for _, m := range e.Memberships {
+			if _, ok := s.roleName(m.Role); ok {
+				to.add("oid", m.OID, "roleid", m.Role, "member", e.OIDs[0], "grantor", s.owner(""),
+					"admin_option", m.Admin, "inherit_option", m.Inherits(s.Reader, e.OIDs[0]), "set_option", !m.NoSet)
 			}
 		}
 	}

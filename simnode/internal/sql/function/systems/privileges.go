@@ -177,8 +177,19 @@ func hasRole(s *pgcatalog.Source, args []types.Datum) (d types.Datum, err error)
 		}
 	}
 	rel, ok := s.Reader.RelationByOID(oids[0])
-	if !ok || rel.Role == nil || rel.Role.Super {
-		return true, nil
+	has := !ok || rel.Role == nil || rel.Role.Super
+	for word := range strings.SplitSeq(args[2].(string), ",") {
+		word = strings.TrimSpace(word)
+		name, option, withOption := strings.Cut(strings.ToLower(word), " with ")
+		via := map[string]catalog.Via{"member": catalog.ViaAny, "usage": catalog.ViaInherit, "set": catalog.ViaSet}[name]
+		switch {
+		case via == 0, withOption && option != "admin option" && option != "grant option":
+			return nil, sqlerr.New("22023", "unrecognized privilege type: \"%s\"", word)
+		case withOption:
+			has = has || catalog.IsAdmin(s.Reader, oids[0], oids[1], catalog.ViaAny)
+		default:
+			has = has || slices.Contains(catalog.RolesOf(s.Reader, oids[0], via), oids[1])
+		}
 	}
-	return slices.Contains(catalog.RolesOf(s.Reader, oids[0], strings.EqualFold(args[2].(string), "usage")), oids[1]), nil
+	return has, nil
 }
