@@ -52,6 +52,8 @@ type ColumnDef struct {
 	GeneratedSQL string
 	Collation    Name
 	CollationAt  At
+	// Storage is a letter of pg_attribute.attstorage, 0 for the type's default.
+	Storage byte
 	// Like stands for the columns of another table; nothing else is set then.
 	Like *LikeTable
 }
@@ -75,8 +77,8 @@ type SequenceOption struct {
 // LikeTable is LIKE in CREATE TABLE, with what it takes along beside names, types and NOT
 // NULL.
 type LikeTable struct {
-	Table                                                              TableName
-	Comments, Constraints, Defaults, Generated, Identity, Indexes, All bool
+	Table                                                                       TableName
+	Comments, Constraints, Defaults, Generated, Identity, Indexes, Storage, All bool
 }
 
 // ConstraintKind says which constraint it is.

@@ -146,15 +146,15 @@ func (t *translator) alterCommand(c *pgquery.AlterTableCmd, table string) ast.Al
 func (t *translator) alterProperty(out *ast.AlterCommand, c *pgquery.AlterTableCmd) {
 	switch c.GetSubtype() {
 	case pgquery.AlterTableType_AT_SetStatistics:
-		out.ColumnNumber = int(c.Num)
-		if out.Action, out.Number = ast.SetStatistics, min(c.Def.GetInteger().GetIval(), 10000); out.Number < -1 {
+		out.Action, out.ColumnNumber, out.Number = ast.SetStatistics, int(c.Num), -1
+		if c.Def != nil { // not DEFAULT
+			out.Number = min(c.Def.GetInteger().GetIval(), 10000)
+		}
+		if out.Number < -1 {
 			t.fail(sqlerr.New("22023", "statistics target %d is too low", out.Number))
 		}
 	case pgquery.AlterTableType_AT_SetStorage:
-		letters := map[string]byte{"plain": 'p', "external": 'e', "extended": 'x', "main": 'm'}
-		if out.Action, out.Value = ast.SetStorage, letters[strings.ToLower(t.name(c.Def))]; out.Value == 0 {
-			t.fail(sqlerr.New("22023", "invalid storage type \"%s\"", t.name(c.Def)))
-		}
+		out.Action, out.Value = ast.SetStorage, t.storage(t.name(c.Def))
 	case pgquery.AlterTableType_AT_AddInherit:
 		out.Action = ast.Inherit
 		out.Partition, _ = t.rangeVar(c.Def.GetRangeVar())

@@ -2,6 +2,7 @@ package parse
 
 import (
 	"strconv"
+	"strings"
 
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
@@ -53,6 +54,7 @@ func (t *translator) likeTable(l *pgquery.TableLikeClause) *ast.LikeTable {
 		Generated:   has(pgquery.TableLikeOption_CREATE_TABLE_LIKE_GENERATED),
 		Identity:    has(pgquery.TableLikeOption_CREATE_TABLE_LIKE_IDENTITY),
 		Indexes:     has(pgquery.TableLikeOption_CREATE_TABLE_LIKE_INDEXES),
+		Storage:     has(pgquery.TableLikeOption_CREATE_TABLE_LIKE_STORAGE),
 	}
 	out.Table, _ = t.rangeVar(l.Relation)
 	return out
@@ -61,7 +63,7 @@ func (t *translator) likeTable(l *pgquery.TableLikeClause) *ast.LikeTable {
 // columnDef reads a column and the constraints that stand with it.
 func (t *translator) columnDef(d *pgquery.ColumnDef, table string) (ast.ColumnDef, []ast.Constraint) {
 	t.carry(d, "colname", "type_name", "is_local", "constraints", "location", "coll_clause", "storage_name", "compression")
-	c := &columnParts{table: table, col: ast.ColumnDef{At: t.at(d.Location), Name: d.Colname}}
+	c := &columnParts{table: table, col: ast.ColumnDef{At: t.at(d.Location), Name: d.Colname, Storage: t.storage(d.StorageName)}}
 	if d.TypeName != nil { // a partition's column has its parent's
 		c.col.Type = t.typeName(d.TypeName)
 	}
@@ -78,6 +80,15 @@ func (t *translator) columnDef(d *pgquery.ColumnDef, table string) (ast.ColumnDe
 		t.columnConstraint(c, part)
 	}
 	return c.col, c.constraints
+}
+
+// storage reads the mode of STORAGE, which may be "".
+func (t *translator) storage(name string) byte {
+	mode, ok := map[string]byte{"": 0, "default": 0, "plain": 'p', "external": 'e', "extended": 'x', "main": 'm'}[strings.ToLower(name)]
+	if !ok {
+		t.fail(sqlerr.New("22023", "invalid storage type \"%s\"", name))
+	}
+	return mode
 }
 
 // columnParts is a column while its constraints are read.

@@ -23,7 +23,7 @@ func (d *draft) alterColumn(i int, a *ast.AlterCommand) error {
 			d.notNull = append(d.notNull, c.Name)
 		}
 	case ast.SetStorage:
-		c.Storage = a.Value
+		return d.setStorage(c, a.Value)
 	case ast.SetStatistics:
 		c.Statistics = &a.Number
 	case ast.DropNotNull:
@@ -168,7 +168,7 @@ func (d *draft) alterType(i int, a *ast.AlterCommand) error {
 	if err := d.keepDefaultType(c); err != nil {
 		return err
 	}
-	c.Type, c.TypMod, c.Collation = oid, typmod, collation
+	c.Type, c.TypMod, c.Collation, c.Storage = oid, typmod, collation, 0
 	d.fills[i].cast, d.fills[i].using, d.moved = true, a.Using, true
 	c.ExtraDims = a.Column.Type.ExtraDims
 	if c.Generated != "" {

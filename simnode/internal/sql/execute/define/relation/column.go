@@ -42,6 +42,9 @@ func (d *draft) addColumn(def *ast.ColumnDef) error {
 		Name: def.Name, Type: oid, TypMod: typmod, ExtraDims: def.Type.ExtraDims,
 		NotNull: def.NotNull || serial || def.Identity != nil, Collation: d.orDefault(stored, oid),
 	}
+	if err := d.setStorage(&column, def.Storage); err != nil {
+		return err
+	}
 	clash := ""
 	switch {
 	case (serial || def.Identity != nil) && def.Null:
@@ -74,6 +77,28 @@ func (d *draft) addColumn(def *ast.ColumnDef) error {
 		return d.setDefault(i, def.Default, def.DefaultSQL)
 	}
 	return nil
+}
+
+// setStorage gives a column a mode of storage, 0 for that of its type.
+func (d *draft) setStorage(c *catalog.Column, mode byte) error {
+	if mode != 0 && mode != 'p' && d.typeStorage(c.Type) == 'p' {
+		return sqlerr.New("0A000", "column data type %s can only have storage PLAIN", d.Meaning().Values.Format(c.Type, types.NoTypmod))
+	}
+	c.Storage = mode
+	return nil
+}
+
+// typeStorage is pg_type.typstorage.
+func (d *draft) typeStorage(oid types.OID) byte {
+	values := d.Meaning().Values
+	base := values.BaseType(oid)
+	if t := pgdata.TypeByOID(base); t != nil {
+		return t.Storage
+	}
+	if values.Info(base).Kind == 'e' {
+		return 'p'
+	}
+	return 'x'
 }
 
 // nextNumber gives the number of a new column in pg_attribute.

@@ -1,6 +1,7 @@
 package relation
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
@@ -111,6 +112,7 @@ func (d *draft) mergeColumn(c catalog.Column) error {
 		return nil
 	}
 	have.NotNull, have.Inherited = have.NotNull || c.NotNull, have.Inherited && c.Inherited
+	have.Storage = cmp.Or(c.Storage, have.Storage)
 	if c.Default != "" || c.Serial != 0 || c.Generated != "" {
 		have.Default, have.Serial, have.Identity, have.Generated = c.Default, c.Serial, c.Identity, c.Generated
 	}
@@ -251,7 +253,7 @@ func (d *draft) follow(ancestor *draft, n *ast.AlterTable) error {
 			d.fills[at].added = added
 		}
 	}
-	repeated := []ast.AlterAction{ast.AlterType, ast.SetDefault, ast.DropDefault, ast.SetNotNull, ast.DropNotNull, ast.DropExpression}
+	repeated := []ast.AlterAction{ast.AlterType, ast.SetDefault, ast.DropDefault, ast.SetNotNull, ast.DropNotNull, ast.DropExpression, ast.SetStorage}
 	for pass := range passes {
 		for _, a := range n.Commands {
 			if passOf(&a) == pass && (slices.Contains(repeated, a.Action) || a.Action == ast.ValidateConstraint && d.HasCheck(a.Name)) {

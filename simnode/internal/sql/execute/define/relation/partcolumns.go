@@ -112,7 +112,7 @@ func (d *draft) columnsBelow(parent, part *catalog.Table) ([]catalog.Column, err
 			}
 			out[i].NotNull = c.NotNull
 		}
-		if passed(ast.SetStorage) {
+		if passed(ast.SetStorage) || passed(ast.AlterType) {
 			out[i].Storage = c.Storage
 		}
 		if passed(ast.SetStatistics) {
