@@ -33,7 +33,7 @@ func explainOptions(list []ast.Option) (explaining, error) {
 		switch option.Name {
 		case "generic_plan":
 			if on {
-				return o, sqlerr.Unsupported("EXPLAIN (GENERIC_PLAN)")
+				return o, sqlerr.Unsupported("EXPLAIN (GENERIC_PLAN)").ForOption("EXPLAIN", option.Name)
 			}
 		case "analyze":
 			o.analyze = on
@@ -49,7 +49,7 @@ func explainOptions(list []ast.Option) (explaining, error) {
 			}
 		case "verbose", "settings", "buffers", "wal":
 		default:
-			return o, sqlerr.New("42601", "unrecognized EXPLAIN option \"%s\"", option.Name).At(option.Position())
+			return o, sqlerr.New("42601", "unrecognized EXPLAIN option \"%s\"", option.Name).ForOption("EXPLAIN", option.Name).At(option.Position())
 		}
 	}
 	o.Summary = o.Summary && o.analyze

@@ -14,11 +14,14 @@ import (
 // maintain is VACUUM, ANALYZE, REINDEX, CLUSTER and CHECKPOINT. Nodes keep their data in
 // memory and collect garbage by themselves, so they only check names and take locks.
 func (s *Session) maintain(ctx context.Context, node *ast.Maintenance) error {
+	if node.Before16 != nil && s.cfg.ServerVersion < 16 {
+		return node.Before16
+	}
 	if node.Alone != "" && s.tx.inBlock() {
 		return sqlerr.New("25001", "%s cannot run inside a transaction block", node.Alone)
 	}
 	txn, err := s.tx.snapshot(ctx)
-	if err != nil {
+	if err != nil || node.NoTables {
 		return err
 	}
 	if node.Schema != "" {

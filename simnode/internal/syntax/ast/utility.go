@@ -98,6 +98,10 @@ type Maintenance struct {
 	Analyze bool
 	// Full and SkipLocked are the options FULL and SKIP_LOCKED.
 	Full, SkipLocked bool
+	// NoTables is the option ONLY_DATABASE_STATS.
+	NoTables bool
+	// Before16 is the response of an older version to an option of 16, or nil.
+	Before16 error
 	// Using is the index of CLUSTER; Schema and Database are those of REINDEX.
 	Using, Schema, Database string
 }

@@ -62,6 +62,9 @@ func (t *translator) truncate(s *pgquery.TruncateStmt) *ast.Truncate {
 // entryCommand translates the commands on statistics and publications; nil for any other.
 func (t *translator) entryCommand(n *pgquery.Node) ast.Node {
 	if s := n.GetCreateStatsStmt(); s != nil {
+		if s.Defnames == nil {
+			t.fail(sqlerr.Unsupported("CREATE STATISTICS without a name").Since(16, "Omitting the name"))
+		}
 		out := &ast.CreateStatistics{Name: t.typeObject(s.Defnames), Kinds: t.names(s.StatTypes), IfNotExists: s.IfNotExists}
 		if out.Table, _ = t.rangeVar(s.Relations[0].GetRangeVar()); len(s.Relations) > 1 || out.Table.Name == "" {
 			t.fail(sqlerr.New("0A000", "only a single relation is allowed in CREATE STATISTICS"))

@@ -116,6 +116,9 @@ func (t *translator) createDomain(s *pgquery.CreateDomainStmt) ast.Node {
 func (t *translator) domainConstraint(k pgquery.ConstrType) {
 	what := ""
 	switch k {
+	case pgquery.ConstrType_CONSTR_NOTNULL:
+		t.fail(sqlerr.Unsupported("ALTER DOMAIN … ADD NOT NULL").Since(17, "ADD NOT NULL"))
+		return
 	case pgquery.ConstrType_CONSTR_UNIQUE:
 		what = "unique constraints"
 	case pgquery.ConstrType_CONSTR_PRIMARY:

@@ -165,8 +165,11 @@ func (t *translator) vacuum(s *pgquery.VacuumStmt) ast.Utility {
 		out.Command, out.Alone = "VACUUM", "VACUUM"
 	}
 	for _, o := range t.options(s.Options) {
-		if !slices.Contains(strings.Fields(maintenanceOptions[out.Command]), o.Name) {
-			t.fail(sqlerr.New("42601", "unrecognized %s option \"%s\"", out.Command, o.Name).At(o.Position()))
+		unknown := sqlerr.New("42601", "unrecognized %s option \"%s\"", out.Command, o.Name).At(o.Position())
+		if s.IsVacuumcmd && (o.Name == "skip_database_stats" || o.Name == "only_database_stats") { // vacuumdb sends them to 16
+			out.Before16 = unknown.SimulatedSince(16, "VACUUM … "+strings.ToUpper(o.Name))
+		} else if !slices.Contains(strings.Fields(maintenanceOptions[out.Command]), o.Name) {
+			t.fail(unknown.ForOption(out.Command, o.Name))
 		}
 		out.Analyze = out.Analyze || o.Name == "analyze"
 		on := !slices.Contains([]string{"false", "off", "0"}, strings.ToLower(o.Value))
@@ -175,7 +178,12 @@ func (t *translator) vacuum(s *pgquery.VacuumStmt) ast.Utility {
 			out.Full = on
 		case "skip_locked":
 			out.SkipLocked = on
+		case "only_database_stats":
+			out.NoTables = on
 		}
+	}
+	if out.NoTables && (s.Rels != nil || out.Full || out.Analyze) {
+		t.fail(sqlerr.New("0A000", "ONLY_DATABASE_STATS cannot be specified with tables or other VACUUM options"))
 	}
 	for _, n := range s.Rels {
 		r := n.GetVacuumRelation()

@@ -116,7 +116,7 @@ func (o *Options) take(option ast.Option) error {
 	case "encoding":
 		return o.takeEncoding(option)
 	default:
-		return sqlerr.New("42601", "option \"%s\" not recognized", option.Name).At(option.Position())
+		return sqlerr.New("42601", "option \"%s\" not recognized", option.Name).ForOption("COPY", option.Name).At(option.Position())
 	}
 	return nil
 }
@@ -141,7 +141,11 @@ func given(option ast.Option) error {
 
 func names(option ast.Option, star bool) error {
 	if option.List == nil && !star {
-		return sqlerr.New("22023", "argument to option \"%s\" must be a list of column names", option.Name).At(option.Position())
+		err := sqlerr.New("22023", "argument to option \"%s\" must be a list of column names", option.Name).At(option.Position())
+		if option.Star {
+			return err.ForOption("COPY", option.Name+" *")
+		}
+		return err
 	}
 	return nil
 }

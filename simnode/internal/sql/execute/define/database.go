@@ -131,7 +131,7 @@ func databaseOptions(e *catalog.Entry, options []ast.Option, more ...string) (ma
 		values, fixed := fixedOptions[o.Name]
 		switch {
 		case o.Name != "tablespace" && !slices.Contains(kept, o.Name) && !slices.Contains(more, o.Name):
-			return nil, sqlerr.New("42601", "option \"%s\" not recognized", o.Name).At(o.Position())
+			return nil, sqlerr.New("42601", "option \"%s\" not recognized", o.Name).ForOption("CREATE DATABASE", o.Name).At(o.Position())
 		case fixed && o.Given && !slices.Contains(values, strings.Map(lowerAlphanumeric, o.Value)):
 			return nil, sqlerr.Unsupported("a database with " + strings.ToUpper(o.Name) + " '" + o.Value + "'").At(o.Position())
 		case slices.Contains(kept, o.Name):

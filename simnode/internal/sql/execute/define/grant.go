@@ -79,7 +79,7 @@ func (c *command) grant(n *ast.Grant) error {
 	}
 	for _, p := range n.Privileges {
 		if p != "" && privilege.Letter(p) == "" {
-			return sqlerr.New("42601", "unrecognized privilege type \"%s\"", p)
+			return sqlerr.New("42601", "unrecognized privilege type \"%s\"", p).ForOption("GRANT", p)
 		}
 		if kind := aclKinds[n.Kind]; !strings.Contains(catalog.AllRights(kind), privilege.Letter(p)) && (kind != 'r' || p != "usage") {
 			return sqlerr.New("0LP01", "invalid privilege type %s for %s", strings.ToUpper(p), n.Kind)

@@ -112,7 +112,7 @@ func (c Context) Collation(n ast.Name) (string, error) {
 			return "", err
 		}
 	}
-	return "", sqlerr.New("42704", "collation \"%s\" for encoding \"UTF8\" does not exist", strings.TrimPrefix(n.Schema+"."+n.Name, "."))
+	return "", sqlerr.New("42704", "collation \"%s\" for encoding \"UTF8\" does not exist", strings.TrimPrefix(n.Schema+"."+n.Name, ".")).ForOption("COLLATE", n.Name)
 }
 
 // inICU adapts a call of a built-in function whose arguments have an ICU collation.

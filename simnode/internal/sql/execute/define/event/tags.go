@@ -50,7 +50,7 @@ func Filter(n *ast.EventTrigger) (tags []string, _ error) {
 	case "table_rewrite":
 		return nil, sqlerr.Unsupported("an event trigger on table_rewrite")
 	default:
-		return nil, sqlerr.New("42601", "unrecognized event name \"%s\"", n.Event)
+		return nil, sqlerr.New("42601", "unrecognized event name \"%s\"", n.Event).ForOption("EVENT TRIGGER", n.Event)
 	}
 	for i, f := range n.Filters {
 		if f.Variable != "tag" {
