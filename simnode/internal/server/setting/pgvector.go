@@ -24,10 +24,13 @@ var pgvector = sync.OnceValue(func() Catalogue {
 	return c
 })
 
-// find returns the definition of a key, which may be that of an extension's setting, or nil.
+// find returns the definition of a key, which may be that of a setting that isn't listed, or nil.
 func (c Catalogue) find(key string) *Definition {
 	if d := c[key]; d != nil {
 		return d
+	}
+	if key == transactionTimeout.Name {
+		return &transactionTimeout
 	}
 	return pgvector()[key]
 }

@@ -64,7 +64,11 @@ func (s *Values) Define(name string) (*Definition, string) {
 }
 
 func unrecognized(name string) *sqlerr.Error {
-	return sqlerr.New("42704", "unrecognized configuration parameter \"%s\"", name)
+	err := sqlerr.New("42704", "unrecognized configuration parameter \"%s\"", name)
+	if cameWith16(name) {
+		return err.SimulatedSince(16, "The setting")
+	}
+	return err
 }
 
 // Get gives a setting's name as SHOW writes it, and its value.

@@ -14,7 +14,7 @@ var standardSettings string
 
 // onlyDefault are settings that would change results: they keep their values.
 const onlyDefault = ` array_nulls transform_null_equals quote_all_identifiers backslash_quote allow_system_table_mods
- timezone_abbreviations lc_monetary lc_numeric lc_time temp_tablespaces default_toast_compression exit_on_error `
+ timezone_abbreviations lc_monetary lc_numeric lc_time temp_tablespaces default_toast_compression exit_on_error createrole_self_grant `
 
 // standard reads a table in the form of standardSettings.
 func standard(table string) []Definition {

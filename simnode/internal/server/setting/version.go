@@ -3,6 +3,7 @@ package setting
 import (
 	_ "embed" // for the settings
 	"fmt"
+	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 )
@@ -27,4 +28,21 @@ func (c Catalogue) WithServerVersion(v pgdata.Version) Catalogue {
 		delete(c, key)
 	}
 	return c
+}
+
+// transactionTimeout is a setting of PostgreSQL 17, which its pg_dump and pg_restore turn off on every
+// server. pg_settings omits it, so that a client which looks there doesn't rely on it.
+var transactionTimeout = Definition{"transaction_timeout", "0", false, checkNoTimeout, "Can only be 0."}
+
+func checkNoTimeout(name, value string) (string, error) {
+	value, err := checkInt(0, maxMillisRange, unitMillis)(name, value)
+	if err == nil && value != "0" {
+		return "", unrecognized(name).Since(17, "A transaction_timeout other than 0")
+	}
+	return value, err
+}
+
+// cameWith16 reports whether version 16 has added a setting.
+func cameWith16(name string) bool {
+	return strings.Contains("\n"+addedIn16, "\n"+strings.ToLower(name)+"\t")
 }
