@@ -129,10 +129,10 @@ func (p Path) findsBuiltin(schema, function string) bool {
 }
 
 // SystemFields gives the fields of the row type of a system catalog, nil for any other type.
-func SystemFields(rowType types.OID) []types.Field {
+func SystemFields(r Reader, rowType types.OID) []types.Field {
 	t := pgdata.TypeByOID(rowType)
-	if t == nil || t.Relation == 0 || catalogs(nil).byOID[t.Relation] == nil {
+	if t == nil || t.Relation == 0 || catalogs(r).byOID[t.Relation] == nil {
 		return nil
 	}
-	return catalogs(nil).byOID[t.Relation].Table.Fields()
+	return catalogs(r).byOID[t.Relation].Table.Fields()
 }

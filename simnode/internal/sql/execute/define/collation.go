@@ -51,7 +51,7 @@ func collationOptions(options []ast.Option) ([]string, error) {
 		case "from", "lc_collate", "lc_ctype", "version":
 			return nil, sqlerr.Unsupported("CREATE COLLATION with " + strings.ToUpper(o.Name))
 		default:
-			return nil, sqlerr.New("42601", "collation attribute \"%s\" not recognized", o.Name)
+			return nil, sqlerr.New("42601", "collation attribute \"%s\" not recognized", o.Name).ForOption("CREATE COLLATION", o.Name)
 		}
 	}
 	locale, named := given["locale"]

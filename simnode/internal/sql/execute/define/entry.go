@@ -71,8 +71,6 @@ func (g *graph) entry(rel *catalog.Relation) {
 	case catalog.ClassEventTrigger:
 		g.add(on[0], g.whole(rel), false)
 		return
-	case catalog.ClassMembership:
-		on = on[:1]
 	case catalog.ClassConfiguration:
 		for _, m := range rel.Entry.Mappings {
 			g.add(m.Dictionary, g.whole(rel), false)
@@ -161,7 +159,7 @@ func (c *command) publication(n *ast.Publication) error {
 	}
 	for _, o := range n.Options {
 		if o.Name != "publish" && o.Name != "publish_via_partition_root" {
-			return sqlerr.New("42601", "unrecognized publication parameter: \"%s\"", o.Name)
+			return sqlerr.New("42601", "unrecognized publication parameter: \"%s\"", o.Name).ForOption("PUBLICATION", o.Name)
 		}
 		for _, word := range strings.Fields(strings.ReplaceAll(strings.ToLower(o.Value), ",", " ")) {
 			if o.Name == "publish" && !slices.Contains([]string{"insert", "update", "delete", "truncate"}, word) {

@@ -187,7 +187,7 @@ func fieldsOf(m analyze.Context, oid types.OID) []types.Field {
 	if t := m.Values.User(m.Values.BaseType(oid)); t != nil && t.Kind == 'c' {
 		return t.Fields
 	}
-	return catalog.SystemFields(oid)
+	return catalog.SystemFields(m.Catalog, oid)
 }
 
 // nameOf writes a function's name and arguments as messages do.

@@ -157,16 +157,16 @@ func (s *scope) callArgs(e *ast.Func, procs []*pgdata.Proc) ([]tree.Expr, conver
 	}
 	args, err := s.exprs(values)
 	if len(procs) == 1 {
-		typeCatalogRows(args, procs[0])
+		s.typeCatalogRows(args, procs[0])
 	}
 	return args, w, err
 }
 
 // typeCatalogRows gives a whole row of a system catalog its type where a function asks for that.
 // Elsewhere such a row is a record.
-func typeCatalogRows(args []tree.Expr, p *pgdata.Proc) {
+func (s *scope) typeCatalogRows(args []tree.Expr, p *pgdata.Proc) {
 	for i, arg := range args[:min(len(args), len(p.Args))] {
-		if row, ok := arg.(*tree.WholeRow); ok && slices.Equal(row.Fields, catalog.SystemFields(p.Args[i])) && row.Fields != nil {
+		if row, ok := arg.(*tree.WholeRow); ok && slices.Equal(row.Fields, catalog.SystemFields(s.Catalog, p.Args[i])) && row.Fields != nil {
 			row.T = p.Args[i]
 		}
 	}
@@ -378,7 +378,7 @@ func (s *scope) resultFields(p *pgdata.Proc, result types.OID, inputs []types.OI
 		return t.Fields
 	}
 	if result != types.RecordOID || p.Modes == "" {
-		return catalog.SystemFields(result)
+		return catalog.SystemFields(s.Catalog, result)
 	}
 	simple, compatible, _ := s.Elements(p.Args, inputs)
 	var out []types.Field

@@ -337,7 +337,7 @@ func (s *scope) cast(e *ast.Cast) (tree.Expr, error) {
 		v, err := types.ParseInterval(c.Value.(string), typmod) // "interval '1' year"
 		return &tree.Cast{To: to, TypMod: typmod, Arg: &tree.Const{T: to, Value: v}, Explicit: true}, sqlerr.Placed(err, ast.Locate(e.Arg))
 	}
-	if arg.Type() == types.RecordOID && catalog.SystemFields(to) != nil {
+	if arg.Type() == types.RecordOID && catalog.SystemFields(s.Catalog, to) != nil {
 		return nil, sqlerr.Unsupported("a cast to the row type of a system catalog")
 	}
 	if !s.CanCoerce(arg.Type(), to, types.Explicit) {

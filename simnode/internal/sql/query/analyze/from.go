@@ -357,5 +357,5 @@ func fieldsOf(e tree.Expr, a *analyzer) []types.Field {
 	if t := a.Values.User(a.Values.BaseType(e.Type())); t != nil && t.Kind == 'c' {
 		return t.Fields
 	}
-	return catalog.SystemFields(e.Type())
+	return catalog.SystemFields(a.Catalog, e.Type())
 }

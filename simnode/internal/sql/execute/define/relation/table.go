@@ -206,6 +206,9 @@ func (d *draft) likeColumn(from *catalog.Column, n *ast.LikeTable) error {
 	if n.Defaults && from.Identity == 0 {
 		c.Default, c.Serial = from.Default, from.Serial
 	}
+	if n.Storage {
+		c.Storage = from.Storage
+	}
 	if n.Generated {
 		c.Generated = from.Generated
 	}

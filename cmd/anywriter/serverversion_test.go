@@ -1,0 +1,28 @@
+package main
+
+import (
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestServerVersionFlag(t *testing.T) {
+	w := newWorkplace(t, map[string]string{"schema.sql": "create table t as select count(daticurules) n from pg_database"})
+	status, stdout, stderr := w.run(`anywriter sim --server-version 16 --init schema.sql -- client "show server_version_num"`)
+	require.Zero(t, status, stderr)
+	require.Equal(t, "160000\n", stdout)
+
+	status, stdout, stderr = w.run(`anywriter explore --server-version 16 --init schema.sql -- sh -c 'u() { client "update t set n = n + 1"; }; u || u'`)
+	require.Equal(t, 1, status, stderr)
+	status, _, stderr = w.run(regexp.MustCompile(`anywriter explore --server-version 16 .* --replay .*`).FindString(stdout))
+	require.Equal(t, 1, status, stderr)
+
+	for _, command := range []string{"sim", "explore"} {
+		for flags, want := range map[string]string{"17": "allowed are 15 and 16", "15 --dsql": "has version 16", "16 --postgres host=$PWD": "its own version"} {
+			status, _, stderr := w.run("anywriter " + command + " --server-version " + flags + " -- true")
+			require.Equal(t, exitUsage, status, flags)
+			require.Contains(t, stderr, want)
+		}
+	}
+}

@@ -1,0 +1,186 @@
+package sql_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
+	"github.com/anywriter/anywriter/sqltest/pgdiff"
+)
+
+// simulatedURL starts one node of a version on TCP.
+func simulatedURL(t *testing.T, version int) string {
+	return "postgres://postgres@" + simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: version}).Node(1).Addr() + "/postgres?sslmode=disable"
+}
+
+// realURL starts PostgreSQL 16 or 18, or skips the test.
+func realURL(t *testing.T, version int) string {
+	return pgtest.StartFrom(t, fmt.Sprintf("ANYWRITER_PG%d_BIN", version), pgtest.Options{}).AmericanEnglish(t).DSN()
+}
+
+// tools18 returns a function that runs a program of PostgreSQL 18, or skips the test.
+func tools18(t *testing.T) func(input, program string, args ...string) string {
+	dir := os.Getenv("ANYWRITER_PG18_BIN")
+	if dir == "" {
+		t.Skip("ANYWRITER_PG18_BIN doesn't name a folder with psql and pg_dump")
+	}
+	return func(input, program string, args ...string) string {
+		return output(t, input, filepath.Join(dir, program), args...)
+	}
+}
+
+func TestServerVersionFollowsTheData(t *testing.T) {
+	const columnsOf16 = "select count(daticurules) from pg_database"
+	sim := simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: 16})
+	simbed.Exec(t, simbed.Connect(t, sim, 1), "create database other template template0")
+	other, err := pgx.Connect(t.Context(), "postgres://postgres@"+sim.Node(1).Addr()+"/other?sslmode=disable")
+	require.NoError(t, err)
+	simbed.Exec(t, other, columnsOf16)
+	require.NoError(t, other.Close(t.Context()))
+	image, err := sim.Image(t.Context())
+	require.NoError(t, err)
+	for _, cfg := range []simnode.Config{{Image: image}, {DSQL: true}, {Aurora: true, ServerVersion: 16}} {
+		cfg.InMemory = true
+		conn := simbed.Connect(t, simbed.Start(t, cfg), 2)
+		assert.Regexp(t, `^16\.`, conn.PgConn().ParameterStatus("server_version"))
+		assert.Regexp(t, `^PostgreSQL 16`, simbed.Value(t, conn, "select version()"))
+		simbed.Exec(t, conn, columnsOf16)
+	}
+	simbed.Fails(t, simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1), "42703", columnsOf16)
+	for want, cfg := range map[string]simnode.Config{
+		"allowed are 15 and 16": {ServerVersion: 17}, "DSQL has version 16": {ServerVersion: 15, DSQL: true},
+		"a cluster of version 16": {ServerVersion: 15, Image: image}, "has its own": {ServerVersion: 16, Postgres: "host=" + t.TempDir()},
+	} {
+		_, err := simnode.Start(t.Context(), cfg)
+		assert.ErrorContains(t, err, want)
+	}
+}
+
+// Each catalog that version 15 can read has the columns of 16, with values of their types.
+func TestEveryCatalogHasTheColumnsOf16(t *testing.T) {
+	older := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1)
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: 16}), 1)
+	simbed.Exec(t, conn, "create table t (id int primary key check (id > 0)); create role r in role pg_monitor")
+	for _, r := range pgdata.V16.Relations() {
+		if r.Schema != "pg_catalog" {
+			continue
+		}
+		result := conn.PgConn().ExecParams(t.Context(), "table "+r.Name, nil, nil, nil, nil).Read()
+		if simbed.CodeOf(result.Err) == "0A000" {
+			simbed.Fails(t, older, "0A000", "table "+r.Name)
+		} else if assert.NoError(t, result.Err, r.Name) && len(result.Rows) > 0 {
+			assert.Len(t, result.Rows[0], len(r.Columns), r.Name)
+		}
+	}
+}
+
+func TestLaterClausesAreFollowedOrRefused(t *testing.T) {
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1)
+	simbed.Exec(t, conn, `set transaction_timeout = 0; set local transaction_timeout = '0s'; reset transaction_timeout;
+		create role r1; create role r2; grant r1 to r2 with inherit false; create domain d int;
+		create table t (a text storage external, b int); grant select on t to r1;
+		alter table t alter a set statistics 5; alter table t alter a set statistics default, set access method default`)
+	assert.Equal(t, "(e,-1,f)", simbed.Value(t, conn, `select (attstorage, attstattarget, has_table_privilege('r2', 't', 'select'))
+		from pg_attribute where attrelid = 't'::regclass and attnum = 1`))
+	for _, c := range []struct{ sql, code, hint string }{
+		{"set transaction_timeout = '1s'", "42704", "17.*--postgres"},
+		{"set debug_parallel_query = on", "42704", "--server-version 16"},
+		{"vacuum (skip_database_stats)", "42601", "--server-version 16"},
+		{"vacuum (process_main false)", "42601", "16.*--postgres"},
+		{"analyze (buffer_usage_limit '1MB')", "42601", "16.*--postgres"},
+		{"copy t from stdin (default 'x')", "42601", "16.*--postgres"},
+		{"copy t from stdin (on_error ignore)", "42601", "17.*--postgres"},
+		{"copy t from stdin (format csv, force_null *)", "22023", "17.*--postgres"},
+		{"copy t from stdin (colour)", "42601", "^$"},
+		{"explain (memory) table t", "42601", "17.*--postgres"},
+		{"grant maintain on t to r1", "42601", "17.*--postgres"},
+		{"create statistics on a, b from t", "0A000", "16.*--postgres"},
+		{"alter domain d add not null", "0A000", "17.*--postgres"},
+		{"create database x icu_rules 'a'", "42601", "16.*--postgres"},
+		{"create collation c (provider = icu, locale = 'und', rules = '&a < b')", "42601", "16.*--postgres"},
+		{"create publication p with (publish_generated_columns = stored)", "42601", "18.*--postgres"},
+		{"create event trigger e on login execute function f()", "42601", "17.*--postgres"},
+		{"select a collate pg_c_utf8 from t", "42704", "17.*--postgres"},
+	} {
+		assert.Regexp(t, c.hint, simbed.Fails(t, conn, c.code, c.sql).Hint, c.sql)
+	}
+}
+
+// The scripts get the responses of PostgreSQL 16. Each line is one step.
+func TestVersion16CatalogsAndClauses(t *testing.T) {
+	server := realURL(t, 16)
+	for name, versions := range map[string][]int{"catalogs.sql": {16}, "clauses.sql": {15, 16}} {
+		script, err := os.ReadFile(filepath.Join("testdata", "serverversion", name))
+		require.NoError(t, err)
+		steps := []pgdiff.Step{{SQL: "drop schema public cascade; create schema public"}}
+		for line := range strings.Lines(string(script)) {
+			steps = append(steps, pgdiff.Step{SQL: line, Line: len(steps)})
+		}
+		run := func(url string) []pgdiff.Outcome {
+			all, err := pgdiff.Run(t.Context(), func(ctx context.Context) (*pgconn.PgConn, error) { return pgconn.Connect(ctx, url) }, pgdiff.Simple, steps)
+			require.NoError(t, err)
+			return levelled(all[1:])
+		}
+		want := run(server)
+		for _, version := range versions {
+			for _, d := range pgdiff.Compare(steps[1:], want, run(simulatedURL(t, version)), pgdiff.Options{}) {
+				t.Errorf("%s with version %d: %v", name, version, d)
+			}
+		}
+	}
+}
+
+// The tools of PostgreSQL 18 print the same for the simulator as for PostgreSQL 16.
+func TestVersion16ClientTools(t *testing.T) {
+	run := tools18(t)
+	theirs, ours := realURL(t, 16), simulatedURL(t, 16)
+	for _, url := range []string{theirs, ours} {
+		run("", "psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-f", "testdata/tools/schema.sql", "-f", "testdata/tools/cluster.sql", url)
+	}
+	run(forgetText, "psql", "-Xq", "-v", "ON_ERROR_STOP=1", theirs)
+	same := func(input, program string, args ...string) {
+		assert.Equal(t, run(input, program, append(args, theirs)...), run(input, program, append(args, ours)...), "%s %s", program, input)
+	}
+	for _, command := range append(toolLines(t, "commands"), `\drg`, `\drgS`) {
+		same(command, "psql", "-XA")
+	}
+	same("", "pg_dump", "--schema-only", "--create")
+	same("", "pg_dumpall", "--exclude-database=postgres", "--no-role-passwords", "-d")
+	same("", "vacuumdb", "--analyze")
+}
+
+// A dump of PostgreSQL 18 loads by both tools, and gives the database that its source gives.
+func TestDumpOf18(t *testing.T) {
+	run := tools18(t)
+	load := func(url string, args ...string) {
+		run("", "psql", append([]string{"-Xq", "-v", "ON_ERROR_STOP=1", "-d", url}, args...)...)
+	}
+	source := []string{"-f", "testdata/tools/schema.sql", "-c", "create table filled (id serial primary key, v text not null); insert into filled (v) values ('a')"}
+	server, script, archive := realURL(t, 18), filepath.Join(t.TempDir(), "script"), filepath.Join(t.TempDir(), "archive")
+	load(server, source...)
+	run("", "pg_dump", "-f", script, server)
+	run("", "pg_dump", "-Fc", "-f", archive, server)
+	for _, version := range []int{15, 16} {
+		direct, byPsql, byRestore := simulatedURL(t, version), simulatedURL(t, version), simulatedURL(t, version)
+		const roles = "create role clerk; create role staff"
+		load(direct, source...)
+		load(byPsql, "-c", roles, "-f", script)
+		load(byRestore, "-c", roles)
+		run("", "pg_restore", "--exit-on-error", "-d", byRestore, archive)
+		want := run("", "pg_dump", "--no-comments", direct)
+		assert.Equal(t, want, run("", "pg_dump", "--no-comments", byPsql), "psql, version %d", version)
+		assert.Equal(t, want, run("", "pg_dump", "--no-comments", byRestore), "pg_restore, version %d", version)
+	}
+}
