@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -97,6 +99,9 @@ func TestLaterClausesAreFollowedOrRefused(t *testing.T) {
 	for _, c := range []struct{ sql, code, hint string }{
 		{"set transaction_timeout = '1s'", "42704", "17.*--postgres"},
 		{"set debug_parallel_query = on", "42704", "--server-version 16"},
+		{"set event_triggers = off", "42704", "17.*--postgres"},
+		{"alter table t set (autovacuum_vacuum_max_threshold = 1)", "22023", "18.*--postgres"},
+		{"create sequence s unlogged", "42601", "^$"},
 		{"vacuum (skip_database_stats)", "42601", "--server-version 16"},
 		{"vacuum (process_main false)", "42601", "16.*--postgres"},
 		{"analyze (buffer_usage_limit '1MB')", "42601", "16.*--postgres"},
@@ -146,8 +151,10 @@ func TestVersion16CatalogsAndClauses(t *testing.T) {
 func TestVersion16ClientTools(t *testing.T) {
 	run := tools18(t)
 	theirs, ours := realURL(t, 16), simulatedURL(t, 16)
+	// conda-forge builds PostgreSQL 16 without ICU.
+	schema := slices.DeleteFunc(toolLines(t, "schema.sql"), regexp.MustCompile(`caseless|handles`).MatchString)
 	for _, url := range []string{theirs, ours} {
-		run("", "psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-f", "testdata/tools/schema.sql", "-f", "testdata/tools/cluster.sql", url)
+		run(strings.Join(schema, "\n"), "psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-f", "-", "-f", "testdata/tools/cluster.sql", url)
 	}
 	run(forgetText, "psql", "-Xq", "-v", "ON_ERROR_STOP=1", theirs)
 	same := func(input, program string, args ...string) {

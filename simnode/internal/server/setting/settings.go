@@ -68,7 +68,7 @@ func unrecognized(name string) *sqlerr.Error {
 	if cameWith16(name) {
 		return err.SimulatedSince(16, "The setting")
 	}
-	return err
+	return err.ForOption("SET", strings.ToLower(name))
 }
 
 // Get gives a setting's name as SHOW writes it, and its value.

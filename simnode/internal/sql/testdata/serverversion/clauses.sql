@@ -42,3 +42,4 @@ create table bad (a text storage nowhere)
 alter table s alter c set storage main
 reindex database
 reindex system
+create unlogged table u (a int generated always as identity (logged), b int generated always as identity); select relname, relpersistence from pg_class where relkind = 'S' order by 1

@@ -67,7 +67,7 @@ func checkParameters(owner string, list []string) error {
 		case !set:
 			continue
 		case !known:
-			return sqlerr.New("22023", "unrecognized parameter \"%s\"", name)
+			return sqlerr.New("22023", "unrecognized parameter \"%s\"", name).ForOption("WITH", name)
 		case slices.Contains(seen, name):
 			return sqlerr.New("22023", "parameter \"%s\" specified more than once", name)
 		}

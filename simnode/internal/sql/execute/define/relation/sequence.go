@@ -127,6 +127,11 @@ func (c *Command) sequenceOptions(s *catalog.Sequence, options []ast.SequenceOpt
 			}
 		case "owned_by":
 			out.owner = o.Names
+		case "logged", "unlogged":
+			if what == "sequence" {
+				return out, sqlerr.New("42601", "invalid sequence option %s", strings.ToUpper(o.Name)).At(o.Position())
+			}
+			s.Unlogged = o.Name == "unlogged"
 		case "sequence_name":
 			if what == "sequence" {
 				return out, sqlerr.New("42601", "invalid sequence option SEQUENCE NAME").At(o.Position())
