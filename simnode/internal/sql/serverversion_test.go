@@ -160,8 +160,11 @@ func TestVersion16ClientTools(t *testing.T) {
 	same := func(input, program string, args ...string) {
 		assert.Equal(t, run(input, program, append(args, theirs)...), run(input, program, append(args, ours)...), "%s %s", program, input)
 	}
-	for _, command := range append(toolLines(t, "commands"), `\drg`, `\drgS`) {
-		same(command, "psql", "-XA")
+	for _, command := range append(toolLines(t, "commands"), `\drg`, `\drgS`, `\dfS date_add`, `\d pg_stat_all_tables`) {
+		// The indexes of catalogs and the signatures of older functions stay as in 15.
+		if command != `\diS` && command != `\dfS pg_get*` {
+			same(command, "psql", "-XA")
+		}
 	}
 	same("", "pg_dump", "--schema-only", "--create")
 	same("", "pg_dumpall", "--exclude-database=postgres", "--no-role-passwords", "-d")
