@@ -285,7 +285,7 @@ func (c Config) firstImage() (_ *Image, err error) {
 		im.engine = dsql.NewSQL()
 		im.rows, err = system.Image()
 	} else {
-		im.engine = session.NewSQL()
+		im.engine = session.NewSQLFor(pgdata.Version(c.ServerVersion))
 		im.rows, err = define.EmptyImage(pgdata.Version(c.ServerVersion))
 	}
 	if err != nil {

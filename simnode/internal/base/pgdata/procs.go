@@ -28,6 +28,8 @@ type Proc struct {
 	// Direct is how many arguments of an ordered-set aggregate stand in the
 	// parentheses.
 	Direct int
+	// Since is the version that has added a built-in function, 0 if 15 has it.
+	Since Version `json:"-"`
 }
 
 type procTable struct {
@@ -44,9 +46,6 @@ var procsOnce = sync.OnceValue(func() *procTable {
 		t.byOID[p.OID] = p
 		t.byName[p.Name] = append(t.byName[p.Name], p)
 	})
-	for _, p := range laterProcs {
-		t.byOID[p.OID] = p
-	}
 	return t
 })
 
@@ -81,46 +80,20 @@ func splitDefaults(text string) []string {
 // Procs lists all functions by OID. The result must not be changed.
 func Procs() []*Proc { return procsOnce().all }
 
-// ProcByOID finds a function, those of extensions too; nil if there is none.
+// ProcByOID finds a function, those of extensions and of later versions too; nil if there is none.
 func ProcByOID(oid OID) *Proc {
 	if OfExtension(oid) {
 		return extensionsOnce().procs[oid]
 	}
-	return procsOnce().byOID[oid]
-}
-
-// ProcsNamed lists the functions of a name; nil if there are none. The result must not
-// be changed.
-func ProcsNamed(name string) []*Proc { return procsOnce().byName[name] }
-
-// laterProcs are functions of PostgreSQL 18, with the OIDs that they have there. A call of
-// one that has no code fails with 0A000.
-var laterProcs = []*Proc{
-	{OID: 6429, Name: "uuidv7", Source: "uuidv7", Kind: 'f', Result: uuidOID, Strict: true, Volatility: 'v'},
-	{OID: 6430, Name: "uuidv7", Source: "uuidv7_interval", Kind: 'f', Result: uuidOID, Strict: true, Volatility: 'v', Args: []OID{intervalOID}, Names: []string{"shift"}},
-	{OID: 6428, Name: "uuidv4", Source: "uuidv4", Kind: 'f', Result: uuidOID, Strict: true, Volatility: 'v'},
-	{OID: 6342, Name: "uuid_extract_timestamp", Source: "uuid_extract_timestamp", Kind: 'f', Result: timestamptzOID, Strict: true, Volatility: 'i', Args: []OID{uuidOID}},
-	{OID: 6343, Name: "uuid_extract_version", Source: "uuid_extract_version", Kind: 'f', Result: int2OID, Strict: true, Volatility: 'i', Args: []OID{uuidOID}},
-}
-
-const (
-	int2OID        OID = 21
-	timestamptzOID OID = 1184
-	intervalOID    OID = 1186
-	uuidOID        OID = 2950
-)
-
-// LaterProcsNamed lists the functions of a name that came after PostgreSQL 15. Schemas for older
-// servers often define their own, so Procs, ProcsNamed and pg_proc leave these out.
-func LaterProcsNamed(name string) []*Proc {
-	var out []*Proc
-	for _, p := range laterProcs {
-		if p.Name == name {
-			out = append(out, p)
-		}
+	if p := procsOnce().byOID[oid]; p != nil {
+		return p
 	}
-	return out
+	return laterOnce().byOID[oid]
 }
+
+// ProcsNamed lists the functions of a name in PostgreSQL 15; nil if there are none. The result
+// must not be changed.
+func ProcsNamed(name string) []*Proc { return procsOnce().byName[name] }
 
 // Operator is a row of pg_operator.
 type Operator struct {

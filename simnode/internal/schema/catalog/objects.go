@@ -242,7 +242,7 @@ func (c Classes) arguments(args []types.OID, space string) string {
 func (c Classes) functionNamed(schema, name, text string) (uint32, error) {
 	var found []uint32
 	if c.Path.findsBuiltin(schema, name) {
-		for _, p := range pgdata.ProcsNamed(name) {
+		for _, p := range ServerVersion(c.Reader).ProcsNamed(name) {
 			found = append(found, p.OID)
 		}
 	}
@@ -286,7 +286,7 @@ func (c Classes) procedureNamed(text string) (uint32, error) {
 		schema = parts[0]
 	}
 	if c.Path.findsBuiltin(schema, name) {
-		for _, p := range pgdata.ProcsNamed(name) {
+		for _, p := range ServerVersion(c.Reader).ProcsNamed(name) {
 			if slices.Equal(p.Args, args) {
 				return p.OID, nil
 			}

@@ -1,6 +1,9 @@
 package session
 
-import "github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+import (
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/parse"
+)
 
 // NewSQLFor is NewSQL with the syntax of a version of PostgreSQL.
-func NewSQLFor(pgdata.Version) *SQL { return NewSQL() }
+func NewSQLFor(v pgdata.Version) *SQL { return NewDialect(parse.For(v)) }

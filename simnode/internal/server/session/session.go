@@ -106,7 +106,7 @@ func (s *Session) StatusAtFlush() byte {
 // Style is how the settings want values to be read and written as text.
 func (s *Session) Style() Style {
 	style := s.settings.Cached.Style
-	style.Types = s.env.Types(nil)
+	style.Types, style.Version = s.env.Types(nil), s.cfg.ServerVersion
 	if style.Now = s.tx.began(); style.Now.IsZero() {
 		style.Now = s.cfg.now()
 	}

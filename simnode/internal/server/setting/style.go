@@ -7,11 +7,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // Style is how the session's settings want values to be written as text.
 type Style struct {
+	// Version is the server's, which decides how numbers may be written.
+	Version pgdata.Version
+
 	Location    *time.Location  // TimeZone
 	ByteaEscape bool            // bytea_output = escape
 	FloatDigits int             // extra_float_digits

@@ -52,7 +52,7 @@ func decodeParams(m *bindMessage, oids []types.OID, style session.Style) ([]type
 }
 
 func decodeParam(raw []byte, oid types.OID, format session.Format, style session.Style) (types.Datum, error) {
-	env := types.Env{Location: style.Location, Now: style.Now, Order: style.DateOrder, Types: style.Types}
+	env := types.Env{Location: style.Location, Now: style.Now, Order: style.DateOrder, Types: style.Types, Version: style.Version}
 	switch format {
 	case session.FormatText:
 		text := string(raw)

@@ -157,6 +157,10 @@ type Func struct {
 	Over         *Window
 	// Syntax is set if it was written in the standard's words, such as EXTRACT(… FROM …).
 	Syntax bool
+	// JSON is set for a constructor of SQL/JSON and for IS JSON, which has no Name.
+	JSON *JSON
+	// NoBackports hides the functions of later versions that the simulator has in every version.
+	NoBackports bool
 }
 
 // NamedArg is name => value.

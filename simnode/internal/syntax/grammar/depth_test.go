@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 )
 
@@ -42,7 +43,7 @@ func chains(n int) map[string]string {
 
 func TestDeepTextIsRefusedAndNotFatal(t *testing.T) {
 	for name, text := range chains(50_000) {
-		_, err := Parse(text)
+		_, err := Parse(text, pgdata.V15)
 		var e *sqlerr.Error
 		require.True(t, errors.As(err, &e), name)
 		require.Equal(t, "54001", e.Code, "%s: %v", name, err)
@@ -54,7 +55,7 @@ func TestDeepestText(t *testing.T) {
 	for _, n := range []int{maxDepth / weightChain, maxDepth / weightNested, maxDepth/weightNested - 10} {
 		for name, text := range chains(n) {
 			if checkDepth(text) == nil {
-				_, err := Parse(text)
+				_, err := Parse(text, pgdata.V15)
 				var e *sqlerr.Error
 				require.True(t, err == nil || errors.As(err, &e), "%s: %v", name, err)
 			}

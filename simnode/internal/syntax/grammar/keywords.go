@@ -4,18 +4,43 @@ import (
 	"crypto/sha256"
 	"encoding/base32"
 	"errors"
-	"slices"
 	"strings"
 
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 )
 
-// laterKeywords are reserved, or barred from the names of functions and parameters, in the
-// grammar at hand. In PostgreSQL 15 they are plain identifiers.
-var laterKeywords = []string{
-	"system_user", "merge_action", "json_array", "json_arrayagg", "json_exists", "json_object", "json_objectagg",
-	"json_query", "json_scalar", "json_serialize", "json_table", "json_value",
+// laterKeywords are reserved, or barred from the names of functions and parameters, from a version
+// of PostgreSQL on. Before that they are plain identifiers.
+var laterKeywords = map[string]pgdata.Version{
+	"system_user": 16, "json_array": 16, "json_arrayagg": 16, "json_object": 16, "json_objectagg": 16,
+	"merge_action": 17, "json_exists": 17, "json_query": 17, "json_scalar": 17, "json_serialize": 17,
+	"json_table": 17, "json_value": 17,
+}
+
+// IsLaterKeyword reports whether version v quotes a name that PostgreSQL 15 doesn't.
+func IsLaterKeyword(word string, v pgdata.Version) bool {
+	since, ok := laterKeywords[word]
+	return ok && since <= v
+}
+
+// isIdentifier reports whether a keyword of the grammar is an identifier in version v. system_user
+// always is: the simulator lacks that function, and stores the name without quotes.
+func isIdentifier(word string, v pgdata.Version) bool {
+	return laterKeywords[word] > v || word == "system_user"
+}
+
+// mayNeedDisguise is false for most texts without such a word, and much cheaper than the scanner.
+func mayNeedDisguise(text string, v pgdata.Version) bool {
+	lower := strings.ToLower(text)
+	for word := range laterKeywords {
+		if strings.Contains(lower, word) && isIdentifier(word, v) {
+			return true
+		}
+	}
+	return false
 }
 
 // standIn is an identifier of a keyword's length, so that positions stay as they are. It is made
@@ -26,15 +51,14 @@ func standIn(keyword string, statement [sha256.Size]byte) string {
 }
 
 // disguise replaces later keywords by their stand-ins, and returns the keywords by those.
-func disguise(text string) (string, map[string]string) {
-	lower := strings.ToLower(text)
-	if !slices.ContainsFunc(laterKeywords, func(word string) bool { return strings.Contains(lower, word) }) {
+func disguise(text string, v pgdata.Version) (string, map[string]string) {
+	if !mayNeedDisguise(text, v) {
 		return text, nil
 	}
 	tokens, _ := Tokens(text) // the grammar meets the same error
 	out, words, sum := []byte(text), map[string]string{}, sha256.Sum256([]byte(text))
 	for _, t := range tokens {
-		if t.Kind == TokenWord && slices.Contains(laterKeywords, t.Text) {
+		if t.Kind == TokenWord && isIdentifier(t.Text, v) {
 			name := standIn(t.Text, sum)
 			copy(out[t.Start:], name)
 			words[name] = t.Text
@@ -60,9 +84,9 @@ func reveal(m protoreflect.Message, words map[string]string) {
 	})
 }
 
-// parse15 is parse with the keywords of PostgreSQL 15.
-func parse15(text string) (*pgquery.ParseResult, error) {
-	text, words := disguise(text)
+// parseAs is parse with the keywords of a version.
+func parseAs(text string, v pgdata.Version) (*pgquery.ParseResult, error) {
+	text, words := disguise(text, v)
 	tree, err := parse(text)
 	if e := (*grammarError)(nil); errors.As(err, &e) {
 		for name, word := range words {

@@ -7,6 +7,7 @@ import (
 
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 )
 
@@ -36,7 +37,7 @@ func checkText(text string) error {
 	return nil
 }
 
-func textError(err error) error {
+func textError(err error) *sqlerr.Error {
 	e := (*grammarError)(nil)
 	if !errors.As(err, &e) {
 		// The tree did not survive its transport: too deeply nested for it.
@@ -64,17 +65,18 @@ func codeOf(message string) string {
 	}
 }
 
-// Parse returns the tree of a query string. The error is a *sqlerr.Error. Safe for concurrent use.
-func Parse(text string) (*pgquery.ParseResult, error) {
+// Parse returns the tree of a query string, read with the keywords of version v. The error is a
+// *sqlerr.Error. Safe for concurrent use.
+func Parse(text string, v pgdata.Version) (*pgquery.ParseResult, error) {
 	if err := checkText(text); err != nil {
 		return nil, err
 	}
 	if err := checkDepth(text); err != nil {
 		return nil, err
 	}
-	tree, err := parse15(text)
+	tree, err := parseAs(text, v)
 	if err != nil {
-		return nil, textError(err)
+		return nil, withVersionHint(textError(err), text, v)
 	}
 	return tree, nil
 }

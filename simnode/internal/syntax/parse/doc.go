@@ -6,5 +6,6 @@
 // The translation is an allow-list. Every node and every field that the cluster
 // does not carry out is refused with 0A000 and the name of the feature, so a
 // clause can never be dropped in silence (carry.go). The grammar is that of
-// PostgreSQL 17; what 15 does not know is refused too. Open parse.go first.
+// PostgreSQL 17; what the cluster's version does not know is refused too, with a hint that
+// names the version (version.go). Open parse.go first.
 package parse

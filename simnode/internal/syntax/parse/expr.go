@@ -121,8 +121,7 @@ func (t *translator) compound(n *pgquery.Node) ast.Expr {
 	case *pgquery.Node_List: // the left side of (a, b) IN …
 		return &ast.Row{Fields: t.exprs(e.List.Items)}
 	}
-	t.refuse(n)
-	return &ast.Const{Kind: ast.ConstNull}
+	return t.sqlJSON(n)
 }
 
 func (t *translator) subLink(s *pgquery.SubLink) ast.Expr {
@@ -202,34 +201,6 @@ func (t *translator) constant(c *pgquery.A_Const) ast.Expr {
 	return out
 }
 
-// checkNumber refuses the spellings of numbers that came with PostgreSQL 16:
-// 0x1F, 0o17, 0b1 and 1_000. PostgreSQL 15 calls them junk.
-func (t *translator) checkNumber(offset int32) {
-	if offset < 0 || int(offset) >= len(t.text) {
-		return
-	}
-	s := t.text[offset:]
-	i := 0
-	for i < len(s) && (s[i] == '-' || s[i] == '.' || s[i] >= '0' && s[i] <= '9') {
-		i++
-	}
-	if i == len(s) || i == 0 {
-		return
-	}
-	switch s[i] {
-	case 'x', 'X', 'o', 'O', 'b', 'B', '_':
-		for i < len(s) && (s[i] == '_' || s[i] == '$' || isAlnum(s[i])) {
-			i++
-		}
-		t.fail(sqlerr.New("42601", "trailing junk after numeric literal at or near \"%s\"", s[:i]).
-			At(int32(t.at(offset))))
-	}
-}
-
-func isAlnum(c byte) bool {
-	return c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
-}
-
 func (t *translator) columnRef(c *pgquery.ColumnRef) ast.Expr {
 	t.carry(c, "fields", "location")
 	for _, f := range c.Fields {
@@ -263,13 +234,13 @@ func (t *translator) call(f *pgquery.FuncCall) ast.Expr {
 	t.carry(f, "funcname", "args", "agg_order", "agg_filter", "over", "agg_within_group", "agg_star", "agg_distinct",
 		"func_variadic", "funcformat", "location")
 	schema, name := t.qualified(f.Funcname)
-	if name == "timezone" && len(f.Args) == 1 && f.Funcformat == pgquery.CoercionForm_COERCE_SQL_SYNTAX { // AT LOCAL came after PostgreSQL 15
-		t.fail(sqlerr.New("42601", "syntax error at or near \"local\""))
+	if name == "timezone" && len(f.Args) == 1 && f.Funcformat == pgquery.CoercionForm_COERCE_SQL_SYNTAX {
+		t.fail(sqlerr.New("42601", "syntax error at or near \"local\"").Since(17, "AT LOCAL"))
 	}
 	return &ast.Func{
 		At: t.at(f.Location), Schema: schema, Name: name, Args: t.exprs(f.Args), Star: f.AggStar, Variadic: f.FuncVariadic,
 		Distinct: f.AggDistinct, OrderBy: t.sorts(f.AggOrder), Within: f.AggWithinGroup, Filter: t.optional(f.AggFilter),
-		Over: t.over(f.Over), Syntax: f.Funcformat == pgquery.CoercionForm_COERCE_SQL_SYNTAX,
+		Over: t.over(f.Over), NoBackports: t.noBackports, Syntax: f.Funcformat == pgquery.CoercionForm_COERCE_SQL_SYNTAX,
 	}
 }
 

@@ -24,7 +24,6 @@ var fieldFeatures = map[string]string{
 	"DefElem.defnamespace":          "an option with a qualified name",
 	"GrantRoleStmt.grantor":         "GRANT … GRANTED BY",
 	"IntoClause.access_method":      "USING with an access method",
-	"MergeStmt.returning_list":      "MERGE … RETURNING",
 	"PartitionElem.collation":       "COLLATE on a partition key",
 	"PublicationTable.columns":      "a column list in a publication",
 	"PublicationTable.where_clause": "WHERE in a publication",

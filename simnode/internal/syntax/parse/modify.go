@@ -143,6 +143,9 @@ func (t *translator) deleteStmt(s *pgquery.DeleteStmt) *ast.Delete {
 }
 
 func (t *translator) merge(s *pgquery.MergeStmt) *ast.Merge {
+	if len(s.ReturningList) > 0 {
+		t.fail(sqlerr.Unsupported("MERGE … RETURNING").Since(17, "MERGE … RETURNING"))
+	}
 	t.carry(s, "relation", "source_relation", "join_condition", "merge_when_clauses", "with_clause")
 	out := &ast.Merge{
 		With: t.with(s.WithClause), Only: !s.Relation.GetInh(),
@@ -157,7 +160,7 @@ func (t *translator) merge(s *pgquery.MergeStmt) *ast.Merge {
 			Cond:    t.optional(w.GetCondition()), Override: override(w.GetOverride()),
 		}
 		if w.GetMatchKind() == pgquery.MergeMatchKind_MERGE_WHEN_NOT_MATCHED_BY_SOURCE {
-			t.fail(sqlerr.New("42601", "syntax error at or near \"BY\"")) // of PostgreSQL 17
+			t.fail(sqlerr.New("42601", "syntax error at or near \"BY\"").Since(17, "WHEN NOT MATCHED BY SOURCE"))
 		}
 		switch w.GetCommandType() {
 		case pgquery.CmdType_CMD_INSERT:

@@ -1,11 +1,13 @@
 package parse
 
 import (
+	"cmp"
 	"strings"
 	"unicode/utf8"
 
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/grammar"
@@ -16,30 +18,43 @@ import (
 // well formed but not supported comes back as *ast.Unsupported, so that those
 // before it still run. The error is a *sqlerr.Error: 42601 and its kin for text
 // that is not SQL. Safe for concurrent use.
-func Parse(text string) ([]ast.Statement, error) { return Screened(text, nil) }
+func Parse(text string) ([]ast.Statement, error) { return dialect{release: pgdata.V15}.parse(text) }
+
+// For returns Parse, which reads the SQL of PostgreSQL 15, for a version. 0 means 15.
+func For(v pgdata.Version) Func { return dialect{release: cmp.Or(v, pgdata.V15)}.parse }
 
 // Screen sees the grammar's tree of a statement before the translation, and may change it. The
 // statement lies between two offsets of the query string. An error makes it an *ast.Unsupported.
 type Screen func(n *pgquery.Node, begin, end int) *sqlerr.Error
 
-// Screened is Parse with a Screen, which may be nil.
+// Screened is Parse for a service that is built on PostgreSQL 16 and has nothing of later versions.
 func Screened(text string, screen Screen) ([]ast.Statement, error) {
+	return dialect{release: pgdata.V16, screen: screen, noBackports: true}.parse(text)
+}
+
+// dialect says which SQL a parser accepts.
+type dialect struct {
+	release     pgdata.Version
+	screen      Screen // may be nil
+	noBackports bool   // as in ast.Func
+}
+
+func (d dialect) parse(text string) ([]ast.Statement, error) {
 	if stmts, ok := probe(text); ok {
 		return stmts, nil
 	}
-	return parse(text, screen)
+	return d.byGrammar(text)
 }
 
-// parse is Parse by the grammar.
-func parse(text string, screen Screen) ([]ast.Statement, error) {
-	tree, err := grammar.Parse(text)
+func (d dialect) byGrammar(text string) ([]ast.Statement, error) {
+	tree, err := grammar.Parse(text, d.release)
 	if err != nil {
 		return nil, err
 	}
 	out := make([]ast.Statement, 0, len(tree.Stmts))
 	counted := new(counter)
 	for _, raw := range tree.Stmts {
-		stmt, err := translate(text, counted, tree.Version, raw, screen)
+		stmt, err := d.translate(text, counted, tree.Version, raw)
 		if err != nil {
 			return nil, err
 		}
@@ -48,7 +63,7 @@ func parse(text string, screen Screen) ([]ast.Statement, error) {
 	return out, nil
 }
 
-func translate(text string, counted *counter, version int32, raw *pgquery.RawStmt, screen Screen) (ast.Statement, error) {
+func (d dialect) translate(text string, counted *counter, version int32, raw *pgquery.RawStmt) (ast.Statement, error) {
 	begin := int(raw.StmtLocation)
 	end := len(text)
 	if raw.StmtLen > 0 {
@@ -57,16 +72,20 @@ func translate(text string, counted *counter, version int32, raw *pgquery.RawStm
 	if begin < 0 || end > len(text) || begin > end {
 		return ast.Statement{}, sqlerr.New("XX000", "statement lies outside its query string")
 	}
-	t := &translator{text: text, counted: counted, version: version}
+	t := &translator{dialect: d, text: text, counted: counted, version: version}
 	var node ast.Node
 	var kind ast.Kind
-	if screen != nil {
-		t.err = screen(raw.Stmt, begin, end)
+	laterNumber := normalizeNumbers(raw.Stmt, text[begin:end])
+	if d.screen != nil {
+		t.err = d.screen(raw.Stmt, begin, end)
 	}
 	if t.err == nil {
 		if node, kind = t.command(raw.Stmt); t.err != nil && t.err.Code != "0A000" {
 			return ast.Statement{}, t.err
 		}
+	}
+	if laterNumber != "" && d.release < pgdata.V16 { // in an option, which has no position
+		return ast.Statement{}, errLaterNumber(laterNumber)
 	}
 	if t.err != nil {
 		node, kind = &ast.Unsupported{Err: t.err}, ast.KindUnsupported

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 )
 
 // TestProbeIsWhatTheGrammarSays holds the shortcut to the grammar's own answer.
@@ -13,7 +15,7 @@ func TestProbeIsWhatTheGrammarSays(t *testing.T) {
 	} {
 		short, ok := probe(text)
 		require.True(t, ok, text)
-		long, err := parse(text, nil)
+		long, err := dialect{release: pgdata.V15}.byGrammar(text)
 		require.NoError(t, err)
 		require.Equal(t, long, short, text)
 	}

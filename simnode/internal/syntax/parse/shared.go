@@ -3,6 +3,7 @@ package parse
 import (
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/grammar"
 )
 
@@ -22,7 +23,7 @@ type Shared struct {
 
 // SharedObjects reads a command for a real server, so it takes all that the grammar takes.
 func SharedObjects(command string) (s Shared, err error) {
-	tree, err := grammar.Parse(command)
+	tree, err := grammar.Parse(command, pgdata.V15)
 	if err != nil || len(tree.Stmts) == 0 {
 		return s, err
 	}

@@ -6,6 +6,7 @@ import (
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/grammar"
@@ -15,6 +16,7 @@ import (
 // first error and goes on with zero values, so the callers need not check each
 // step; the tree is thrown away in that case.
 type translator struct {
+	dialect
 	text    string // the whole query string
 	counted *counter
 	params  int   // highest parameter number seen
@@ -32,7 +34,7 @@ func (t *translator) unsupported(feature string) { t.fail(sqlerr.Unsupported(fea
 
 // refuse fails with the name of a node that has no translation in this place.
 func (t *translator) refuse(n *pgquery.Node) {
-	t.unsupported(nodeFeature(n))
+	t.fail(withVersionHint(sqlerr.Unsupported(nodeFeature(n)), n))
 }
 
 // nodeName is the name of the message inside n, "" if there is none.
@@ -203,6 +205,9 @@ func (t *translator) sql(n *pgquery.Node) string {
 func (t *translator) statement(n *pgquery.Node) string {
 	if n == nil || t.err != nil {
 		return ""
+	}
+	if t.release >= pgdata.V16 {
+		n = parenthesizeIsJSON(n)
 	}
 	text, err := grammar.Deparse(&pgquery.ParseResult{Version: t.version, Stmts: []*pgquery.RawStmt{{Stmt: n}}})
 	if err != nil {

@@ -166,6 +166,15 @@ func zoneNamed(name string) (zone *time.Location, abbrev string, err error) {
 	return zone, "", err
 }
 
+// ShiftInZone is ShiftTime for an instant, with the days and months of a named zone.
+func ShiftInZone(t time.Time, by interval.Interval, sign int, name string) (any, error) {
+	zone, _, err := zoneNamed(name)
+	if err != nil {
+		return nil, err
+	}
+	return ShiftTime(t, by, sign, zone)
+}
+
 // AtZone gives what a clock in a zone shows at t, as AT TIME ZONE does.
 func AtZone(t time.Time, name string) (any, error) {
 	zone, abbrev, err := zoneNamed(name)

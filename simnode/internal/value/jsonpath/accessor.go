@@ -60,7 +60,10 @@ func (p *parser) primary() (*Node, error) {
 	return n, p.advance()
 }
 
-const methods = " abs size type floor double ceiling keyvalue datetime "
+const (
+	methods     = " abs size type floor double ceiling keyvalue datetime "
+	methodsOf17 = " bigint boolean date decimal integer number string time time_tz timestamp timestamp_tz "
+)
 
 // member reads what follows a point.
 func (p *parser) member() (*Node, error) {
@@ -83,6 +86,9 @@ func (p *parser) member() (*Node, error) {
 	}
 	if err := p.advance(); err != nil {
 		return nil, err
+	}
+	if p.kind == "(" && t.kind == identifier && strings.Contains(methodsOf17, " "+t.str+" ") {
+		return nil, syntaxError("syntax error", p.near).Since(17, "The method ."+t.str+"()")
 	}
 	if p.kind != "(" || !strings.Contains(methods, " "+string(t.kind)+" ") {
 		return &Node{Op: Key, Str: t.str}, nil

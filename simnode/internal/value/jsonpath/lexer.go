@@ -40,7 +40,7 @@ func isOther(c byte) bool {
 	return strings.IndexByte(special, c) < 0 && strings.IndexByte(blanks, c) < 0 && c != '\\' && c != '"'
 }
 
-func syntaxError(what, near string) error {
+func syntaxError(what, near string) *sqlerr.Error {
 	if near == "" {
 		return sqlerr.New("42601", "%s at end of jsonpath input", what)
 	}

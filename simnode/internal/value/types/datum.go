@@ -2,6 +2,8 @@ package types
 
 import (
 	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 )
 
 // Datum is one SQL value. nil is NULL; otherwise the type's OID decides the Go
@@ -39,6 +41,8 @@ type Env struct {
 	Classes  Classes
 	// Types finds the types that users made. Nil: there are none.
 	Types UserTypes
+	// Version is that of the server. 0 means 15.
+	Version pgdata.Version
 }
 
 func (e Env) location() *time.Location {

@@ -41,14 +41,12 @@ func parseText(oid OID, s string, env Env) (Datum, error) {
 			return nil, err
 		}
 		return TruncateName(d.(string)), nil
-	case Int2, Int4, Int8:
-		return parseInt(oid, s)
+	case Int2, Int4, Int8, Numeric:
+		return parseNumber(oid, s, env.Version)
 	case OidOID:
 		return parseOID(s)
 	case Float8:
 		return parseFloat(s)
-	case Numeric:
-		return parseNumeric(s)
 	case Bool:
 		return parseBool(s)
 	case Bytea:

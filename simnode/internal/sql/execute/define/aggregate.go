@@ -113,7 +113,7 @@ func (c *command) aggregateFunction(name string, args []types.OID) (*pgdata.Proc
 func (c *command) procsNamed(schema, name string) []*pgdata.Proc {
 	var all []*pgdata.Proc
 	if schema == "" || schema == catalog.SchemaCatalog {
-		all = append(all, pgdata.ProcsNamed(name)...)
+		all = append(all, catalog.ServerVersion(c.Tx).ProcsNamed(name)...)
 	}
 	for _, f := range catalog.FindFunctions(c.Tx, c.Env.Path, schema, name) {
 		all = append(all, &f.Proc)

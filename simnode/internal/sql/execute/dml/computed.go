@@ -48,9 +48,9 @@ type Caller func(f *catalog.Function, args []types.Datum, call core.Call) (types
 // only if one does.
 func ComputedWith(t *catalog.Table, r catalog.Reader, caller func(catalog.Reader, catalog.Path) (Caller, error)) (catalog.Computed, error) {
 	users := catalog.NewUserTypes(r, storedPath(t))
-	values := types.Env{Location: time.UTC, Classes: catalog.Classes{Reader: r}, Types: users}
-	c := analyze.Context{Catalog: r, Path: storedPath(t), Values: values, Parse: parse.Parse, Inline: true}
-	out := &computed{keys: map[uint32][]stored{}, wheres: map[uint32]stored{}, values: types.Env{Location: time.UTC}}
+	values := types.Env{Location: time.UTC, Classes: catalog.Classes{Reader: r}, Types: users, Version: catalog.ServerVersion(r)}
+	c := analyze.Context{Catalog: r, Path: storedPath(t), Values: values, Parse: parse.For(values.Version), Inline: true}
+	out := &computed{keys: map[uint32][]stored{}, wheres: map[uint32]stored{}, values: types.Env{Location: time.UTC, Version: values.Version}}
 	for i := range t.Indexes {
 		ix := &t.Indexes[i]
 		for _, text := range ix.Exprs {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -61,6 +62,8 @@ type Env struct {
 	classes   catalog.Classes
 	userTypes catalog.UserTypes
 	spare     spareRun
+	// version is that of the cluster, 0 before the first statement.
+	version pgdata.Version
 	// domains are those whose checks this statement has compiled.
 	domains map[*catalog.Type]*domainChecks
 	// checks are those of domains that any statement can use; see analyseCheck.
@@ -175,7 +178,10 @@ func (o *outside) leave() {
 // values is how values are read and written in a statement that looks at r. With nil,
 // relations can't be found, and the types are those of the last statement.
 func (e *Env) values(r catalog.Reader) types.Env {
-	env := types.Env{Location: e.Location, Now: e.TxTime, Order: e.Times.Order, Times: e.Times}
+	if e.version == 0 && r != nil {
+		e.version = catalog.ServerVersion(r)
+	}
+	env := types.Env{Location: e.Location, Now: e.TxTime, Order: e.Times.Order, Times: e.Times, Version: e.version}
 	if r != nil {
 		e.classes = e.Classes(r)
 		env.Classes = &e.classes
@@ -217,7 +223,7 @@ func (e *Env) Types(r catalog.Reader) types.UserTypes {
 
 func (e *Env) parse(text string) ([]ast.Statement, error) {
 	if e.Parser == nil {
-		return parse.Parse(text)
+		return parse.For(e.version)(text)
 	}
 	return e.Parser.Parse(text)
 }
@@ -225,7 +231,7 @@ func (e *Env) parse(text string) ([]ast.Statement, error) {
 // Parse reads SQL of a function. It stops with the cause of the statement's context.
 func (e *Env) Parse(text string) ([]ast.Statement, error) {
 	if e.Parser == nil {
-		return Read(e.Ctx, e, text, parse.Parse)
+		return Read(e.Ctx, e, text, parse.For(e.version))
 	}
 	return Read(e.Ctx, e, text, e.Parser.Parse)
 }

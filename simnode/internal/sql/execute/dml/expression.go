@@ -82,7 +82,7 @@ func (e *Env) definition(view uint32, pretty bool) (string, error) {
 	for _, c := range t.Columns {
 		columns = append(columns, c.Name)
 	}
-	return deparse.Query(q, columns, deparse.Options{Namer: e.Classes(tx), Pretty: pretty, Using: true})
+	return deparse.Query(q, columns, deparse.Options{Namer: e.Classes(tx), Pretty: pretty, Using: true, Version: e.version})
 }
 
 // EvalArgs evaluates the arguments of EXECUTE and coerces them to the types of the

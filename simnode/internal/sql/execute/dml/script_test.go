@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -31,8 +32,12 @@ import (
 // takes PostgreSQL's answers as the truth.
 
 func TestScripts(t *testing.T) {
-	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		e := newEngine(t).withPeer()
+	runScripts(t, "testdata", func(t *testing.T) *engine { return newEngine(t).withPeer() })
+}
+
+func runScripts(t *testing.T, dir string, start func(*testing.T) *engine) {
+	datadriven.Walk(t, dir, func(t *testing.T, path string) {
+		e := start(t)
 		c := e.client()
 		defer func() { require.Equal(t, e.store.Hash(), e.peer.Hash(), "two nodes differ") }()
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -56,8 +61,14 @@ func TestScripts(t *testing.T) {
 
 func TestScriptsOnPostgreSQL(t *testing.T) {
 	longtest.Skip(t)
-	server := pgtest.Referee(t).AmericanEnglish(t)
-	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+	runScriptsOnPostgreSQL(t, "testdata", pgtest.Referee(t).AmericanEnglish(t))
+}
+
+// versionHint finds a hint about a later version, which no real server can give.
+var versionHint = regexp.MustCompile(`HINT: (.* needs PostgreSQL \d+; .*)`)
+
+func runScriptsOnPostgreSQL(t *testing.T, dir string, server *pgtest.Server) {
+	datadriven.Walk(t, dir, func(t *testing.T, path string) {
 		conn, notices := connect(t, server.DSN())
 		_, err := conn.Exec(t.Context(), "drop schema public cascade; create schema public; set timezone to 'UTC'").ReadAll()
 		require.NoError(t, err)
@@ -70,6 +81,9 @@ func TestScriptsOnPostgreSQL(t *testing.T) {
 			return script(d, func(sql string, params []string) (result, []string, error) {
 				*notices = nil
 				res, err := onPostgreSQL(t.Context(), conn, sql, params)
+				if e, own := (*sqlerr.Error)(nil), versionHint.FindStringSubmatch(d.Expected); own != nil && errors.As(err, &e) {
+					e.Hint = own[1]
+				}
 				return res, *notices, err
 			})
 		})

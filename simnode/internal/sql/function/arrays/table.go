@@ -10,7 +10,7 @@ import (
 // Table gives the functions and aggregates.
 func Table() core.Table {
 	out := core.Table{Code: map[string]core.Code{}, Aggregates: map[string]core.Aggregate{}}
-	for _, part := range []map[string]core.Code{comparisons(), changes(), searches(), measures(), texts(), rows(), records()} {
+	for _, part := range []map[string]core.Code{comparisons(), changes(), searches(), measures(), texts(), rows(), records(), samples()} {
 		maps.Copy(out.Code, part)
 	}
 	return out

@@ -16,6 +16,9 @@ func addCollectors(r *Registry) {
 			return &collect{elem: call.Elem, nested: call.Args[0] == call.Result}
 		}
 	}}}}
+	r.aggregate("any_value", types.AnyElement, func() Accumulator {
+		return &folded{op: func(first, _ types.Datum) (types.Datum, error) { return first, nil }}
+	})
 	r.aggregateOfTwo("string_agg", types.Text, types.Text, func() Accumulator { return &joined{} })
 	r.aggregateOfTwo("string_agg", types.Bytea, types.Bytea, func() Accumulator { return &joined{bytes: true} })
 	for _, oid := range []types.OID{types.Int2, types.Int4, types.Int8} {

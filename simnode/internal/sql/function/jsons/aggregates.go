@@ -10,23 +10,15 @@ import (
 )
 
 func aggregates() map[string]core.Aggregate {
-	bind := func(fresh func(c *core.Context, of []types.OID) core.Accumulator) core.Aggregate {
-		return core.Aggregate{Bind: func(call core.Call) core.NewAccumulator {
-			return func(c *core.Context, _ []types.Datum) core.Accumulator { return fresh(c, call.Args) }
-		}}
+	out := map[string]core.Aggregate{}
+	for _, o := range []Options{{}, {AbsentOnNull: true}, {UniqueKeys: true}, {AbsentOnNull: true, UniqueKeys: true}} {
+		for _, o.Binary = range []bool{false, true} {
+			for _, o.Object = range []bool{false, true} {
+				out[o.AggregateName()] = core.Aggregate{Bind: o.bindAggregate}
+			}
+		}
 	}
-	return map[string]core.Aggregate{
-		"json_agg": bind(func(c *core.Context, of []types.OID) core.Accumulator {
-			return &textAgg{writer: writer{c: c}, of: of, end: "]"}
-		}),
-		"json_object_agg": bind(func(c *core.Context, of []types.OID) core.Accumulator {
-			return &textAgg{writer: writer{c: c}, of: of, end: " }"}
-		}),
-		"jsonb_agg": bind(func(c *core.Context, of []types.OID) core.Accumulator { return &treeAgg{c: c, of: of} }),
-		"jsonb_object_agg": bind(func(c *core.Context, of []types.OID) core.Accumulator {
-			return &treeAgg{c: c, of: of}
-		}),
-	}
+	return out
 }
 
 func nullKey() error { return refused("field name must not be null") }
@@ -42,7 +34,7 @@ func (a *textAgg) Add(args []types.Datum) error {
 	first := a.buf == nil
 	if len(args) == 2 {
 		if args[0] == nil {
-			return nullKey()
+			return nullTextKey(a.c, nullKey())
 		}
 		if first {
 			a.add("{ ")

@@ -1,6 +1,8 @@
 package jsons
 
 import (
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/value/jsonb"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -105,6 +107,14 @@ func checkPairs(args []types.Datum, name string) error {
 		WithHint("The arguments of %s must consist of alternating keys and values.", name)
 }
 
+// nullTextKey returns the error for a NULL key of a json object, which PostgreSQL 16 has unified.
+func nullTextKey(c *core.Context, in15 error) error {
+	if c.Values.Version < pgdata.V16 {
+		return in15
+	}
+	return sqlerr.New("22004", "null value not allowed for object key")
+}
+
 func buildObject(c *core.Context, args []types.Datum, of []types.OID) (types.Datum, error) {
 	if err := checkPairs(args, "json_build_object()"); err != nil {
 		return nil, err
@@ -116,7 +126,7 @@ func buildObject(c *core.Context, args []types.Datum, of []types.OID) (types.Dat
 			w.add(", ")
 		}
 		if args[i] == nil {
-			return nil, refused("argument %d cannot be null", i+1).WithHint("Object keys should be text.")
+			return nil, nullTextKey(c, refused("argument %d cannot be null", i+1).WithHint("Object keys should be text."))
 		}
 		if err := w.key(args[i], of[i]); err != nil {
 			return nil, err

@@ -14,7 +14,7 @@ func Table() core.Table {
 	out := core.Table{Code: map[string]core.Code{}, Aggregates: map[string]core.Aggregate{}}
 	for _, part := range []map[string]core.Code{
 		definitions(), functionTexts(), names(), visibilities(), privileges(), sizes(), standard(), servers(), locks(), partitions(), notices(),
-		lists(), monitoring(), events(), aurora(),
+		lists(), monitoring(), events(), aurora(), inputChecks(),
 	} {
 		maps.Copy(out.Code, part)
 	}

@@ -22,7 +22,7 @@ func Table() core.Table {
 			out.Code[source] = core.Code{Two: f}
 		}
 	}
-	for _, table := range []map[string]many{makers(), clocks(), overlaps(), manyArguments()} {
+	for _, table := range []map[string]many{makers(), clocks(), overlaps(), manyArguments(), zonedArithmetic()} {
 		for source, f := range table {
 			out.Code[source] = core.Code{Fn: f}
 		}

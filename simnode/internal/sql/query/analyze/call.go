@@ -17,8 +17,14 @@ import (
 // call resolves a call of a function, an aggregate or a window function, or a cast in
 // function notation.
 func (s *scope) call(e *ast.Func) (tree.Expr, error) {
+	if e.JSON != nil {
+		return s.sqlJSON(e)
+	}
 	e = s.withoutVoid(e)
 	procs := s.procs(e.Schema, e.Name)
+	if procs == nil && !e.NoBackports && mayBeBuiltin(e) {
+		procs = pgdata.BackportedProcsNamed(e.Name)
+	}
 	args, w, err := s.callArgs(e, procs)
 	if err != nil {
 		return nil, err
@@ -45,7 +51,7 @@ func (s *scope) call(e *ast.Func) (tree.Expr, error) {
 	}
 	if f := s.functions[c.Proc]; f != nil && s.Found != nil {
 		s.Found(e.Position(), f.Schema, f.OID)
-	} else if s.Found != nil && pgdata.LaterProcsNamed(e.Name) != nil { // a user's function of that name would hide it
+	} else if s.Found != nil && pgdata.BackportedProcsNamed(e.Name) != nil { // a user's function of that name would hide it
 		s.Found(e.Position(), catalog.SchemaCatalog, c.Proc.OID)
 	}
 	switch {
@@ -53,7 +59,7 @@ func (s *scope) call(e *ast.Func) (tree.Expr, error) {
 		return nil, sqlerr.New("42809", "%s is a procedure", s.CallText(name, inputs, w)).
 			WithHint("To call a procedure, use CALL.").At(e.Position())
 	case c.Proc.Kind == 'a':
-		return s.aggregateCall(e, c, args)
+		return s.aggregateCall(e, c, args, tree.JSON{})
 	case e.Over != nil:
 		return s.windowCall(e, c, args)
 	}
@@ -115,7 +121,7 @@ func typesOf(es []tree.Expr) []types.OID {
 func (a *analyzer) procs(schema, name string) []*pgdata.Proc {
 	var out []*pgdata.Proc
 	if schema == "" || schema == catalog.BuiltinSchema(name) {
-		out = append(out, pgdata.ProcsNamed(name)...)
+		out = append(out, a.Values.Version.ProcsNamed(name)...)
 	}
 	a.needSchema(schema)
 	for _, f := range catalog.FindFunctions(a.Catalog, a.Path, schema, name) {
@@ -124,9 +130,6 @@ func (a *analyzer) procs(schema, name string) []*pgdata.Proc {
 		}
 		a.functions[&f.Proc] = f
 		out = append(out, &f.Proc)
-	}
-	if out == nil && (schema == "" || schema == catalog.SchemaCatalog) {
-		return pgdata.LaterProcsNamed(name)
 	}
 	return out
 }
@@ -212,7 +215,7 @@ func (s *scope) noFunction(e *ast.Func, name string, inputs []types.OID, w conve
 			return sqlerr.Placed(err, e.Position())
 		}
 	}
-	if len(inputs) == 1 && (e.Schema == "" || e.Schema == catalog.SchemaCatalog) { // perhaps a cast written as a call
+	if len(inputs) == 1 && mayBeBuiltin(e) { // perhaps a cast written as a call
 		if oid, ok := types.ByName(e.Name); ok && types.Absent(oid) {
 			return sqlerr.Unsupported("type " + e.Name).At(e.Position())
 		}
@@ -221,6 +224,9 @@ func (s *scope) noFunction(e *ast.Func, name string, inputs []types.OID, w conve
 		name = e.Name
 	}
 	err := sqlerr.New("42883", "function %s does not exist", s.CallText(name, inputs, w)).At(e.Position())
+	if s.withFunctionHint(err, e, inputs, w).Hint != "" {
+		return err
+	}
 	if len(e.OrderBy) > 1 && !e.Within {
 		return err.WithHint("No aggregate function matches the given name and argument types. Perhaps you misplaced ORDER BY; ORDER BY must appear after all regular arguments of the aggregate.")
 	}
@@ -298,7 +304,7 @@ func (s *scope) routine(c convert.Candidate, call core.Call, position int32) (*c
 	if c.Op != nil {
 		return nil, sqlerr.Unsupported("operator " + s.OperatorText(c.Op.Name, c.Args)).At(position)
 	}
-	return nil, sqlerr.Unsupported("function " + s.CallText(c.Proc.Name, c.Proc.Args, convert.Written{})).At(position)
+	return nil, s.withProcHint(sqlerr.Unsupported("function "+s.signature(c.Proc)).At(position), c.Proc)
 }
 
 // prepareArgs coerces the arguments to what the candidate takes, in its order.

@@ -1,8 +1,6 @@
 package analyze
 
-import (
-	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
-)
+import "github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 
 // anonymous is what PostgreSQL calls a column for which no better name is found.
 const anonymous = "?column?"
@@ -24,6 +22,9 @@ func figureName(e ast.Expr) (string, int) {
 	case *ast.Star:
 		return e.Table, 2
 	case *ast.Func:
+		if e.Name == "" { // IS JSON
+			return "", 0
+		}
 		return e.Name, 2
 	case *ast.NullIf:
 		return "nullif", 2

@@ -23,7 +23,7 @@ func (s *scope) enterAggregate() (leave func()) {
 
 // aggregateCall makes an aggregate of the query that its arguments' columns belong to, or
 // a window call of it.
-func (s *scope) aggregateCall(e *ast.Func, c convert.Candidate, args []tree.Expr) (tree.Expr, error) {
+func (s *scope) aggregateCall(e *ast.Func, c convert.Candidate, args []tree.Expr, json tree.JSON) (tree.Expr, error) {
 	if e.Star != (len(args) == 0) {
 		return nil, sqlerr.New("42809", "%s(*) must be used to call a parameterless aggregate function", e.Name).At(e.Position())
 	}
@@ -53,7 +53,7 @@ func (s *scope) aggregateCall(e *ast.Func, c convert.Candidate, args []tree.Expr
 			call.Order = append(call.Order, core.Order{Desc: k.Desc, NullsFirst: k.NullsFirst})
 		}
 	}
-	g := &tree.Aggregate{Name: e.Name, Args: out[direct:], Direct: out[:direct], Distinct: e.Distinct}
+	g := &tree.Aggregate{Name: e.Name, Args: out[direct:], Direct: out[:direct], Distinct: e.Distinct, JSON: json}
 	var ok bool
 	if f := s.functions[c.Proc]; f != nil {
 		g.OID = f.OID

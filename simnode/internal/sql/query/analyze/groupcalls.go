@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
@@ -15,13 +14,13 @@ import (
 // unless an equal one is there, so that ORDER BY and HAVING share the select list's.
 func addAggregate(q *tree.Query, g *tree.Aggregate) int {
 	i := slices.IndexFunc(q.Aggregates, func(have *tree.Aggregate) bool {
-		return have.Name == g.Name && have.Distinct == g.Distinct && sameValue(have.Filter, g.Filter) &&
+		return have.Name == g.Name && have.OID == g.OID && have.JSON == g.JSON && have.Distinct == g.Distinct && sameValue(have.Filter, g.Filter) &&
 			slices.EqualFunc(have.Args, g.Args, sameValue) && slices.EqualFunc(have.Direct, g.Direct, sameValue) &&
 			slices.EqualFunc(have.Sort, g.Sort, func(a, b tree.SortExpr) bool {
 				return a.Desc == b.Desc && a.NullsFirst == b.NullsFirst && sameValue(a.Expr, b.Expr)
 			})
 	})
-	if i >= 0 && pgdata.ProcsNamed(g.Name) != nil { // a user's aggregates may share a name across schemas
+	if i >= 0 && g.OID == 0 {
 		return i
 	}
 	q.Aggregates = append(q.Aggregates, g)

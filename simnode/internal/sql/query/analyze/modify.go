@@ -22,7 +22,7 @@ func (a *analyzer) modify(n ast.Node, around *scope) (tree.Command, error) {
 	case *ast.Delete:
 		return s.deleteStmt(n)
 	default:
-		return nil, sqlerr.Unsupported("MERGE in WITH")
+		return nil, sqlerr.Unsupported("MERGE in WITH").Since(17, "MERGE in WITH")
 	}
 }
 

@@ -214,7 +214,7 @@ func (s *scope) wholeRow(schema, table string, position int32) tree.Expr {
 
 func (s *scope) noColumn(c *ast.ColumnRef) error {
 	if c.Table == "" {
-		return s.meant(c, sqlerr.New("42703", "column \"%s\" does not exist", c.Name).At(c.Position()))
+		return s.meant(c, s.withNameHint(sqlerr.New("42703", "column \"%s\" does not exist", c.Name).At(c.Position()), c.Name))
 	}
 	if it, _ := s.named(c.Schema, c.Table); it != nil {
 		return s.meant(c, sqlerr.New("42703", "column %s.%s does not exist", c.Table, c.Name).At(c.Position()))
@@ -306,7 +306,7 @@ func (s *scope) noRelation(schema, name string, position int32) error {
 		}
 		return err.WithHint("There is an entry for table \"%s\", but it cannot be referenced from this part of the query.", name).At(position)
 	}
-	return sqlerr.New("42P01", "missing FROM-clause entry for table \"%s\"", name).At(position)
+	return s.withNameHint(sqlerr.New("42P01", "missing FROM-clause entry for table \"%s\"", name).At(position), name)
 }
 
 // star expands * or t.*.

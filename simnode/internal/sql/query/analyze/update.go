@@ -278,8 +278,11 @@ func (s *scope) mergeStmt(n *ast.Merge) (*tree.Merge, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.View != nil || t.IsPart() || n.Only && t.Partition != nil {
-		return nil, sqlerr.Unsupported("MERGE into a view, a partition or ONLY a partitioned table")
+	if t.View != nil {
+		return nil, sqlerr.Unsupported("MERGE into a view").Since(17, "MERGE into a view")
+	}
+	if t.IsPart() || n.Only && t.Partition != nil {
+		return nil, sqlerr.Unsupported("MERGE into a partition or ONLY a partitioned table")
 	}
 	if s.secured(t) || !n.Only && t.Heirs(s.Catalog) != nil {
 		return nil, sqlerr.Unsupported("MERGE with row-level security or inheritance")

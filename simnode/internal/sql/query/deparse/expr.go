@@ -142,6 +142,8 @@ func (w *writer) function(name string, args []tree.Expr) {
 
 func (w *writer) call(e *tree.Call) {
 	switch {
+	case e.JSON != nil:
+		w.sqlJSON(e)
 	case e.Keyword != "":
 		w.put(e.Keyword)
 	case e.Operator() != "" && len(e.Args) == 1:

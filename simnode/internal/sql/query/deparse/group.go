@@ -32,6 +32,17 @@ func (w *writer) grouping(q *tree.Query) {
 }
 
 func (w *writer) aggregate(a *tree.Aggregate) {
+	if a.JSON.Kind != ast.JSONUnknown {
+		w.jsonConstructor(a.JSON, a.Args, a.Sort)
+	} else {
+		w.aggregateCall(a)
+	}
+	if a.Filter != nil {
+		w.words(" FILTER (WHERE ", a.Filter, ")")
+	}
+}
+
+func (w *writer) aggregateCall(a *tree.Aggregate) {
 	within := false // WITHIN GROUP
 	if known := pgdata.ProcsNamed(a.Name); len(known) > 0 {
 		within = known[0].AggregateKind == 'o' || len(a.Direct) > 0
@@ -57,11 +68,6 @@ func (w *writer) aggregate(a *tree.Aggregate) {
 		w.sorted(a.Sort)
 	}
 	w.put(")")
-	if a.Filter != nil {
-		w.put(" FILTER (WHERE ")
-		w.expr(a.Filter, false)
-		w.put(")")
-	}
 }
 
 func (w *writer) sorted(keys []tree.SortExpr) {

@@ -3,6 +3,7 @@ package deparse
 import (
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 )
 
@@ -24,8 +25,12 @@ func (w *writer) operand(e tree.Expr, implicit bool, parent tree.Expr) {
 func stands(e, parent tree.Expr) bool {
 	switch e := e.(type) {
 	case *tree.Cast:
-		return e.Keyword != "" || stands(e.Arg, e)
+		c := pgdata.FindCast(e.Arg.Type(), e.To)
+		return e.Keyword != "" || c != nil && c.Method == 'f' || stands(e.Arg, e)
 	case *tree.Call:
+		if isJSONPredicate(e) {
+			return separated(parent)
+		}
 		return e.Operator() == "" || besideOperator(e, parent)
 	case *tree.Logic:
 		outer, ok := parent.(*tree.Logic)

@@ -29,6 +29,7 @@ func Query(q *tree.Query, columns []string, o Options) (string, error) {
 type level struct {
 	query   *tree.Query
 	names   []string
+	outputs []string      // the names of the columns outside, nil if they are its own
 	columns [][]relColumn // of each relation, once they are needed
 }
 
@@ -61,6 +62,7 @@ func (w *writer) here() *level { return w.levels[len(w.levels)-1] }
 // nil.
 func (w *writer) query(q *tree.Query, columns []string) {
 	w.enter(q)
+	w.here().outputs = columns
 	defer func() { w.levels = w.levels[:len(w.levels)-1] }()
 	before := w.indent
 	w.with(q)
@@ -126,6 +128,12 @@ func (w *writer) direction(desc, nullsFirst bool) {
 	}
 }
 
+// hiddenByOutput reports whether the bare name of a column would mean another output in ORDER BY.
+func (w *writer) hiddenByOutput(c *tree.Column) bool {
+	i := slices.Index(w.here().outputs, w.columnName(c))
+	return i >= 0 && !tree.Same(w.resolve(w.here().query.Targets[i]), c)
+}
+
 // key writes an expression that groups or sorts.
 func (w *writer) key(e tree.Expr) {
 	e = w.resolve(e)
@@ -135,10 +143,14 @@ func (w *writer) key(e tree.Expr) {
 		w.put("::", w.typeName(e.T, types.NoTypmod))
 		return
 	case *tree.Column:
+		if w.bareColumns() && w.hiddenByOutput(e) {
+			w.name(w.here().names[e.Rel])
+			w.put(".")
+		}
 		w.expr(e, true)
 		return
 	case *tree.Call:
-		if e.Operator() != "" && !w.Pretty {
+		if (e.Operator() != "" || isJSONPredicate(e)) && !w.Pretty {
 			w.expr(e, true)
 			return
 		}
@@ -312,11 +324,17 @@ func (w *writer) queryColumn(c *tree.Column) {
 		w.fail("a column here")
 		return
 	}
-	if name := w.levels[len(w.levels)-1-c.Up].names[c.Rel]; name != "" {
+	if name := w.levels[len(w.levels)-1-c.Up].names[c.Rel]; name != "" && !w.bareColumns() {
 		w.name(name)
 		w.put(".")
 	}
 	w.name(w.columnName(c))
+}
+
+// bareColumns reports whether columns are written without their relation. Since version 16 they
+// are in an outermost query that has only one.
+func (w *writer) bareColumns() bool {
+	return w.Version >= pgdata.V16 && len(w.levels) == 1 && len(w.here().query.Rels) == 1
 }
 
 func (w *writer) wholeRow(e *tree.WholeRow) {

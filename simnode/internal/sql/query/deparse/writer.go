@@ -5,9 +5,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/grammar"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -29,6 +31,8 @@ type Options struct {
 	Namer Namer
 	// Pretty leaves out the parentheses that SQL doesn't need.
 	Pretty bool
+	// Version is that of the PostgreSQL whose wording is wanted. 0 means 15.
+	Version pgdata.Version
 	// Columns are the columns of the only relation, as SQL writes them. Nil: those of
 	// queries are found by their relations.
 	Columns []string
@@ -76,7 +80,13 @@ func (w *writer) fail(what string) {
 	}
 }
 
-func (w *writer) name(s string) { w.put(catalog.QuoteIdentifier(s)) }
+func (w *writer) name(s string) {
+	if grammar.IsLaterKeyword(s, w.Version) {
+		w.put(`"`, s, `"`)
+		return
+	}
+	w.put(catalog.QuoteIdentifier(s))
+}
 
 // typeName names a type. Plain character would mean character(1).
 func (w *writer) typeName(oid types.OID, typmod int32) string {

@@ -2,6 +2,7 @@ package tree
 
 import (
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/value/collation"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -65,6 +66,8 @@ type Call struct {
 	// Syntax is set if it was written in the standard's words, such as EXTRACT(… FROM …).
 	Keyword string
 	Syntax  bool
+	// JSON is set for a construct of SQL/JSON.
+	JSON *JSON
 	// Variadic says that the last argument is the array of a variadic parameter.
 	Variadic bool
 	// Written lists the arguments as the call has them, if it names some or relies on defaults.
@@ -74,6 +77,14 @@ type Call struct {
 	// Sets is true for a function that returns a set.
 	Sets   bool
 	Fields []types.Field // of a result that is a composite or a record
+}
+
+// JSON has the clauses of a construct of SQL/JSON. A constructor or an aggregate makes a json or a
+// jsonb. If it returns another type, it is the argument of a Call whose JSON has no Kind.
+type JSON struct {
+	ast.JSONClauses
+	Returning types.OID
+	TypMod    int32
 }
 
 // WrittenArg is an argument that a call spells out.

@@ -162,6 +162,7 @@ type Aggregate struct {
 	Distinct bool
 	Sort     []SortExpr
 	Filter   Expr
+	JSON     JSON // the zero value, unless it is written as JSON_ARRAYAGG or JSON_OBJECTAGG
 }
 
 // SortExpr is a key of an order inside a query.

@@ -51,6 +51,9 @@ func (p *printer) expr(e Expr) {
 		if e.Fn.OID == 0 { // the analyzer's own functions have only names
 			fmt.Fprintf(p, "%q", e.Fn.Name)
 		}
+		if e.JSON != nil {
+			fmt.Fprint(p, *e.JSON)
+		}
 	case *Held:
 		fmt.Fprintf(p, "held%d", p.slot(e.Slot))
 	case *Cast:

@@ -179,6 +179,10 @@ func TypmodOf(e Expr) int32 {
 		return e.TypMod
 	case *Cast:
 		return e.TypMod
+	case *Call:
+		if e.JSON != nil && e.JSON.Returning == e.T {
+			return e.JSON.TypMod
+		}
 	case *Field:
 		return e.TypMod
 	case *Collate:

@@ -1,0 +1,48 @@
+package pgdata
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+)
+
+// laterOnce has the functions that each version after 15 has added, or given other parameters.
+// TestVersion16To18Procs -write writes its tables.
+var laterOnce = sync.OnceValue(func() *procTable {
+	t := &procTable{byOID: map[OID]*Proc{}, byName: map[string][]*Proc{}}
+	for _, v := range []Version{16, 17, 18} {
+		lines(fmt.Sprintf("later/procs%d", v), 16, func(l line) {
+			p := l.proc()
+			p.Since = v
+			t.byOID[p.OID] = cmp.Or(t.byOID[p.OID], p)
+			t.byName[p.Name] = append(t.byName[p.Name], p)
+		})
+	}
+	return t
+})
+
+// LaterProcsNamed lists the functions of a name that came after PostgreSQL 15, the oldest first.
+// The result must not be changed.
+func LaterProcsNamed(name string) []*Proc { return laterOnce().byName[name] }
+
+// ProcsNamed lists the functions of a name in that version. The result must not be changed.
+func (v Version) ProcsNamed(name string) []*Proc {
+	out := slices.Clip(ProcsNamed(name))
+	for _, p := range LaterProcsNamed(name) {
+		if p.Since <= v {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// BackportedProcsNamed lists the functions of a name that a call finds in every version, unless a
+// schema defines its own. They aren't in pg_proc.
+func BackportedProcsNamed(name string) []*Proc {
+	switch name {
+	case "uuidv7", "uuidv4", "uuid_extract_timestamp", "uuid_extract_version":
+		return LaterProcsNamed(name)
+	}
+	return nil
+}

@@ -1,0 +1,98 @@
+package parse
+
+import (
+	"cmp"
+	"math/big"
+	"strings"
+
+	pgquery "github.com/pganalyze/pg_query_go/v6"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+)
+
+// withVersionHint names the version in the refusal of a node that PostgreSQL 15 lacks.
+func withVersionHint(err *sqlerr.Error, n *pgquery.Node) *sqlerr.Error {
+	switch {
+	case n.GetJsonIsPredicate() != nil:
+		return err.SimulatedSince(16, "IS JSON")
+	case n.GetXmlSerialize().GetIndent():
+		return err.Since(16, "XMLSERIALIZE … INDENT")
+	case n.GetJsonParseExpr() != nil:
+		return err.Since(17, "The constructor JSON()")
+	}
+	return err
+}
+
+// checkNumber refuses the spellings of numbers that came with PostgreSQL 16:
+// 0x1F, 0o17, 0b1 and 1_000. PostgreSQL 15 calls them junk.
+func (t *translator) checkNumber(offset int32) {
+	if t.release >= pgdata.V16 || offset < 0 || int(offset) >= len(t.text) {
+		return
+	}
+	s := strings.TrimLeft(t.text[offset:], "-( \t\r\n") // a negative constant begins at its sign
+	rest := strings.TrimLeft(s, ".0123456789")
+	if rest == s || rest == "" || !strings.Contains("xXoObB_", rest[:1]) {
+		return
+	}
+	junk := s[:len(s)-len(strings.TrimLeft(rest, "_0123456789abcdefoxABCDEFOX"))]
+	t.fail(errLaterNumber(junk).At(int32(t.at(int32(len(t.text) - len(s))))))
+}
+
+func errLaterNumber(written string) *sqlerr.Error {
+	return sqlerr.New("42601", "trailing junk after numeric literal at or near \"%s\"", written).SimulatedSince(16, "This spelling of a number")
+}
+
+// maxNumberBytes is above the length of the greatest numeric in binary digits.
+const maxNumberBytes = 1 << 19
+
+// normalizeNumbers rewrites the numbers of a statement in plain decimal digits. The scanner does
+// that only for those that fit an int4. It returns the first number that it has rewritten, or "".
+func normalizeNumbers(stmt *pgquery.Node, text string) (first string) {
+	if !mayHaveLaterNumber(text) {
+		return ""
+	}
+	walk(stmt.ProtoReflect(), func(m proto.Message) {
+		f, ok := m.(*pgquery.Float)
+		if !ok || !mayHaveLaterNumber(f.Fval) {
+			return
+		}
+		first = cmp.Or(first, f.Fval)
+		f.Fval = strings.ReplaceAll(f.Fval, "_", "")
+		if !strings.ContainsAny(f.Fval, "xXoObB") || len(f.Fval) > maxNumberBytes {
+			return
+		}
+		if n, ok := new(big.Int).SetString(f.Fval, 0); ok {
+			f.Fval = n.String()
+		}
+	})
+	return first
+}
+
+func mayHaveLaterNumber(text string) bool {
+	for i := 1; i < len(text); i++ {
+		if c := text[i-1]; c >= '0' && c <= '9' && text[i] == '_' || c == '0' && strings.IndexByte("xXoObB", text[i]) >= 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// walk visits the messages of a tree, each after its children.
+func walk(m protoreflect.Message, visit func(proto.Message)) {
+	m.Range(func(field protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		switch {
+		case field.Message() == nil:
+		case field.IsList():
+			for i := range v.List().Len() {
+				walk(v.List().Get(i).Message(), visit)
+			}
+		default:
+			walk(v.Message(), visit)
+		}
+		return true
+	})
+	visit(m.Interface())
+}
