@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	pgquery "github.com/pganalyze/pg_query_go/v6"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
@@ -112,19 +111,4 @@ func (t *translator) isJSON(p *pgquery.JsonIsPredicate) ast.Expr {
 		clauses.ItemType = strings.TrimPrefix(p.ItemType.String(), "JS_TYPE_")
 	}
 	return &ast.Func{At: t.at(p.Location), Args: []ast.Expr{t.expr(p.Expr)}, JSON: &ast.JSON{JSONClauses: clauses}}
-}
-
-// parenthesizeIsJSON returns a copy of a tree for grammar.Deparse, which would write a = (b IS JSON)
-// without its parentheses. It does write those of an implicit row, and a row of one field reads
-// back as that field.
-func parenthesizeIsJSON(stmt *pgquery.Node) *pgquery.Node {
-	stmt = proto.CloneOf(stmt)
-	walk(stmt.ProtoReflect(), func(m proto.Message) {
-		if n, _ := m.(*pgquery.Node); n.GetJsonIsPredicate() != nil {
-			n.Node = &pgquery.Node_RowExpr{RowExpr: &pgquery.RowExpr{
-				Args: []*pgquery.Node{{Node: n.Node}}, RowFormat: pgquery.CoercionForm_COERCE_IMPLICIT_CAST,
-			}}
-		}
-	})
-	return stmt
 }

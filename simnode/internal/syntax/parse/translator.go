@@ -6,7 +6,6 @@ import (
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/grammar"
@@ -206,10 +205,7 @@ func (t *translator) statement(n *pgquery.Node) string {
 	if n == nil || t.err != nil {
 		return ""
 	}
-	if t.release >= pgdata.V16 {
-		n = parenthesizeIsJSON(n)
-	}
-	text, err := grammar.Deparse(&pgquery.ParseResult{Version: t.version, Stmts: []*pgquery.RawStmt{{Stmt: n}}})
+	text, err := grammar.Deparse(&pgquery.ParseResult{Version: t.version, Stmts: []*pgquery.RawStmt{{Stmt: t.forDeparse(n)}}})
 	if err != nil {
 		t.unsupported("a stored expression that cannot be written as text")
 	}
