@@ -450,7 +450,7 @@ func (s *Sim) admitToDSQL(user, database, password string, settings []session.Pa
 			mayLogIn = role != nil && role.Login && system.Mapped(r, user)
 		})
 	}
-	return login.WithoutClusterID(settings), login.Check(database, password, mayLogIn, s.sqlTime().Add(-time.Duration(s.tokenDelay.Load())))
+	return login.SessionSettings(settings), login.Check(database, password, mayLogIn, s.sqlTime().Add(-time.Duration(s.tokenDelay.Load())))
 }
 
 // maintenancePassword lets the bootstrap role into a cluster with Config.DSQL. No client is told it.

@@ -35,6 +35,7 @@ func TestRefusedStatements(t *testing.T) {
 	for _, sql := range []string{
 		"create domain labels as text[]", "create domain more_labels as labels", "create domain blob as bytea",
 		"create view lists as select array[1] as l", "create sequence counter cache 1",
+		"create domain long_name as varchar(65536)", "create domain longer_name as long_name", "create view long_names as select ''::char(4097)",
 	} {
 		simbed.Exec(t, conn, sql)
 	}
@@ -130,6 +131,22 @@ func TestRefusedStatements(t *testing.T) {
 		create index async on items (name, photo) | 0A000 bytea is not supported in a key
 		create index async on items ((doc::jsonb)) | 0A000 jsonb is not supported in a key
 		create index async on items (id, id, id, id, id, id, id, id, id) | 54011 more than 8
+		create table t (a varchar(65536)) | 54000 65535 bytes
+		create table t (a char(4097)) | 54000 4096 bytes
+		alter table items add a character varying(65536) | 54000 65535 bytes
+		create table t (a longer_name) | 54000 65535 bytes
+		create table t (like long_names) | 54000 4096 bytes
+		alter function f immutable | 0A000 AlterFunction
+		alter routine f set search_path = public | 0A000 AlterFunction
+		grant usage on schema app, public to clerk | 0A000 feature not supported on system entity
+		revoke create on schema public from public | 0A000 system entity
+		grant connect on database postgres to clerk | 0A000 unsupported object type in GRANT
+		alter user clerk login encrypted password 'a' | 0A000 PASSWORD
+		alter role clerk set search_path = app | 0A000 for a role
+		alter index items_pkey rename to k | 0A000 RENAME
+		alter table items alter name set compression lz4 | 0A000 SET COMPRESSION
+		alter table items disable trigger g | 0A000 ALTER TABLE
+		drop trigger g on items | 0A000 in DROP statement
 		create sequence s | 0A000 without an explicit cache size
 		create sequence s as int cache 1 | 0A000 must be bigint
 		alter sequence counter cache 65535 | 22023 CACHE (65535)`)) {
@@ -164,6 +181,20 @@ func TestAcceptedStatements(t *testing.T) {
 		drop statistics item_stats
 		create role clerk login
 		grant select on items to clerk
+		grant usage on schema app to clerk
+		grant select on all tables in schema public to clerk
+		alter role clerk reset work_mem
+		alter role clerk reset all
+		create table longest (a varchar(65535), b char(4096))
+		alter table items disable trigger all
+		alter table items enable trigger all
+		alter table items disable trigger user, enable trigger user
+		drop trigger if exists g on items cascade
+		alter table items alter name set storage default
+		create function four() returns int return 4
+		alter function four rename to five
+		alter function five owner to admin
+		alter function five set schema app
 		alter default privileges in schema public grant select on tables to clerk
 		comment on column items.name is 'for share'
 		create index async on items (lower(name), price nulls first) include (photo) where price > 0
@@ -215,6 +246,27 @@ func TestPlainNumericColumnsHaveSixDecimals(t *testing.T) {
 	simbed.Exec(t, conn, "insert into items (id, price, weight, exact) values (1, 1.23456789, 2, 1.23456789)")
 	require.Equal(t, "1.234568 2.000000 1.23456789 1.23456789", simbed.Value(t, conn, "select concat_ws(' ', price, weight, exact, 1.23456789::numeric) from items"))
 	simbed.Fails(t, conn, "22003", "update items set price = 1e12")
+}
+
+func TestLengthsOfStringsCountBytes(t *testing.T) {
+	conn := shop(t)
+	simbed.Exec(t, conn, "create table t (v varchar, bounded varchar(40000), c char(4096), free text)")
+	simbed.Exec(t, conn, "insert into t values (repeat('a', 65535), repeat('é', 32767), repeat('é', 2048), repeat('a', 65536))")
+	for _, column := range []string{"v", "bounded", "c"} {
+		simbed.Fails(t, conn, "54000", fmt.Sprintf("update t set %s = %[1]s || 'é'", column))
+	}
+	simbed.Fails(t, conn, "54000", "insert into t (v) select free from t")
+}
+
+func TestSequenceOfNoIntegerTypeIsInvalid(t *testing.T) {
+	simbed.Fails(t, shop(t), "22023", "create sequence s as numeric cache 1")
+}
+
+func TestDisabledTriggersLeaveForeignKeysInForce(t *testing.T) {
+	conn := shop(t)
+	simbed.Exec(t, conn, "create table lines (item int references items)")
+	simbed.Exec(t, conn, "alter table lines disable trigger all")
+	simbed.Fails(t, conn, "23503", "insert into lines values (1)")
 }
 
 func TestRefusalIsAnErrorOfItsStatement(t *testing.T) {

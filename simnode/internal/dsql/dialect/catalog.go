@@ -82,7 +82,7 @@ func (c *inspection) createTable(n *ast.CreateTable) {
 			continue
 		}
 		for _, column := range c.table(def.Like.Table).Columns { // a view's may have any type
-			c.columnType(column.Name, column.Type, def.Like.Table.Position())
+			c.columnType(column.Name, column.Type, column.TypMod, def.Like.Table.Position())
 			t.Columns = append(t.Columns, column)
 		}
 	}
@@ -96,16 +96,24 @@ func (c *inspection) createTable(n *ast.CreateTable) {
 // newColumn judges a column, and returns its type, or 0.
 func (c *inspection) newColumn(def *ast.ColumnDef) types.OID {
 	c.defaultValue(def.Name, def.Default)
-	oid, _, err := analyze.Type(c.Context, def.Type)
+	oid, typmod, err := analyze.Type(c.Context, def.Type)
 	if err != nil {
 		return 0
 	}
-	c.columnType(def.Name, oid, def.Type.Position())
+	c.columnType(def.Name, oid, typmod, def.Type.Position())
 	return oid
 }
 
-func (c *inspection) columnType(column string, oid types.OID, position int32) {
+func (c *inspection) columnType(column string, oid types.OID, typmod, position int32) {
+	if domain := c.Values.User(oid); domain != nil {
+		typmod = domain.TypMod
+	}
+	const headerBytes = 4 // the modifier of a string includes them
 	switch base := c.Values.BaseType(oid); {
+	case base == types.Varchar && typmod-headerBytes > maxVarcharBytes:
+		c.useFor(column, "varchar-length", position, "")
+	case base == types.Bpchar && typmod-headerBytes > maxCharBytes:
+		c.useFor(column, "char-length", position, "")
 	case isColumnType(base):
 	case c.Values.Elem(base) != 0:
 		c.useFor(column, "array-column", position, c.Values.Format(base, types.NoTypmod))

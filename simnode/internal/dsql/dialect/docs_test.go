@@ -38,6 +38,7 @@ func TestRulesAreComplete(t *testing.T) {
 	for feature, limit := range map[string]int{
 		"columns": maxColumns, "key-columns": maxKeyColumns, "indexes": maxIndexes, "schemas": maxSchemas,
 		"tables": maxTables, "views": maxViews, "sequences": maxSequences, "cache-size": minLargeCache,
+		"varchar-length": maxVarcharBytes, "char-length": maxCharBytes,
 	} {
 		require.Contains(t, ruleFor()[feature].message, " "+strconv.Itoa(limit)+" ")
 	}
@@ -53,7 +54,7 @@ The rules are modelled on Aurora DSQL as of November 2026. The simulator sends a
 |---|---|
 | R | recorded on a real cluster |
 | D | in AWS's user guide |
-| C | in AWS's connectors or linter |
+| C | in AWS's connectors, its linter or their tests |
 | M | reported by users and other emulators, without a recording |
 | inferred | a consequence of other rules, or a cautious guess |
 
@@ -83,6 +84,7 @@ const choices = `
 | 'RESET ROLE', 'RESET SESSION AUTHORIZATION', and 'RESET' of a refused parameter | refuses them |
 | text search with another configuration than 'english' | refuses it too |
 | a domain over an array or another refused type | creates the domain, and refuses a column of it |
+| 'CREATE ROLE … PASSWORD', and 'ALTER ROLE' with other attributes than a password | accepts them |
 | 'ADD COLUMN … NULL' | accepts it as a plain column |
 | whether the limits count the primary key, 'public' and the sequences of identities | counts them |
 `
@@ -110,6 +112,8 @@ func document() string {
 		{fmt.Sprintf("an age of more than %.0f s", MaxTransactionAge.Seconds()), TooOld, documented},
 		{fmt.Sprintf("a key of more than %d KiB", MaxKeyBytes>>10), KeyTooLarge, documented},
 		{fmt.Sprintf("a value of more than %d MiB", MaxColumnBytes>>20), ColumnTooLarge, documented},
+		{fmt.Sprintf("a `varchar` of more than %d bytes", maxVarcharBytes), VarcharTooLong, documented},
+		{fmt.Sprintf("a `char` of more than %d bytes", maxCharBytes), CharTooLong, documented},
 		{fmt.Sprintf("a row of more than %d MiB", MaxRowBytes>>20), RowTooLarge, documented},
 	} {
 		err := limit.violation.Err()

@@ -38,6 +38,8 @@ const (
 	maxTables     = 1000
 	maxViews      = 5000
 	maxSequences  = 5000
+	// maxVarcharBytes and maxCharBytes limit the declared length of a column, and its values.
+	maxVarcharBytes, maxCharBytes = 65535, 4096
 	// minLargeCache is the smallest CACHE of a sequence, other than 1.
 	minLargeCache = 65536
 	// numericPrecision and numericScale are those of a column of plain numeric.
@@ -64,9 +66,11 @@ var (
 var collations = []string{"C", "POSIX", "default", "ucs_basic"}
 
 const (
-	unsupported = "unsupported statement: <name>"
-	alterAction = "unsupported ALTER TABLE <name> statement"
-	cacheSizes  = "please define CACHE greater than or equal to 65536 or equal to 1"
+	unsupported  = "unsupported statement: <name>"
+	alterAction  = "unsupported ALTER TABLE <name> statement"
+	cacheSizes   = "please define CACHE greater than or equal to 65536 or equal to 1"
+	varcharLimit = "datatype limit greater than 65535 bytes not supported for varchar"
+	charLimit    = "datatype limit greater than 4096 bytes not supported for char"
 
 	inApplication = "Move the logic into the application."
 	leaveOut      = "Leave it out."
@@ -126,11 +130,12 @@ var rules = []struct {
 		{"enum and base types", "CreateEnumStmt define-OBJECT_TYPE", "0A000", "CREATE TYPE not supported", recorded, useCheck},
 		{"composite and range types", "CompositeTypeStmt CreateRangeStmt", "0A000", unsupported, recorded, useCheck},
 		{"`ALTER TYPE`", "AlterEnumStmt AlterTypeStmt alter-OBJECT_TYPE", "0A000", "ALTER TYPE not supported", recorded, useCheck},
-		{"`DROP` or `RENAME` of a type, or of another refused object", "OBJECT_TYPE OBJECT_ATTRIBUTE OBJECT_EXTENSION OBJECT_TRIGGER OBJECT_EVENT_TRIGGER OBJECT_MATVIEW OBJECT_FOREIGN_TABLE OBJECT_FOREIGN_SERVER OBJECT_FDW " +
+		{"`DROP` or `RENAME` of a type or another refused object, except `DROP TRIGGER IF EXISTS`", "OBJECT_TYPE OBJECT_ATTRIBUTE OBJECT_EXTENSION OBJECT_TRIGGER OBJECT_EVENT_TRIGGER OBJECT_MATVIEW OBJECT_FOREIGN_TABLE OBJECT_FOREIGN_SERVER OBJECT_FDW " +
 			"OBJECT_PROCEDURE OBJECT_POLICY OBJECT_RULE OBJECT_DATABASE OBJECT_TABLESPACE OBJECT_PUBLICATION", "0A000", "unsupported object in <name> statement", recorded, leaveOut},
 		{"triggers", "CreateTrigStmt", "0A000", "CREATE TRIGGER not supported", recorded, inApplication},
 		{"event triggers, rules", "CreateEventTrigStmt AlterEventTrigStmt RuleStmt", "0A000", unsupported, inferred, inApplication},
 		{"functions in other languages than SQL", "language", "0A000", "CREATE FUNCTION with language <name> not supported", recorded, "Use LANGUAGE sql, or move the logic into the application."},
+		{"`ALTER FUNCTION`, except for its name, owner and schema", "AlterFunctionStmt", "0A000", unsupported, documented, "Use CREATE OR REPLACE FUNCTION."},
 		{"procedures", "procedure", "0A000", "CREATE PROCEDURE not supported", connectors, "Use a function in SQL, or move the logic into the application."},
 		{"policies", "CreatePolicyStmt AlterPolicyStmt", "0A000", unsupported, connectors, useGrants},
 		{"`CREATE TABLE AS`, `SELECT INTO`, materialized views", "CreateTableAsStmt IntoClause RefreshMatViewStmt alter-OBJECT_MATVIEW", "0A000", "unsupported statement: CreateTableAs", recorded, "Use a view. Or create a table, and fill it with INSERT … SELECT in another transaction."},
@@ -138,6 +143,12 @@ var rules = []struct {
 		{"publications, subscriptions", "CreatePublicationStmt AlterPublicationStmt CreateSubscriptionStmt AlterSubscriptionStmt DropSubscriptionStmt", "0A000", unsupported, inferred, leaveOut},
 		{"aggregates, operators, casts, collations, languages, objects of text search", "define-OBJECT_AGGREGATE define-OBJECT_OPERATOR define-OBJECT_COLLATION define-OBJECT_TSCONFIGURATION define-OBJECT_TSDICTIONARY define-OBJECT_TSPARSER define-OBJECT_TSTEMPLATE " +
 			"AlterTSConfigurationStmt AlterTSDictionaryStmt CreateCastStmt CreateOpClassStmt CreateOpFamilyStmt CreateAmStmt CreateConversionStmt CreatePLangStmt CreateTransformStmt LoadStmt", "0A000", unsupported, inferred, "Use a function in SQL, or move the logic into the application."},
+	}},
+	{"Roles and privileges", []rule{
+		{"`GRANT` or `REVOKE` on `public` or another system schema", "grant-system-schema", "0A000", "feature not supported on system entity", measured, "Leave it out: every role may use the schema. For a role that creates objects, create another schema."},
+		{"`GRANT` or `REVOKE` on a database", "grant-OBJECT_DATABASE", "0A000", "unsupported object type in GRANT", measured, "Leave it out. AWS IAM GRANT decides who may connect."},
+		{"`ALTER ROLE … PASSWORD`", "role-password", "0A000", "ALTER ROLE with PASSWORD not supported", connectors, "Use AWS IAM GRANT, and log in with a token."},
+		{"`ALTER ROLE … SET`", "role-setting", "0A000", `setting configuration parameter "<name>" for a role not supported`, connectors, "Set the parameter at login, or with SET."},
 	}},
 	{"Tables and columns", []rule{
 		{"temporary tables, views and sequences", "temporary", "0A000", "TEMPORARY or TEMP table not supported for <name>", recorded, "Use a WITH query, or an ordinary table that you drop afterwards."},
@@ -149,6 +160,8 @@ var rules = []struct {
 		{"`serial`, `bigserial`, `smallserial`", "serial", "42704", `type "<name>" does not exist`, recorded, "Use uuid DEFAULT gen_random_uuid(), or bigint GENERATED BY DEFAULT AS IDENTITY (CACHE 1)."},
 		{"columns of arrays", "array-column", "0A000", "datatype <name> not supported", recorded, "Use jsonb, or a child table."},
 		{"columns of other types than [these](#what-is-accepted)", "column-type", "0A000", "datatype <name> not supported", recorded, "Use text (for an enum with a CHECK constraint), numeric for money, jsonb, or several columns."},
+		{"longer columns of `varchar`", "varchar-length", "54000", varcharLimit, documented, "Use text."},
+		{"longer columns of `char`", "char-length", "54000", charLimit, documented, "Use text."},
 		{"an extension's function in a default", "extension-function", "42883", "function <name> does not exist", inferred, "Use gen_random_uuid() for a UUID, or compute the value in the application."},
 		{"deferrable primary keys and unique constraints", "deferrable", "0A000", "DEFERRABLE not supported for constraints other than foreign keys", documented, "Leave DEFERRABLE out, and order the writes so that each keeps the key unique."},
 		{"exclusion constraints", "CONSTR_EXCLUSION", "0A000", "EXCLUDE constraint not supported", inferred, "Check in the application, after SELECT … FOR UPDATE on a common parent row."},
@@ -163,9 +176,10 @@ var rules = []struct {
 		{"`SET NOT NULL`", "AT_SetNotNull", "0A000", "unsupported ALTER TABLE ALTER COLUMN ... SET NOT NULL statement", connectors, "Declare it in CREATE TABLE, or add CHECK (… IS NOT NULL) NOT VALID."},
 		{"dropping a column of the primary key", "drop-key-column", "0A000", "cannot drop primary key column <name>", recorded, useTable},
 		{"dropping the primary key", "drop-primary-key", "0A000", "cannot drop primary key constraint <name>", measured, useTable},
+		{"`SET COMPRESSION`", "AT_SetCompression", "0A000", "unsupported ALTER TABLE ALTER COLUMN ... SET COMPRESSION statement", connectors, "Leave it out: DSQL compresses large values itself."},
 		{"row-level security", "AT_EnableRowSecurity AT_DisableRowSecurity AT_ForceRowSecurity AT_NoForceRowSecurity", "0A000", "unsupported ALTER TABLE ROW LEVEL SECURITY statement", inferred, useGrants},
 		{"partitions, inheritance", "AT_AttachPartition AT_DetachPartition AT_DetachPartitionFinalize AT_AddInherit AT_DropInherit AT_AddOf AT_DropOf", "0A000", alterAction, inferred, useOneTable},
-		{"triggers, rules, storage parameters, logging, clustering, replica identity", "AT_EnableTrig AT_EnableAlwaysTrig AT_EnableReplicaTrig AT_DisableTrig AT_EnableTrigAll AT_DisableTrigAll AT_EnableTrigUser AT_DisableTrigUser " +
+		{"a trigger by its name, rules, storage parameters, logging, clustering, replica identity", "AT_EnableTrig AT_EnableAlwaysTrig AT_EnableReplicaTrig AT_DisableTrig " +
 			"AT_EnableRule AT_EnableAlwaysRule AT_EnableReplicaRule AT_DisableRule AT_SetRelOptions AT_ResetRelOptions AT_SetTableSpace AT_SetAccessMethod AT_SetLogged AT_SetUnLogged AT_ClusterOn AT_DropCluster AT_ReplicaIdentity", "0A000", alterAction, inferred, leaveOut},
 	}},
 	{"Indexes and sequences", []rule{
@@ -173,12 +187,13 @@ var rules = []struct {
 		{"`CREATE INDEX CONCURRENTLY`", "concurrently", "0A000", "CONCURRENTLY not supported for CREATE INDEX", connectors, "Leave CONCURRENTLY out: CREATE INDEX ASYNC blocks no writes."},
 		{"`USING`, also with `btree`", "using", "0A000", "USING not supported for CREATE INDEX", connectors, "Leave USING out: every index is a B-tree."},
 		{"`ASC` or `DESC` on a key", "sort-order", "0A000", "specifying sort order not supported for index keys", measured, "Leave ASC and DESC out."},
+		{"`ALTER INDEX … RENAME`", "rename-OBJECT_INDEX", "0A000", "unsupported object in RENAME statement", connectors, "Create the index under the new name, and drop the old one."},
 		{"keys of other types than [these](#what-is-accepted)", "key-type", "0A000", "datatype <name> is not supported in a key", documented, "Use a column or an expression of another type, such as a hash as text."},
 		{"a sequence without `CACHE`", "sequence-cache", "0A000", "CREATE SEQUENCE is not supported without an explicit cache size. " + cacheSizes, recorded, "Add CACHE 1, or CACHE 65536 if gaps are acceptable."},
 		{"an identity without `CACHE`", "identity-cache", "0A000", "identity column is not supported without an explicit cache size. " + cacheSizes, recorded, "Write AS IDENTITY (CACHE 1), or (CACHE 65536) if gaps are acceptable."},
 		{"other sizes of `CACHE`", "cache-size", "22023", "CACHE (<name>) must be greater than or equal to 65536 or equal to 1", measured, "Use CACHE 1, or CACHE 65536 if gaps are acceptable."},
 		{"an identity that isn't `bigint`", "identity-type", "0A000", "datatype <name> not supported, identity column type must be bigint", recorded, "Use bigint."},
-		{"a sequence that isn't `bigint`", "sequence-type", "0A000", "datatype <name> not supported, sequence type must be bigint", connectors, "Use bigint."},
+		{"a sequence of `smallint` or `integer`", "sequence-type", "0A000", "datatype <name> not supported, sequence type must be bigint", connectors, "Use bigint."},
 	}},
 	{"Limits of a schema", []rule{
 		{"columns of a table", "columns", "54011", "tables can have at most 255 columns", documented, "Split the table, or combine columns in jsonb."},

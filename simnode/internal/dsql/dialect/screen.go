@@ -78,9 +78,10 @@ func (s *screen) refusesWhole(node any) bool {
 	case *pgquery.DefineStmt:
 		return s.use("define-"+n.Kind.String(), 0, "Define")
 	case *pgquery.DropStmt:
-		return s.use(n.RemoveType.String(), 0, "DROP")
+		isHarmless := n.RemoveType == pgquery.ObjectType_OBJECT_TRIGGER && n.MissingOk
+		return !isHarmless && s.use(n.RemoveType.String(), 0, "DROP")
 	case *pgquery.RenameStmt:
-		return s.use(n.RenameType.String(), 0, "RENAME")
+		return s.use(n.RenameType.String(), 0, "RENAME") || s.use("rename-"+n.RenameType.String(), 0, "")
 	case *pgquery.AlterOwnerStmt:
 		return s.use("alter-"+n.ObjectType.String(), 0, "")
 	case *pgquery.AlterObjectSchemaStmt:
@@ -140,10 +141,23 @@ func (s *screen) definition(node any) {
 	case *pgquery.AlterSeqStmt:
 		s.sequenceOptions(n.Options)
 	case *pgquery.AlterRoleSetStmt:
-		if n.Setstmt.GetName() != "" {
-			s.setting(n.Setstmt.Name, false)
+		if kind := n.Setstmt.GetKind(); kind != pgquery.VariableSetKind_VAR_RESET && kind != pgquery.VariableSetKind_VAR_RESET_ALL {
+			s.use("role-setting", 0, n.Setstmt.GetName())
+		}
+	case *pgquery.AlterRoleStmt:
+		if option(n.Options, "password") != nil {
+			s.use("role-password", 0, "") // with a position, psql would print the password
+		}
+	case *pgquery.GrantStmt:
+		s.use("grant-"+n.Objtype.String(), 0, "")
+		if n.Objtype == pgquery.ObjectType_OBJECT_SCHEMA && slices.ContainsFunc(n.Objects, isSystemSchema) {
+			s.use("grant-system-schema", 0, "")
 		}
 	}
+}
+
+func isSystemSchema(name *pgquery.Node) bool {
+	return slices.Contains([]string{"public", "sys", "pg_catalog", "information_schema"}, name.GetString_().GetSval())
 }
 
 // clause judges what may stand anywhere in a statement.
@@ -302,7 +316,9 @@ func (s *screen) identity(c *pgquery.Constraint) {
 }
 
 func (s *screen) sequenceOptions(options []*pgquery.Node) {
-	if as := option(options, "as"); as != nil && builtinName(as.Arg.GetTypeName().GetNames()) != "int8" {
+	// The engine refuses the types that aren't integers, with PostgreSQL's 22023.
+	as := option(options, "as")
+	if name := builtinName(as.GetArg().GetTypeName().GetNames()); name == "int2" || name == "int4" {
 		s.at(as.Location, "sequence-type", typeName(as.Arg.GetTypeName()))
 	}
 	// A number beyond 32 bits is a Float, and large enough.
@@ -335,6 +351,10 @@ func (s *screen) alterTable(c *pgquery.AlterTableCmd) {
 		if s.form != formAsync {
 			s.use("validate", 0, c.Name)
 		}
+	case pgquery.AlterTableType_AT_DisableTrigAll: // PostgreSQL's ALL includes foreign keys, and needs a superuser
+		c.Subtype = pgquery.AlterTableType_AT_DisableTrigUser
+	case pgquery.AlterTableType_AT_EnableTrigAll:
+		c.Subtype = pgquery.AlterTableType_AT_EnableTrigUser
 	case pgquery.AlterTableType_AT_AddIdentity:
 		s.identity(c.Def.GetConstraint())
 	case pgquery.AlterTableType_AT_SetIdentity:

@@ -1,6 +1,8 @@
 package dialect
 
 import (
+	"strings"
+
 	"github.com/pierrec/lz4/v4"
 
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
@@ -24,6 +26,9 @@ func StoredSize(table *catalog.Table, row types.Row) (int, error) {
 	}
 	total := 0
 	for i, d := range row {
+		if err := checkLength(&table.Columns[i], d); err != nil {
+			return 0, err
+		}
 		size := columnSize(&table.Columns[i], d)
 		if size > MaxColumnBytes {
 			return 0, ColumnTooLarge.Err().WithDetail("Column \"%s\" has %d bytes.", table.Columns[i].Name, size)
@@ -55,6 +60,21 @@ func CheckKey(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 		return KeyTooLarge.Err().WithDetail("The key of index \"%s\" has %d bytes.", ix.Name, size)
 	}
 	return nil
+}
+
+// checkLength refuses a value that is too long for varchar or char, before compression and padding.
+func checkLength(column *catalog.Column, d types.Datum) error {
+	text, _ := d.(string)
+	var violation Violation
+	switch {
+	case column.Type == types.Varchar && len(text) > maxVarcharBytes:
+		violation = VarcharTooLong
+	case column.Type == types.Bpchar && len(strings.TrimRight(text, " ")) > maxCharBytes:
+		violation = CharTooLong
+	default:
+		return nil
+	}
+	return violation.Err().WithDetail("Column \"%s\" has %d bytes.", column.Name, len(text)).WithHint("Use a column of text.")
 }
 
 // columnSize returns the size of a value. Large text and JSON count as compressed, unless the

@@ -30,6 +30,8 @@ const (
 	TooOld
 	KeyTooLarge
 	ColumnTooLarge
+	VarcharTooLong
+	CharTooLong
 	RowTooLarge
 	RowConflict
 	SchemaConflict
@@ -46,6 +48,8 @@ func (v Violation) Err() *sqlerr.Error {
 		TooOld:         {"54000", "transaction age limit of 300s exceeded"},
 		KeyTooLarge:    {"54000", "key size too large"},
 		ColumnTooLarge: {"54000", "maximum column size exceeded"},
+		VarcharTooLong: {"54000", varcharLimit},
+		CharTooLong:    {"54000", charLimit},
 		RowTooLarge:    {"54000", "maximum row size exceeded"},
 		RowConflict:    {"40001", "change conflicts with another transaction (OC000)"},
 		SchemaConflict: {"40001", "schema has been updated by another transaction (OC001)"},

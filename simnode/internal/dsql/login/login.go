@@ -1,6 +1,7 @@
 package login
 
 import (
+	"errors"
 	"net/url"
 	"slices"
 	"strconv"
@@ -28,7 +29,11 @@ const Password = "any-password"
 // Check returns the error that refuses a login, or nil. mayLogIn says that the role is admin, or has
 // LOGIN and an IAM mapping.
 func Check(database, password string, mayLogIn bool, now time.Time) error {
-	switch end, isToken := tokenEnd(password); {
+	signed, lifetime, isToken := parseToken(password)
+	switch end := signed.Add(lifetime); {
+	case lifetime > maxTokenAge:
+		return sqlerr.Fatal("08006", "unable to accept connection, access denied").
+			WithHint("A token may be valid for a week at most: X-Amz-Expires can't exceed %.0f.", maxTokenAge.Seconds())
 	case isToken && now.After(end):
 		return sqlerr.Fatal("08006", "unable to accept connection, access denied").
 			WithHint("The token expired at %s, and the cluster's time is %s.", end.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
@@ -42,25 +47,27 @@ func Check(database, password string, mayLogIn bool, now time.Time) error {
 	return nil
 }
 
-// tokenEnd returns the time at which a token expires. A token is a URL that is signed by AWS
+// parseToken returns when a token was signed, and for how long. A token is a URL that is signed by AWS
 // Signature Version 4.
-func tokenEnd(password string) (end time.Time, isToken bool) {
+func parseToken(password string) (signed time.Time, lifetime time.Duration, isToken bool) {
 	_, query, _ := strings.Cut(password, "?")
 	values, _ := url.ParseQuery(query) // it returns the pairs that are well-formed
 	signed, err := time.Parse("20060102T150405Z", values.Get("X-Amz-Date"))
 	if err != nil {
-		return time.Time{}, false
+		return time.Time{}, 0, false
 	}
-	seconds, err := strconv.ParseUint(values.Get("X-Amz-Expires"), 10, 64)
-	if err != nil {
-		return time.Time{}, false
+	seconds, err := strconv.ParseUint(values.Get("X-Amz-Expires"), 10, 32)
+	if errors.Is(err, strconv.ErrSyntax) { // a number out of range becomes the largest
+		return time.Time{}, 0, false
 	}
-	return signed.Add(time.Duration(min(seconds, uint64(maxTokenAge/time.Second))) * time.Second), true
+	return signed, time.Duration(seconds) * time.Second, true
 }
 
-// WithoutClusterID removes the option that names the cluster behind a VPC endpoint, which is no setting.
-func WithoutClusterID(settings []session.Parameter) []session.Parameter {
+// SessionSettings removes the parameters of a login that are no settings. amzn-cluster-id names the cluster
+// behind a VPC endpoint. sslrootcert comes from the simulator's own URLs: postgres.js 3 sends the server
+// each key that it doesn't know.
+func SessionSettings(settings []session.Parameter) []session.Parameter {
 	return slices.DeleteFunc(settings, func(p session.Parameter) bool {
-		return strings.EqualFold(strings.ReplaceAll(p.Name, "_", "-"), "amzn-cluster-id")
+		return p.Name == "sslrootcert" || strings.EqualFold(strings.ReplaceAll(p.Name, "_", "-"), "amzn-cluster-id")
 	})
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 )
 
-func TestOnlyATokenWhoseTimeIsOverIsRefused(t *testing.T) {
+func TestOnlyAnExpiredOrOverlongTokenIsRefused(t *testing.T) {
 	const url = "example.test/?Action=DbConnectAdmin&X-Amz-Signature=5ec2e7&X-Amz-Date=20260301T120000Z"
 	signed := time.Date(2026, time.March, 1, 12, 0, 0, 0, time.UTC)
 	for _, c := range []struct {
 		password string
 		age      time.Duration
-		expired  bool
+		refused  bool
 	}{
 		{"", time.Hour, false},
 		{"what?%zz", time.Hour, false},
@@ -25,11 +25,12 @@ func TestOnlyATokenWhoseTimeIsOverIsRefused(t *testing.T) {
 		{url + "&X-Amz-Expires=900", 900 * time.Second, false},
 		{url + "&X-Amz-Expires=900", 901 * time.Second, true},
 		{"https://" + url + "&X-Amz-Expires=0", time.Second, true},
-		{url + "&X-Amz-Expires=99999999999999", maxTokenAge, false},
-		{url + "&X-Amz-Expires=99999999999999", maxTokenAge + time.Second, true},
+		{url + "&X-Amz-Expires=604800", maxTokenAge, false},
+		{url + "&X-Amz-Expires=604801", 0, true},
+		{url + "&X-Amz-Expires=999999999999999999999999", 0, true},
 	} {
 		err := Check(Database, c.password, true, signed.Add(c.age))
-		if !c.expired {
+		if !c.refused {
 			require.NoError(t, err, c)
 			continue
 		}

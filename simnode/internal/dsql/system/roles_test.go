@@ -19,7 +19,7 @@ func TestAdmin(t *testing.T) {
 		execAll(t, a, "create schema shop", "create role clerk login", "grant usage on schema shop to clerk", "alter role clerk nologin")
 		for _, sql := range []string{
 			"alter role admin nologin", "alter role current_user nocreaterole", "alter role admin rename to boss", "drop role admin",
-			"alter role admin set search_path = shop", "create role root superuser", "drop view sys.jobs", "create table sys.t (n int)",
+			"alter role admin reset search_path", "create role root superuser", "drop view sys.jobs", "create table sys.t (n int)",
 		} {
 			simbed.Fails(t, a, "42501", sql)
 		}

@@ -7,6 +7,10 @@ grant usage on schema sys to public;
 
 create function sys.dsql_major_version() returns integer language sql immutable as 'select 1';
 
+-- Process IDs are unique in the cluster. The result has the length and the alphabet of a job's ID.
+create function sys.current_session_id() returns text language sql stable
+as $$ select translate(left(md5(pg_backend_pid()::text), 26), '0189', 'wxyz') $$;
+
 -- System.call has the code of the functions whose names begin with native_.
 create function sys.native_jobs() returns text language sql stable as 'select null::text';
 create function sys.native_mappings() returns text language sql stable as 'select null::text';

@@ -56,7 +56,7 @@ func newConn(ctx context.Context, s *Server, nc net.Conn) *conn {
 	c.ahead = newAhead(nc, func() { c.intr.stop(sqlerr.Fatal("08006", "connection to client lost")) })
 	c.in = newReader(c.ahead, s.cfg.MaxMessageBytes)
 	c.in.strict = s.cfg.Gateway != nil
-	c.out = &output{w: nc, beforeWrite: func() error { return c.sess.Flush(c.ctx) }, receive: c.receiveCopy}
+	c.out = &output{w: nc, managed: s.cfg.Gateway != nil, beforeWrite: func() error { return c.sess.Flush(c.ctx) }, receive: c.receiveCopy}
 	return c
 }
 

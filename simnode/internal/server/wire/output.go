@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -27,6 +28,8 @@ type output struct {
 	tag    string // of the last command
 	rows   int    // how many were sent since the seam has last looked
 	muted  *muted // nil unless the connection will be cut
+	// managed is set behind a Gateway: no PostgreSQL server can replace such a node.
+	managed bool
 	// call is the message that is being answered; nil while the seam has no set.
 	call *seam.Call
 	// responseStart is the offset in buf of the response to the last Query or Execute.
@@ -188,10 +191,21 @@ func (o *output) Empty() { o.send(&pgproto3.EmptyQueryResponse{}) }
 
 // Notice implements session.Client.
 func (o *output) Notice(e *sqlerr.Error) {
-	o.send((*pgproto3.NoticeResponse)(e.Response()))
+	o.send((*pgproto3.NoticeResponse)(o.response(e)))
 }
 
-func (o *output) error(e *sqlerr.Error) { o.send(e.Response()) }
+func (o *output) error(e *sqlerr.Error) { o.send(o.response(e)) }
+
+// response returns an error or a notice with only the advice that the client can follow.
+func (o *output) response(e *sqlerr.Error) *pgproto3.ErrorResponse {
+	r := e.Response()
+	if o.managed {
+		for _, text := range []*string{&r.Message, &r.Detail, &r.Hint} {
+			*text = strings.ReplaceAll(*text, "; "+sqlerr.RealServerAdvice, "")
+		}
+	}
+	return r
+}
 
 // asError gives any error the form that a client sees. What is not a SQL error is
 // a defect of the server or a broken connection, and hides its text.
