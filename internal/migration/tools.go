@@ -20,7 +20,8 @@ var tools = []*tool{
 		// database that grew with the project has seen, and lets a file use an earlier file's enum value.
 		name: "Drizzle", example: "0000_init.sql with meta/_journal.json", command: "drizzle-kit migrate", versions: drizzleTable, config: drizzleConfig,
 		layout: isDrizzle, confirmed: isDrizzle, list: listDrizzle, split: splitDrizzle,
-		transaction: true,
+		transaction:  true,
+		optOutAdvice: "use a runner that commits each statement and check with --migration-tool plain (in Go, simtest.Migrations)",
 	},
 	{
 		name: "Sqitch", example: "deploy/users.sql with sqitch.plan", command: "sqitch deploy", versions: sqitchTable, config: sqitchConfig,

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/migration"
 	"github.com/anywriter/anywriter/internal/sqlfile"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -154,6 +155,19 @@ func TestDSQLListsEveryProblem(t *testing.T) {
 			require.Equal(t, c.unchecked, got.Unchecked)
 			require.ErrorAs(t, got, new(*pgconn.PgError))
 		})
+	}
+}
+
+func TestDrizzlesFilesLoadAsPlainSQL(t *testing.T) {
+	const script = "create table a (id int);--> statement-breakpoint\ncreate table b (id int);"
+	for _, project := range []files{
+		{"0000_a.sql": script, "meta/_journal.json": `{"entries": [{"tag": "0000_a"}]}`},
+		{"20250101120000_a/migration.sql": script, "20250101120000_a/snapshot.json": "{}"},
+	} {
+		require.ErrorContains(t, load(t, startDSQL(t), project.fs()), "--migration-tool plain")
+		plan, err := migration.Read(project.fs(), "plain")
+		require.NoError(t, err)
+		require.NoError(t, sqlfile.Run(t.Context(), startDSQL(t), plan))
 	}
 }
 
