@@ -70,11 +70,12 @@ func (c settingList) belowMatch(prefix *regexp.Regexp) (found settingList) {
 }
 
 // variables returns the values below a prefix by their names as written, except for the unknown ones.
-func (c settingList) variables(prefix string) map[string]string {
+// keyOf returns the key in the result for a variable's name.
+func (c settingList) variables(prefix string, keyOf func(string) string) map[string]string {
 	values := map[string]string{}
 	for _, s := range c.below(prefix) {
 		if levels := strings.Split(s.key, "."); !fromEnvironment.MatchString(s.value()) {
-			values[strings.Join(levels[len(levels)-1-strings.Count(s.id, "."):], ".")] = strings.Join(s.values, ",")
+			values[keyOf(strings.Join(levels[len(levels)-1-strings.Count(s.id, "."):], "."))] = strings.Join(s.values, ",")
 		}
 	}
 	return values

@@ -9,15 +9,16 @@ import (
 	"strings"
 )
 
+// Flyway ignores letter case in a file's suffix, but not in its prefix.
 var (
 	// flywayVersioned matches versioned (V) and baseline (B) migrations. Group 2 is the version.
-	flywayVersioned  = re(`^([VB])(\d+(?:[._]\d+)*)(?:__.*)?\.sql$`)
-	flywayRepeatable = re(`^R__.*\.sql$`)
-	flywayCallback   = re(`^((?:before|after)[A-Z][A-Za-z]+)(?:__.*)?\.sql$`)
+	flywayVersioned  = re(`^([VB])(\d+(?:[._]\d+)*)(?:__.*)?\.(?i:sql)$`)
+	flywayRepeatable = re(`^R__.*\.(?i:sql)$`)
+	flywayCallback   = re(`^((?:before|after)[A-Z][A-Za-z]+)(?:__.*)?\.(?i:sql)$`)
 	// flywayTypical leaves out names such as V1.sql, which plain scripts have too.
-	flywayTypical = re(`^([VBU]\d+([._]\d+)*|R)__.*\.sql$`)
+	flywayTypical = re(`^([VBU]\d+([._]\d+)*|R)__.*\.(?i:sql)$`)
 	flywayFile    = re(flywayVersioned.String() + "|" + flywayTypical.String() + "|" + flywayCallback.String())
-	flywayProgram = re(`^([VB]\d+([._]\d+)*|R)__.*\.(java|kt|scala|groovy|class|sh|bash|py|ps1|bat|cmd)$`)
+	flywayProgram = re(`^([VB]\d+([._]\d+)*|R)__.*\.(?i:java|kt|scala|groovy|class|sh|bash|py|ps1|bat|cmd)$`)
 )
 
 // isFlyway also recognises migrations that are spread over subfolders, which Flyway merges.
@@ -82,7 +83,7 @@ func compareFlywayVersions(a, b string) int {
 // compareFlywayDescriptions orders repeatable migrations and callbacks.
 func compareFlywayDescriptions(a, b string) int {
 	description := func(name string) string {
-		_, text, _ := strings.Cut(strings.TrimSuffix(path.Base(name), ".sql"), "__")
+		_, text, _ := strings.Cut(strings.TrimSuffix(path.Base(name), path.Ext(name)), "__")
 		return strings.ReplaceAll(text, "_", " ")
 	}
 	return cmp.Compare(description(a), description(b))
@@ -256,7 +257,7 @@ func expandFlyway(f *folder, name, text string) (string, error) {
 	}
 	settings := flywayConfig.settings(f)
 	schemas, _ := flywaySchemas(settings)
-	values := settings.variables("placeholders.")
-	values["flyway:defaultSchema"], values["flyway:filename"] = append(schemas, "public")[0], path.Base(name)
-	return f.substitute(name, text, placeholder, values)
+	values := settings.variables("placeholders.", strings.ToLower)
+	values["flyway:defaultschema"], values["flyway:filename"] = append(schemas, "public")[0], path.Base(name)
+	return f.substitute(name, text, placeholder, values, strings.ToLower)
 }

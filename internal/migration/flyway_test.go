@@ -30,6 +30,9 @@ func TestFlywaySettingsAreFollowed(t *testing.T) {
 		want, prepare string
 	}{
 		{files{flywayFolder + "/V2__b.sql.conf": "shouldExecute=false"}, "a r z", "^$"},
+		{files{flywayFolder + "/V1.5__c.SQL": "c", flywayFolder + "/R__r_2.Sql": "s", flywayFolder + "/beforeMigrate.SQL": "y"}, "y a c b r s z", "^$"},
+		{files{flywayFolder + "/R__q.SQL": "p", flywayFolder + "/R__q_2.sql": "q"}, "a b p q r z", "^$"},
+		{files{conf: "flyway.placeholders.key1=c\nflyway.placeholders.KEY2=d", flywayFolder + "/V2__b.sql": "${KEY1}${key2}_${FLYWAY:defaultschema}"}, "a cd_public r z", "^$"},
 		{files{conf: "flyway.target=1.0"}, "a r z", "^$"},
 		{files{conf: "flyway.target=1", flywayFolder + "/B2__all.sql": "no"}, "a r z", "^$"},
 		{files{conf: "flyway.target=latest\nflyway.sqlMigrationPrefix=V\nflyway.url=${URL}"}, all, "^$"},

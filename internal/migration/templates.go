@@ -10,10 +10,11 @@ import (
 // dollarVariable matches ${name}. Group 1 is the name.
 var dollarVariable = re(`\$\{([\w.:-]+)\}`)
 
-// substitute replaces the variables that have a value, and leaves the others.
-func (s *files) substitute(name, text string, variable *regexp.Regexp, values map[string]string) (_ string, err error) {
+// substitute replaces the variables that have a value, and leaves the others. keyOf returns the key
+// in values for a variable's name.
+func (s *files) substitute(name, text string, variable *regexp.Regexp, values map[string]string, keyOf func(string) string) (_ string, err error) {
 	text = variable.ReplaceAllStringFunc(text, func(match string) string {
-		value, ok := values[variable.FindStringSubmatch(match)[1]]
+		value, ok := values[keyOf(variable.FindStringSubmatch(match)[1])]
 		if err = s.used.generate(len(value)); !ok || err != nil {
 			return match
 		}
@@ -24,6 +25,9 @@ func (s *files) substitute(name, text string, variable *regexp.Regexp, values ma
 	}
 	return text, nil
 }
+
+// exactName is keyOf for a tool whose variables are case-sensitive.
+func exactName(name string) string { return name }
 
 func needsValueError(file string, line int, variable string) error {
 	return errorAt(file, line, "%s needs a value", variable)
@@ -82,9 +86,9 @@ var myBatisDelimiter = re(`(?i)^(?:--|//)\s*(?://)?\s*@DELIMITER\s+(\S+)`)
 // expandMyBatis fills in the variables of the default environment, and turns a delimiter that the
 // file has chosen into a semicolon.
 func expandMyBatis(f *folder, name, text string) (string, error) {
-	values := myBatisConfig.settings(f).variables("")
+	values := myBatisConfig.settings(f).variables("", exactName)
 	values["changelog"] = cmp.Or(values["changelog"], "CHANGELOG")
-	text, err := f.substitute(name, text, dollarVariable, values)
+	text, err := f.substitute(name, text, dollarVariable, values, exactName)
 	if err != nil {
 		return "", err
 	}

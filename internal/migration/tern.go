@@ -40,7 +40,7 @@ func expandTern(f *folder, name, text string) (string, error) {
 		for _, t := range root.Templates() {
 			addSteps(t.Root)
 		}
-		err = root.Execute(out, ternConfig.settings(f).variables("data."))
+		err = root.Execute(out, ternConfig.settings(f).variables("data.", exactName))
 	}
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", name, err)
