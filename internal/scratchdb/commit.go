@@ -28,7 +28,7 @@ const selectActivity = `select pg_catalog.concat(uncounted or written + deleted 
 // function. It returns a *RefusedError if the transaction must not commit. Otherwise the roles that the
 // transaction has created become the run's, and the caller calls Committed after the commit.
 func (s *Scope) CheckCommit(ctx context.Context, tx Transaction) error {
-	if err := s.learnRoutines(tx); err != nil {
+	if err := s.LearnRoutines(tx); err != nil {
 		return err
 	}
 	if s.routines.Load().triggers { // a deferred trigger would run after the check

@@ -20,12 +20,31 @@ const sharedCommands = `((create|alter|drop)\s+(role|user|group|database)|on\s+d
 
 var (
 	changesShared = regexp.MustCompile(sharedCommands)
+	// grantTarget matches GRANT or REVOKE up to the keyword (group 1) after its privileges or roles.
+	grantTarget = regexp.MustCompile(`\b(?:grant|revoke)(?:\s|"[^"]*")(?:"[^"]*"|[^;"])*?\b(on|to|from)\b`)
+	dollarQuote = regexp.MustCompile(`\$\w*\$`)
 	// mayChangeShared adds the commands that can be about roles without saying so. A DO block can assemble
 	// any command, and EXECUTE runs one that was prepared earlier.
 	mayChangeShared = regexp.MustCompile(sharedCommands + `|\b(grant|revoke|create extension)\b|(^|; ?)(do|execute)\b`)
 	// mayEndTransaction matches a DO or a CALL that may fail inside a transaction block.
 	mayEndTransaction = regexp.MustCompile(`\b(commit|rollback|call)\b`)
 )
+
+// hasSharedCommand reports whether the body of a routine or a block has a command about databases or roles,
+// outside its comments. GRANT and REVOKE without ON are such commands: they change a role's members.
+func hasSharedCommand(body string) bool {
+	text := strings.ToLower(stmtclass.Tidy(body)) + " "
+	return changesShared.MatchString(text) ||
+		slices.ContainsFunc(grantTarget.FindAllStringSubmatch(text, -1), func(match []string) bool { return match[1] != "on" })
+}
+
+// withoutOuterQuotes returns a DO block without the dollar quotes around its body, which hide its comments.
+func withoutOuterQuotes(sql string) string {
+	if quote := dollarQuote.FindString(sql); quote != "" {
+		return strings.Replace(sql, quote, "\n", 2)
+	}
+	return sql
+}
 
 // routines are the functions and procedures of a run that have such a command in their body, or that
 // name a routine which has. The value is immutable.
@@ -36,6 +55,9 @@ type routines struct {
 	// triggers is set if one is a trigger function, which any write can call.
 	triggers bool
 }
+
+// namedIn reports whether a text in lower case has the name of one of the routines.
+func (r *routines) namedIn(text string) bool { return r.pattern != nil && r.pattern.MatchString(text) }
 
 // anyWord returns a pattern, for Go and PostgreSQL, that matches each of the names as a whole word.
 func anyWord(names ...string) string {
@@ -59,26 +81,35 @@ func (s *Scope) NeedsCheck(sql string, info stmtclass.Info) bool {
 	}
 	text := strings.ToLower(stmtclass.Tidy(sql))
 	switch {
-	case known.pattern != nil && known.pattern.MatchString(text):
+	case known.namedIn(text):
 		return true
 	case info.Procedural && !info.ControlsTx && mayEndTransaction.MatchString(text): // a false match would make it fail
-		return changesShared.MatchString(text)
+		if info.Commands == 1 {
+			sql = withoutOuterQuotes(sql)
+		}
+		return hasSharedCommand(sql)
 	}
 	return mayChangeShared.MatchString(text)
 }
+
+// routineBody is the body of the routine p. BEGIN ATOMIC and RETURN leave no text, so the names of the
+// routines that they call stand for it. pg_get_functiondef would wait for the locks of the body's tables.
+const routineBody = `case prosrc when '' then (select pg_catalog.string_agg(called.proname, ' ')
+	from pg_catalog.pg_depend join pg_catalog.pg_proc called on (called.tableoid, called.oid) = (refclassid, refobjid)
+	where (classid, objid) = (p.tableoid, p.oid)) else prosrc end`
 
 // selectRoutines lists the users' routines whose body matches a pattern, which is given in hex. Each is
 // t for a trigger function or f, the name in hex, a colon, and the body in hex.
 const selectRoutines = `select coalesce(pg_catalog.string_agg(pg_catalog.concat(prorettype = 'pg_catalog.trigger'::regtype,
 		pg_catalog.encode(pg_catalog.convert_to(proname, 'UTF8'), 'hex'), ':',
-		pg_catalog.encode(pg_catalog.convert_to(prosrc, 'UTF8'), 'hex')), ' '), '')
-	from pg_catalog.pg_proc where oid >= 16384 and prosrc ~* (select pg_catalog.convert_from(pg_catalog.decode('%x', 'hex'), 'UTF8'))`
+		pg_catalog.encode(pg_catalog.convert_to(` + routineBody + `, 'UTF8'), 'hex')), ' '), '')
+	from pg_catalog.pg_proc p where oid >= 16384 and ` + routineBody + ` ~* (select pg_catalog.convert_from(pg_catalog.decode('%x', 'hex'), 'UTF8'))`
 
-// learnRoutines looks for routines that can change databases or roles. NeedsCheck is then true of the texts
+// LearnRoutines looks for routines that can change databases or roles. NeedsCheck is then true of the texts
 // that name them.
-func (s *Scope) learnRoutines(tx Transaction) error {
+func (s *Scope) LearnRoutines(tx Transaction) error {
 	for {
-		known, pattern := s.routines.Load(), sharedCommands
+		known, pattern := s.routines.Load(), sharedCommands+"|grant|revoke"
 		if known.pattern != nil {
 			pattern += "|" + known.pattern.String()
 		}
@@ -88,12 +119,11 @@ func (s *Scope) learnRoutines(tx Transaction) error {
 		}
 		next := &routines{names: map[string]bool{}, triggers: known.triggers}
 		maps.Copy(next.names, known.names)
-		matcher := regexp.MustCompile(pattern)
 		for field := range strings.FieldsSeq(found) {
 			hexName, hexBody, _ := strings.Cut(field[1:], ":")
 			name, _ := hex.DecodeString(hexName) // the server has written both
 			body, _ := hex.DecodeString(hexBody)
-			if matcher.MatchString(strings.ToLower(stmtclass.Tidy(string(body))) + " ") { // not only in a comment
+			if hasSharedCommand(string(body)) || known.namedIn(strings.ToLower(stmtclass.Tidy(string(body)))) {
 				next.names[string(name)], next.triggers = true, next.triggers || field[0] == 't'
 			}
 		}

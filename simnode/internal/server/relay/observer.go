@@ -67,7 +67,7 @@ func (s *Server) connect(ctx context.Context, database string) (*pgconn.PgConn, 
 	if err != nil {
 		return nil, err
 	}
-	if database, err = currentDatabase(ctx, conn); err == nil {
+	if database, err = queryValue(ctx, conn, selectDatabase); err == nil {
 		err = s.scope.CheckReached(ctx, database)
 	}
 	if err == nil {

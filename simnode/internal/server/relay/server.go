@@ -69,8 +69,9 @@ func (s *Server) Open(ctx context.Context, scope *scratchdb.Scope) error {
 	if err != nil {
 		return err
 	}
-	database, err := currentDatabase(ctx, conn)
-	if err := errors.Join(err, conn.Close(ctx)); err != nil {
+	defer func() { _ = conn.Close(ctx) }() // it has only read
+	database, err := queryValue(ctx, conn, selectDatabase)
+	if err != nil {
 		return err
 	}
 	if s.scope, s.ownsScope = scope, scope == nil; s.ownsScope {
@@ -79,16 +80,20 @@ func (s *Server) Open(ctx context.Context, scope *scratchdb.Scope) error {
 	if err := s.scope.CheckReached(ctx, database); err != nil {
 		return fmt.Errorf("a login to %q reaches another database: %w", s.Database(), err)
 	}
-	return nil
+	if !s.ownsScope {
+		return nil
+	}
+	// The user's database has the functions of earlier runs.
+	return s.scope.LearnRoutines(func(sql string) (string, error) { return queryValue(ctx, conn, sql) })
 }
 
-func currentDatabase(ctx context.Context, conn *pgconn.PgConn) (string, error) {
-	results, err := conn.Exec(ctx, selectDatabase).ReadAll()
+func queryValue(ctx context.Context, conn *pgconn.PgConn, sql string) (string, error) {
+	results, err := conn.Exec(ctx, sql).ReadAll()
 	if err != nil {
 		return "", err
 	}
 	if len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) != 1 {
-		return "", errors.New("the server doesn't name the session's database")
+		return "", errors.New("the server doesn't answer a query with one value")
 	}
 	return string(results[0].Rows[0][0]), nil
 }
