@@ -78,6 +78,13 @@ GRANT ALL ON TABLE public.log TO absent;
 \unrestrict abc
 `
 
+func TestACollationLoadsWithPgCatalogFirstInThePath(t *testing.T) {
+	url := start(t)
+	require.NoError(t, load(t, url, files{"a.sql": `set search_path = pg_catalog, public;
+		create collation numbers (provider = icu, locale = 'en-u-kn-true');`}.fs()))
+	require.Equal(t, "t", string(query(t, url, "select 'a9' < 'a10' collate numbers")[0][0]))
+}
+
 func TestLoad(t *testing.T) {
 	a, b, c, no := logs("a"), logs("b"), logs("c"), logs("no")
 	for name, test := range map[string]struct {

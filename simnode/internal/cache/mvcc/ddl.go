@@ -45,6 +45,9 @@ func (t *Txn) createRelation(ctx context.Context, rel *catalog.Relation, duplica
 // holdSchema keeps a schema from being dropped, here and by any other node, until
 // what is being made in it has committed.
 func (t *Txn) holdSchema(ctx context.Context, name string) error {
+	if name == catalog.SchemaCatalog { // it has no descriptor, and can't be dropped
+		return nil
+	}
 	rel, ok := t.RelationByName("", name)
 	if !ok {
 		return catalog.UndefinedSchema(name)

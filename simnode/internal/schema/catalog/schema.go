@@ -71,6 +71,12 @@ func (p Path) Creation(r Reader) string {
 	return ""
 }
 
+// Permanent lists the schemas in which to look for an entry, such as a collation: those of the path
+// and pg_catalog, but never the temporary one.
+func (p Path) Permanent(r Reader) []string {
+	return slices.DeleteFunc(p.Existing(r, true), IsTemporary)
+}
+
 // Existing lists the schemas of the path that exist, with the implicit one if that is
 // wanted. It is current_schemas().
 func (p Path) Existing(r Reader, implicit bool) []string {

@@ -18,7 +18,7 @@ var searchClasses = map[types.OID]Class{
 func (c Classes) entryNamed(class Class, schema, name string) uint32 {
 	schemas := []string{schema}
 	if schema == "" {
-		schemas = c.Path.Existing(c.Reader, false)
+		schemas = c.Path.Permanent(c.Reader)
 	}
 	for _, schema := range schemas {
 		if e := FindEntry(c.Reader, class, schema, name); e.OID != 0 {

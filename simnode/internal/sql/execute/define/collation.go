@@ -13,7 +13,7 @@ import (
 
 // createCollation makes an ICU collation.
 func (c *command) createCollation(n *ast.CreateCollation) error {
-	schema, err := c.CreationSchema(n.Name)
+	schema, err := c.TargetSchema(n.Name)
 	if err != nil {
 		return err
 	}
@@ -22,11 +22,12 @@ func (c *command) createCollation(n *ast.CreateCollation) error {
 		return err
 	}
 	e := catalog.FindEntry(c.Tx, catalog.ClassCollation, schema, n.Name.Name)
+	exists := e.OID != 0 || isOwnSearchObject(&ast.Object{Kind: ast.ObjectCollation, Schema: schema, Name: e.Name})
 	switch {
-	case e.OID != 0 && n.IfNotExists:
+	case exists && n.IfNotExists:
 		c.Env.Tell(sqlerr.New("42710", "%s, skipping", duplicateEntry(e).Message))
 		return nil
-	case e.OID != 0:
+	case exists:
 		return duplicateEntry(e)
 	}
 	e.Owner, e.Options = c.Env.User, options

@@ -48,7 +48,7 @@ func (c *command) findEntry(o *ast.Object) (*catalog.Relation, error) {
 		return nil, sqlerr.Unsupported("a change of the built-in " + string(class) + " " + o.Name)
 	}
 	if o.Schema == "" && o.Kind != ast.ObjectPublication && o.Kind != ast.ObjectEventTrigger {
-		schemas = c.Env.Path.Existing(c.Tx, false)
+		schemas = c.Env.Path.Permanent(c.Tx)
 	}
 	for _, schema := range schemas {
 		if e := catalog.FindEntry(c.Tx, class, schema, o.Name); e.OID != 0 {

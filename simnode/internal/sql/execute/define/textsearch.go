@@ -18,7 +18,10 @@ func isOwnSearchObject(o *ast.Object) bool {
 	table, ok := map[ast.ObjectKind]string{
 		ast.ObjectSearchConfig: "pg_ts_config", ast.ObjectDictionary: "pg_ts_dict", ast.ObjectCollation: "pg_collation",
 	}[o.Kind]
-	return ok && (o.Schema == "" || o.Schema == catalog.SchemaCatalog) && pgdata.NamesOf(table).ByName[o.Name] != 0
+	if !ok || o.Schema != "" && o.Schema != catalog.SchemaCatalog {
+		return false
+	}
+	return pgdata.NamesOf(table).ByName[o.Name] != 0 || o.Kind == ast.ObjectCollation && slices.Contains(catalog.BuiltinICU, o.Name)
 }
 
 // textSearch creates or alters a text search configuration or dictionary.
@@ -65,12 +68,13 @@ func (c *command) searchEntry(n *ast.TextSearch) (*catalog.Entry, error) {
 		}
 		return rel.Entry, nil
 	}
-	schema, err := c.CreationSchema(ast.TableName{Schema: o.Schema, Name: o.Name})
+	schema, err := c.TargetSchema(ast.TableName{Schema: o.Schema, Name: o.Name})
 	if err != nil {
 		return nil, err
 	}
 	e := catalog.FindEntry(c.Tx, class, schema, o.Name)
-	if e.OID != 0 { // PostgreSQL leaves this to the index of its catalog, and migrations catch that error
+	if e.OID != 0 || isOwnSearchObject(&ast.Object{Kind: o.Kind, Schema: schema, Name: o.Name}) {
+		// PostgreSQL leaves this to the index of its catalog, and migrations catch that error.
 		return nil, sqlerr.New("23505", "%s", duplicateEntry(e).Message)
 	}
 	e.Owner = c.Env.User

@@ -18,8 +18,12 @@ func (c *command) createType(n *ast.CreateType) error {
 	if n.Enum {
 		t.Kind = 'e'
 	}
+	schemaOf := c.RelationSchema // a composite type is a relation too
+	if n.Enum || n.Subtype != nil {
+		schemaOf = c.CreationSchema
+	}
 	var err error
-	if t.Schema, err = c.CreationSchema(n.Type); err != nil {
+	if t.Schema, err = schemaOf(n.Type); err != nil {
 		return sqlerr.Unplaced(err)
 	}
 	if _, taken := c.Tx.RelationByName(t.Schema, t.Name); taken && !n.Enum {

@@ -225,7 +225,7 @@ func visibilities() map[string]core.Code {
 	} {
 		out[name] = over(func(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
 			if rel, ok := s.Reader.RelationByOID(args[0].(uint32)); ok && rel.Entry != nil {
-				return slices.Contains(s.Path.Existing(s.Reader, false), rel.Schema), nil
+				return slices.Contains(s.Path.Permanent(s.Reader), rel.Schema), nil
 			}
 			if oid := args[0].(uint32); pgdata.OfExtension(oid) && pgdata.Extends(of) {
 				return onPath(s, s.Cell(of, oid, prefixes[of]+"namespace")), nil

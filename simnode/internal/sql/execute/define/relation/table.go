@@ -117,8 +117,27 @@ func (d *draft) create() error {
 	return d.noteParents()
 }
 
-// CreationSchema gives the schema of something that is to be made.
+// CreationSchema is TargetSchema for a kind of object that the simulator doesn't look for in pg_catalog.
 func (c *Command) CreationSchema(name ast.TableName) (string, error) {
+	schema, err := c.TargetSchema(name)
+	if err == nil && schema == catalog.SchemaCatalog {
+		return "", sqlerr.Unsupported("creating " + name.Name + " in the schema pg_catalog")
+	}
+	return schema, err
+}
+
+// RelationSchema is TargetSchema for a relation, which PostgreSQL keeps out of pg_catalog.
+func (c *Command) RelationSchema(name ast.TableName) (string, error) {
+	schema, err := c.TargetSchema(name)
+	if err == nil && schema == catalog.SchemaCatalog {
+		return "", sqlerr.New("42501", "permission denied to create \"%s.%s\"", schema, name.Name).
+			WithDetail("System catalog modifications are currently disallowed.")
+	}
+	return schema, err
+}
+
+// TargetSchema returns the schema of a new object, if the user may create objects there.
+func (c *Command) TargetSchema(name ast.TableName) (string, error) {
 	schema := name.Schema
 	if schema == catalog.SchemaTemporary || schema == "" && c.Env.Path.MakesTemporary() {
 		return c.temporarySchema()
@@ -130,10 +149,6 @@ func (c *Command) CreationSchema(name ast.TableName) (string, error) {
 	}
 	if err := catalog.CheckSchema(c.Tx, schema); err != nil {
 		return "", sqlerr.Placed(err, name.Position())
-	}
-	if schema == catalog.SchemaCatalog {
-		return "", sqlerr.New("42501", "permission denied to create \"%s.%s\"", schema, name.Name).
-			WithDetail("System catalog modifications are currently disallowed.")
 	}
 	return schema, sqlerr.Placed(c.User().RequireSchema(schema, "C"), name.Position())
 }

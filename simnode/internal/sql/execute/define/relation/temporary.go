@@ -40,7 +40,7 @@ func (c *Command) temporarySchema() (string, error) {
 // schemaFor gives the schema of a relation that is to be made, temporary or not.
 func (c *Command) schemaFor(name ast.TableName, p *ast.Persistence) (string, error) {
 	if !p.Temporary {
-		schema, err := c.CreationSchema(name)
+		schema, err := c.RelationSchema(name)
 		if err == nil && p.OnCommit != 0 && !catalog.IsTemporary(schema) {
 			return "", sqlerr.New("42P16", "ON COMMIT can only be used on temporary tables")
 		}
