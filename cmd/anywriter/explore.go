@@ -23,7 +23,7 @@ const exitNoVerdict = exitUsage
 
 // runExplore explores a command and prints the report, or the reason why there is none.
 func runExplore(ctx context.Context, args []string, stdout, stderr, rawStderr io.Writer) error {
-	f, err := interruptible(ctx, func() (exploreFlags, error) { return parseExplore(args, stderr) }) // it reads files
+	f, err := interruptible(ctx, func() (exploreFlags, error) { return parseExplore(args, stdout) }) // it reads files
 	if errors.Is(err, flag.ErrHelp) {
 		return err
 	}

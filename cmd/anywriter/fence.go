@@ -41,7 +41,7 @@ func parseFence(args []string, stderr io.Writer) (action string, f fenceFlags, e
 	flags.DurationVar(&f.olderThan, "older-than", 24*time.Hour, "purge: the `age` of the youngest row to delete")
 	flags.DurationVar(&f.timeout, "timeout", fencePatience, "give up after this `time`")
 	flags.Usage = func() {
-		_, _ = io.WriteString(stderr, fenceUsage)
+		_, _ = io.WriteString(flags.Output(), fenceUsage)
 		flags.PrintDefaults()
 	}
 	if len(args) > 0 && args[0] != "" && args[0][0] != '-' {

@@ -55,6 +55,11 @@ var errUsage = errors.New("usage")
 // errVerdict marks a run whose verdict, already printed, is not clean.
 var errVerdict = errors.New("the verdict is not clean")
 
+// helpRequest is the result of parsing -h. Its text goes to standard output.
+type helpRequest string
+
+func (h helpRequest) Error() string { return string(h) }
+
 // exitStatus ends the command with a status. What there was to say has been printed.
 type exitStatus int
 
@@ -95,7 +100,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		err = runFence(ctx, args[1:], stdout, stderr)
 	case "help", "-h", "-help", "--help":
 		if len(args) > 1 && args[1] != "help" && !strings.HasPrefix(args[1], "-") {
-			return runHelp(ctx, args[1], stdout, stderr)
+			return run(ctx, []string{args[1], "-h"}, stdout, stderr)
 		}
 		_, _ = io.WriteString(stdout, usage)
 	default:
@@ -107,7 +112,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return exitUsage
 	}
 	var passed exitStatus
+	var help helpRequest
 	switch {
+	case errors.As(err, &help):
+		_, _ = io.WriteString(stdout, string(help))
+		return exitOK
 	case errors.As(err, &passed):
 		return int(passed)
 	case err == nil, errors.Is(err, flag.ErrHelp):
@@ -142,14 +151,6 @@ func interruptible[T any](ctx context.Context, f func() (T, error)) (T, error) {
 	}
 }
 
-// runHelp prints a command's help to stdout, and returns the exit status.
-func runHelp(ctx context.Context, name string, stdout, stderr io.Writer) int {
-	if slices.Contains(commandNames(), name) {
-		stderr = stdout // where -h prints
-	}
-	return run(ctx, []string{name, "-h"}, stdout, stderr)
-}
-
 // textOf returns an error's text without the module's name, which stands before it already.
 func textOf(err error) string { return strings.ReplaceAll(err.Error(), "anywriter: ", "") }
 
@@ -170,26 +171,21 @@ func parseFlags(flags *flag.FlagSet, args []string, stderr io.Writer) error {
 }
 
 // parseLeadingFlags parses flags up to the first argument. It prints what is wrong, and returns
-// errUsage or flag.ErrHelp.
+// errUsage or a helpRequest. flags.Usage must write to flags.Output().
 func parseLeadingFlags(flags *flag.FlagSet, args []string, stderr io.Writer) error {
-	printUsage := flags.Usage
-	flags.Usage = func() {}
-	flags.SetOutput(io.Discard)
+	var output strings.Builder // the error, if any, and the usage
+	flags.SetOutput(&output)
 	err := flags.Parse(args)
-	flags.Usage = printUsage
-	flags.SetOutput(stderr)
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, flag.ErrHelp):
-		printUsage()
-		return err
+		return helpRequest(output.String())
 	}
 	if suggestion := suggestFlag(flags, err); suggestion != "" {
 		return badUsage(stderr, "%s", suggestion)
 	}
-	_, _ = fmt.Fprintln(stderr, err)
-	printUsage()
+	_, _ = io.WriteString(stderr, output.String())
 	return errUsage
 }
 

@@ -98,8 +98,10 @@ func TestInterruptedDemo(t *testing.T) {
 }
 
 func TestHelpOfACommand(t *testing.T) {
-	for _, name := range []string{"status", "doctor", "demo", "sim", "explore", "fence", "version"} {
-		_, _, want := command(t, name, "-h")
+	for _, name := range []string{"status", "doctor", "verify", "demo", "sim", "explore", "fence", "version"} {
+		status, want, stderr := command(t, name, "--help")
+		require.Equal(t, exitOK, status)
+		require.Empty(t, stderr)
 		require.Contains(t, want, name)
 		status, stdout, stderr := command(t, "help", name)
 		require.Equal(t, exitOK, status)
@@ -146,7 +148,7 @@ func TestBadCommandLines(t *testing.T) {
 		{[]string{"sim", "--port", "65535"}, "allowed are 0 to 65533"},
 		{[]string{"sim", "--http", "70000"}, "want PORT or HOST:PORT"},
 		{[]string{"sim", "--"}, "a command must follow --"},
-		{[]string{"sim", "psql"}, `takes no argument "psql"`},
+		{[]string{"sim", "npm", "test"}, `takes no argument "npm"; put -- before a command`},
 		{[]string{"sim", "--faults", "kill,arson"}, `"arson", allowed are all, kill, freeze`},
 		{[]string{"sim", "--faults", "slow", "--postgres", "host=a"}, "needs the simulated storage"},
 		{[]string{"sim", "--init", ""}, "want a file or a folder"},
@@ -164,9 +166,9 @@ func TestBadCommandLines(t *testing.T) {
 	status, stdout, _ := command(t, "help")
 	require.Equal(t, exitOK, status)
 	require.Contains(t, stdout, "demo")
-	status, _, stderr := command(t, "demo", "-h")
+	status, stdout, _ = command(t, "demo", "-h")
 	require.Equal(t, exitOK, status)
-	require.Contains(t, stderr, "-duration")
+	require.Contains(t, stdout, "-duration")
 }
 
 // TestSim starts a cluster, uses two of its nodes, and ends it as Ctrl-C does.

@@ -36,7 +36,7 @@ type simFlags struct {
 func parseSim(args []string, stderr io.Writer) (f simFlags, err error) {
 	cfg, flags := &f.config, flag.NewFlagSet("sim", flag.ContinueOnError)
 	flags.Usage = func() {
-		_, _ = io.WriteString(stderr, "usage: anywriter sim [flags] [-- COMMAND...]\n\nA command finds node 1 in DATABASE_URL and all nodes in "+dsnVariable+".\n\nflags:\n")
+		_, _ = io.WriteString(flags.Output(), "usage: anywriter sim [flags] [-- COMMAND...]\n\nA command finds node 1 in DATABASE_URL and all nodes in "+dsnVariable+".\n\nflags:\n")
 		flags.PrintDefaults()
 	}
 	args, f.command = splitCommand(args)
@@ -58,7 +58,7 @@ func parseSim(args []string, stderr io.Writer) (f simFlags, err error) {
 	flags.DurationVar(&cfg.EndpointDelay, "endpoint-delay", 0, "how late the endpoints follow a failover (default 5s)")
 	flags.Uint64Var(&cfg.Seed, "seed", 0, "seed of the cluster and of the schedule of --faults")
 	f.schema.define(flags)
-	if err := parseFlags(flags, f.http.define(flags, f.faults.define(flags, args)), stderr); err != nil {
+	if err := parseLeadingFlags(flags, f.http.define(flags, f.faults.define(flags, args)), stderr); err != nil {
 		return f, err
 	}
 	cfg.StatementMemoryBytes, cfg.SingleWriter = *memory<<20, *single || cfg.Aurora
@@ -66,6 +66,8 @@ func parseSim(args []string, stderr io.Writer) (f simFlags, err error) {
 		cfg.Mode = simnode.Eventual
 	}
 	switch {
+	case flags.NArg() > 0:
+		return f, badUsage(stderr, "sim takes no argument %q; put -- before a command: anywriter sim [flags] -- COMMAND", flags.Arg(0))
 	case cfg.Nodes < 1 || cfg.Nodes > simnode.MaxNodes:
 		return f, badUsage(stderr, "--nodes is %d, allowed are 1 to %d", cfg.Nodes, simnode.MaxNodes)
 	case cfg.Port < 0 || cfg.Port+cfg.Nodes-1 > 65535:

@@ -23,7 +23,7 @@ func parseTarget(flags *flag.FlagSet, args []string, stderr io.Writer) (target, 
 	var t target
 	flags.DurationVar(&t.timeout, "timeout", answerPatience, "how long to wait for a node's answer")
 	flags.Usage = func() {
-		_, _ = fmt.Fprintf(stderr, "usage: anywriter %s [flags] [DSN...]\n\nWithout a DSN it takes %s.\n\nflags:\n", flags.Name(), dsnVariable)
+		_, _ = fmt.Fprintf(flags.Output(), "usage: anywriter %s [flags] [DSN...]\n\nWithout a DSN it takes %s.\n\nflags:\n", flags.Name(), dsnVariable)
 		flags.PrintDefaults()
 	}
 	var err error
