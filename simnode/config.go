@@ -71,6 +71,10 @@ type Config struct {
 	// docs/reference/sql.md. 0 means the version of the Image, 16 with DSQL, and otherwise 15. It
 	// can't be combined with Postgres, whose server has its own version.
 	ServerVersion int
+	// Database names the database of Sim.DSN, for a schema that mentions the name. Start creates it beside
+	// postgres, unless the Image has it. "" means the database of the Image's cluster, or else postgres.
+	// It can't be combined with Postgres, which names a database itself, and DSQL has only postgres.
+	Database string
 	// PromoteAfter is how long the single writer must be killed, frozen, drained or cut off from
 	// the storage until a replica takes its place. 0 means 5 s, which keeps a test short: Aurora
 	// typically needs up to 30 s.
@@ -169,8 +173,10 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Image != nil {
 		c.ServerVersion = cmp.Or(c.ServerVersion, c.Image.version)
+		c.Database = cmp.Or(c.Database, c.Image.database)
 	}
 	if c.Postgres == "" {
+		c.Database = cmp.Or(c.Database, defaultDatabase)
 		c.ServerVersion = cmp.Or(c.ServerVersion, 15)
 	}
 	c.MaxConnections = cmp.Or(c.MaxConnections, 100)
@@ -219,7 +225,7 @@ func (c Config) validate() error {
 	case c.InMemory && c.Port != 0:
 		return fmt.Errorf("simnode: Port %d is set together with InMemory, which has no listeners", c.Port)
 	}
-	return cmp.Or(c.validateDSQL(), c.validateSingleWriter(), c.validateServerVersion())
+	return cmp.Or(c.validateDSQL(), c.validateSingleWriter(), c.validateServerVersion(), c.validateDatabase())
 }
 
 func (c Config) validateServerVersion() error {

@@ -27,6 +27,7 @@ type Image struct {
 	roles        map[string]string // Config.Roles
 	dsql         bool              // Config.DSQL
 	version      int               // Config.ServerVersion
+	database     string            // Config.Database
 	// engine has the parsed texts, which depend on no schema. A suite sends the same ones to each cluster.
 	engine *session.SQL
 }
@@ -48,7 +49,10 @@ func (s *Sim) Image(ctx context.Context) (*Image, error) {
 		return nil, fmt.Errorf("simnode: Image: %w", err)
 	}
 	// The counters are read after the rows, so they are ahead of every value in a row.
-	im := &Image{transactions: s.ledger.Given(), generation: s.generation + 1, roles: maps.Clone(s.cfg.Roles), dsql: s.cfg.DSQL, version: s.cfg.ServerVersion, engine: s.engine}
+	im := &Image{
+		transactions: s.ledger.Given(), generation: s.generation + 1, roles: maps.Clone(s.cfg.Roles),
+		dsql: s.cfg.DSQL, version: s.cfg.ServerVersion, database: s.cfg.Database, engine: s.engine,
+	}
 	s.sequences.CopyTo(&im.sequences)
 	if im.rows, err = mvcc.NewImage(base, define.Computed); err != nil {
 		return nil, fmt.Errorf("simnode: Image: %w", err)

@@ -117,6 +117,9 @@ func start(ctx context.Context, cfg Config, locks *lock.Cluster, scope *scratchd
 	if err != nil {
 		return nil, err
 	}
+	if cfg.Image, err = cfg.imageWithDatabase(ctx); err != nil {
+		return nil, fmt.Errorf("simnode: creating the database %q: %w", cfg.Database, err)
+	}
 	s, err := build(cfg)
 	if err != nil {
 		return nil, err
@@ -243,7 +246,7 @@ func (s *Sim) dsnOf(hosts string) string {
 	if hosts == "" {
 		return ""
 	}
-	u := url.URL{Scheme: "postgres", User: url.User("postgres"), Host: hosts, Path: "/postgres", RawQuery: "sslmode=disable"}
+	u := url.URL{Scheme: "postgres", User: url.User("postgres"), Host: hosts, Path: "/" + s.database(), RawQuery: "sslmode=disable"}
 	if s.cfg.DSQL {
 		u.User = url.UserPassword(system.Admin, login.Password)
 		if !s.cfg.InMemory {
@@ -251,7 +254,7 @@ func (s *Sim) dsnOf(hosts string) string {
 		}
 	}
 	if s.postgres != nil {
-		u.User, u.Path = url.User(s.postgres.User()), "/"+s.postgres.Database()
+		u.User = url.User(s.postgres.User())
 		if password := s.postgres.Password(); password != "" {
 			u.User = url.UserPassword(s.postgres.User(), password)
 		}

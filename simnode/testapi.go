@@ -41,10 +41,7 @@ func (testAPI) WatchMigrations(s *Sim, w *migrationwatch.Watch) {
 	if w == nil {
 		return
 	}
-	observer, database := w.NewObserver(), "postgres"
-	if s.postgres != nil {
-		database = s.postgres.Database()
-	}
+	observer, database := w.NewObserver(), s.database()
 	s.Intercept(hook.Set{After: func(st hook.Statement, r hook.Result) {
 		if st.Database == database {
 			observer.Observe(st.SQL, r.Tag, r.Code)

@@ -102,6 +102,7 @@ func parseExplore(args []string, help io.Writer) (exploreFlags, error) {
 	flags.StringVar(&cfg.Postgres, "postgres", "", "`URL` of a PostgreSQL server that runs the SQL, in databases that are created and dropped")
 	flags.BoolVar(&cfg.DSQL, "dsql", false, "run the SQL as Aurora DSQL would, with its conflicts and faults")
 	defineServerVersion(flags, &cfg.ServerVersion)
+	flags.StringVar(&cfg.Database, "database", "", databaseUsage)
 	flags.BoolVar(&f.json, "json", false, "print the report as JSON")
 	flags.StringVar(&f.html, "html", "", "also write the report to this `file`, as one page")
 	flags.SetOutput(io.Discard)

@@ -36,6 +36,7 @@ func (f exploreFlags) replayLine(token string) string {
 	}
 	when(f.config.DSQL, "--dsql")
 	when(f.config.ServerVersion != 0, "--server-version", strconv.Itoa(f.config.ServerVersion))
+	each("--database", f.config.Database)
 	each("--init", f.schema.patterns...)
 	each("--migration-tool", f.schema.tool)
 	commandLines("--setup", f.schema.setup...)

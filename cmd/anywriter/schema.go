@@ -20,6 +20,9 @@ import (
 	"github.com/anywriter/anywriter/internal/sqlfile"
 )
 
+// databaseUsage describes --database.
+const databaseUsage = "`name` of the database, for a schema that mentions it (default postgres)"
+
 // schemaFlag is --init, --migration-tool and --setup.
 type schemaFlag struct {
 	patterns []string

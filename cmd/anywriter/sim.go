@@ -54,6 +54,7 @@ func parseSim(args []string, stderr io.Writer) (f simFlags, err error) {
 	flags.BoolVar(&cfg.Aurora, "aurora", false, "like --single-writer, with nodes that answer as Aurora PostgreSQL")
 	flags.BoolVar(&cfg.DSQL, "dsql", false, "stand in for Aurora DSQL; each node is an endpoint of one cluster")
 	defineServerVersion(flags, &cfg.ServerVersion)
+	flags.StringVar(&cfg.Database, "database", "", databaseUsage)
 	flags.DurationVar(&cfg.PromoteAfter, "promote-after", 0, "how long the single writer is lost until a replica is promoted (default 5s)")
 	flags.DurationVar(&cfg.EndpointDelay, "endpoint-delay", 0, "how late the endpoints follow a failover (default 5s)")
 	flags.Uint64Var(&cfg.Seed, "seed", 0, "seed of the cluster and of the schedule of --faults")
@@ -80,6 +81,10 @@ func parseSim(args []string, stderr io.Writer) (f simFlags, err error) {
 		return f, badUsage(stderr, "--server-version can't be used with --postgres: that server has its own version")
 	case cfg.ServerVersion == 15 && cfg.DSQL:
 		return f, badUsage(stderr, "--server-version is 15, but --dsql has version 16")
+	case cfg.Database != "" && cfg.Postgres != "":
+		return f, badUsage(stderr, "--database can't be used with --postgres: name the database in that URL")
+	case cfg.DSQL && cfg.Database != "" && cfg.Database != "postgres":
+		return f, badUsage(stderr, "--dsql can't be used with --database: its only database is postgres")
 	case cfg.DSQL && (cfg.Postgres != "" || cfg.SingleWriter || *eventual || cfg.SequenceBlocks):
 		return f, badUsage(stderr, "--dsql can't be used with --postgres, --single-writer, --aurora, --eventual or --sequence-blocks")
 	}

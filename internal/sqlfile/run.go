@@ -178,6 +178,10 @@ func hintFor(step migration.Step, st migration.Statement, err error) string {
 			return fmt.Sprintf("If %s is a variable that needs a value, %s.", variable, migration.RunTheTool(step.Tool))
 		}
 	}
+	const undefinedDatabase = "3D000"
+	if refused != nil && refused.Code == undefinedDatabase {
+		return "If that is the schema's own database, give its name with --database, or in Go with simtest.Database."
+	}
 	if step.Tool != "" {
 		return "The file was read by the rules of " + step.Tool + ". If they are the cause, " + migration.RunTheTool(step.Tool) + "."
 	}

@@ -118,7 +118,7 @@ type Config struct {
 	// Stubs record the calls that the programs or the Service make to other services.
 	Stubs []Stub
 
-	// Image, if not nil, is the data that each run begins with, in the database postgres.
+	// Image, if not nil, is the data that each run begins with, in the database of its cluster's DSN.
 	Image *simnode.Image
 	// Init, if not nil, is called once to load the schema and the rows that each run begins with.
 	Init func(ctx context.Context, url string) error
@@ -136,6 +136,9 @@ type Config struct {
 	// ServerVersion is the major version of PostgreSQL that is simulated: see simnode.Config.ServerVersion.
 	// It can't be set together with Postgres.
 	ServerVersion int
+	// Database names the database of each run: see simnode.Config.Database. It can't be set together with
+	// Postgres.
+	Database string
 
 	// Invariant, if not nil, is called after each run, also one in which a program has failed. Its
 	// error is a finding.
@@ -233,6 +236,10 @@ func (c Config) validate() error {
 		return fmt.Errorf("%s can't be used with %s: that server has its own version", c.option("ServerVersion", "--server-version"), c.option("Postgres", "--postgres"))
 	case c.ServerVersion == 15 && c.DSQL:
 		return fmt.Errorf("%s is 15, but %s has version 16", c.option("ServerVersion", "--server-version"), c.option("DSQL", "--dsql"))
+	case c.Database != "" && c.Postgres != "":
+		return fmt.Errorf("%s can't be used with %s: each run's database has another name there", c.option("Database", "--database"), c.option("Postgres", "--postgres"))
+	case c.DSQL && c.Database != "" && c.Database != "postgres":
+		return fmt.Errorf("%s can't be used with %s: its only database is postgres", c.option("DSQL", "--dsql"), c.option("Database", "--database"))
 	case c.DSQL && c.Lag:
 		return fmt.Errorf("%s can't be used with %s: no endpoint of DSQL lags", c.option("DSQL", "--dsql"), c.option("Lag", "--lag"))
 	case c.Template != "" && c.Postgres == "":

@@ -45,17 +45,21 @@ func changed(ctx context.Context, sim *simnode.Sim, change func(*simnode.Sim) er
 // simulated is a database on the simulated storage.
 type simulated struct {
 	rows
-	image   *simnode.Image
-	dsql    bool
-	version int                   // 0 for that of the image
+	cluster simnode.Config
 	watch   *migrationwatch.Watch // may be nil
+}
+
+// newSimulated returns an empty database.
+func newSimulated(c Config) simulated {
+	// Without a seed, random values differ between any two runs, and so the masks learn them.
+	cluster := simnode.Config{Nodes: 1, InMemory: true, DSQL: c.DSQL, ServerVersion: c.ServerVersion, Database: c.Database}
+	return simulated{cluster: cluster}
 }
 
 func (simulated) Simulated() bool { return true }
 
 func (d simulated) Start(ctx context.Context) (*simnode.Sim, func() error, error) {
-	// Without a seed, random values differ between any two runs, and so the masks learn them.
-	sim, err := simnode.Start(ctx, simnode.Config{Nodes: 1, InMemory: true, Image: d.image, DSQL: d.dsql, ServerVersion: d.version})
+	sim, err := simnode.Start(ctx, d.cluster)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -70,7 +74,7 @@ func (d simulated) derive(ctx context.Context, change func(*simnode.Sim) error) 
 	}
 	defer func() { err = errors.Join(err, end()) }()
 	if d.rows, err = changed(ctx, sim, change); err == nil {
-		d.image, err = sim.Image(ctx)
+		d.cluster.Image, err = sim.Image(ctx)
 	}
 	return d, err
 }

@@ -57,7 +57,9 @@ func run(env environment, scope *scratchdb.Scope) (r *report.Report, err error) 
 		return nil, err
 	}
 	if env.Postgres == "" {
-		return exploreOn(simulated{image: env.Image, dsql: env.DSQL, version: env.ServerVersion, watch: env.watch}, env, replay)
+		first := newSimulated(env.Config)
+		first.cluster.Image, first.watch = env.Image, env.watch
+		return exploreOn(first, env, replay)
 	}
 	owner, err := scratchdb.Open(env.ctx, env.Postgres, "explore")
 	if err != nil {

@@ -54,10 +54,10 @@ func (b *testbed) record() (_ *recording, err error) {
 			return nil, err
 		}
 	}
-	rec, migrated := &recording{start: b.unserved}, simulated{dsql: b.DSQL}
+	rec, migrated := &recording{start: b.unserved}, newSimulated(b.Config)
 	journal := b.service.Record(b.ctx, b.runner, b.database, func(sim *simnode.Sim) (err error) {
 		if b.database.Simulated() && b.profile.Boot() == (profile.Boot{}) {
-			migrated.image, err = sim.Image(b.ctx)
+			migrated.cluster.Image, err = sim.Image(b.ctx)
 		}
 		return err
 	})
@@ -132,7 +132,7 @@ func (b *testbed) restartAfterRecording(rec *recording, migrated simulated) erro
 		return err
 	}
 	starts := []database{rec.start}
-	if migrated.image != nil {
+	if migrated.cluster.Image != nil {
 		starts, b.profile.StartsSlowly = []database{migrated, rec.start}, false
 	}
 	for _, rec.start = range starts {

@@ -21,7 +21,8 @@ type target struct {
 	// virtualTime is set inside testing/synctest.
 	virtualTime bool
 	dsql        bool
-	version     int // simnode.Config.ServerVersion
+	version     int    // simnode.Config.ServerVersion
+	database    string // simnode.Config.Database
 }
 
 // built is a schema that is ready to be copied. The zero value is an empty database.
@@ -143,7 +144,7 @@ func buildOutside(where target, migrate migrateFunc) (result built, err error) {
 
 // buildImage runs migrate on a cluster of its own.
 func buildImage(ctx context.Context, where target, migrate migrateFunc) (result built, err error) {
-	cfg := simnode.Config{Nodes: 1, DSQL: where.dsql, ServerVersion: where.version}
+	cfg := simnode.Config{Nodes: 1, DSQL: where.dsql, ServerVersion: where.version, Database: where.database}
 	if where.virtualTime {
 		// Seeded rows must have the date that the test will see. This clock advances by a microsecond
 		// at each reading, so the rows keep their order and don't depend on the machine's speed.

@@ -77,7 +77,8 @@ type Explorer struct {
 	// Once makes only the run of the token, without a time limit, for a debugger. ANYWRITER_ONCE=1 sets
 	// it for an exploration that has a token.
 	Once bool
-	// Options may hold [ServerVersion], [OnPostgres] or [OnDSQL]. The other options are for New, and end the test.
+	// Options may hold [Database], [ServerVersion], [OnPostgres] or [OnDSQL].
+	// The other options are for New, and end the test.
 	Options []Option
 }
 
@@ -105,7 +106,7 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 	built := e.Schema.build(t, where)
 	call := calls.next(t)
 	cfg := explore.Config{
-		Template: built.template, Image: built.image, DSQL: where.dsql, ServerVersion: where.version,
+		Template: built.template, Image: built.image, DSQL: where.dsql, ServerVersion: where.version, Database: where.database,
 		EachRequest: e.EachRequest, Baseline: e.Baseline, Repeatable: e.Repeatable, ErrorPattern: e.ErrorPattern,
 		Worker: e.Worker, Retry: e.Retry, Stubs: e.Stubs, KeepGoing: e.KeepGoing, Jobs: e.Jobs,
 		Ignore: e.Ignore, AllOrNothing: e.AllOrNothing, NoContention: e.NoContention, Lag: e.Lag,

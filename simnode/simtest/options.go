@@ -34,6 +34,8 @@ type settings struct {
 	dsql bool
 	// version is set by ServerVersion, whichever option comes last.
 	version int
+	// database is set by Database, whichever option comes last.
+	database string
 }
 
 // failScope says which transactions fail at their first attempt.
@@ -115,6 +117,11 @@ func OnDSQL() Option { return func(s *settings) { s.dsql = true } }
 // server, whatever its version.
 func ServerVersion(major int) Option { return func(s *settings) { s.version = major } }
 
+// Database names the test's database, for a schema with a statement such as GRANT CONNECT ON DATABASE shop.
+// The default is postgres. The option excludes [OnPostgres], where each test's database has another name,
+// and the test ignores ANYWRITER_POSTGRES.
+func Database(name string) Option { return func(s *settings) { s.database = name } }
+
 // resolveOptions applies options to the defaults of the environment.
 func resolveOptions(options []Option) (s settings, err error) {
 	if s.failFirst, err = parseFailScope(os.Getenv(failFirstVariable)); err != nil {
@@ -130,8 +137,8 @@ func resolveOptions(options []Option) (s settings, err error) {
 // resolveExplorerOptions is resolveOptions for an Explorer, which configures its own cluster, driver and faults.
 func resolveExplorerOptions(options []Option) (s settings, err error) {
 	s.apply(options)
-	if !reflect.DeepEqual(s.cluster, simnode.Config{DSQL: s.dsql, ServerVersion: s.version}) || s.driver != nil || s.failFirst != failNone {
-		return s, errors.New("the only options of an Explorer are ServerVersion, OnPostgres and OnDSQL")
+	if !reflect.DeepEqual(s.cluster, simnode.Config{DSQL: s.dsql, ServerVersion: s.version, Database: s.database}) || s.driver != nil || s.failFirst != failNone {
+		return s, errors.New("the only options of an Explorer are Database, ServerVersion, OnPostgres and OnDSQL")
 	}
 	return s, nil
 }
@@ -145,6 +152,7 @@ func (s *settings) apply(options []Option) {
 	}
 	s.cluster.DSQL = s.cluster.DSQL || s.dsql
 	s.cluster.ServerVersion = cmp.Or(s.version, s.cluster.ServerVersion)
+	s.cluster.Database = cmp.Or(s.database, s.cluster.Database)
 }
 
 func parseFailScope(text string) (failScope, error) {

@@ -29,7 +29,7 @@ type server struct {
 // target chooses between the simulated storage and a server, or ends the test.
 func (s settings) target(t testing.TB) target {
 	t.Helper()
-	simulated := target{virtualTime: inBubble(), dsql: s.cluster.DSQL, version: s.cluster.ServerVersion}
+	simulated := target{virtualTime: inBubble(), dsql: s.cluster.DSQL, version: s.cluster.ServerVersion, database: s.cluster.Database}
 	if s.postgres == "" {
 		return simulated
 	}
@@ -58,6 +58,8 @@ func simulatedOnly(cfg simnode.Config, virtualTime bool) string {
 		return "testing/synctest"
 	case cfg.DSQL:
 		return "DSQL"
+	case cfg.Database != "":
+		return "Database"
 	case cfg.SingleWriter:
 		return "Config.SingleWriter"
 	case cfg.Aurora:

@@ -200,7 +200,7 @@ func TestAnExplorerRefusesTheOptionsOfNew(t *testing.T) {
 	test := runInner(t, func(t testing.TB) {
 		simtest.Explorer{Options: []simtest.Option{simtest.FailFirstAttempts(true)}}.Run(t, countOnce)
 	})
-	require.Contains(t, test.log.String(), "the only options of an Explorer are ServerVersion, OnPostgres and OnDSQL")
+	require.Contains(t, test.log.String(), "the only options of an Explorer are Database, ServerVersion, OnPostgres and OnDSQL")
 }
 
 // childVariable makes TestDatabasesEndWithTheirProcess the child of itself. It has the server's DSN.
