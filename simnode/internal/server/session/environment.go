@@ -53,3 +53,13 @@ func (e *environment) notice(n *sqlerr.Error) {
 		e.client.Notice(n)
 	}
 }
+
+// style implements Session.Style.
+func (e *environment) style() Style {
+	style := e.settings.Cached.Style
+	style.Types, style.Version = e.Types(nil), e.cfg.ServerVersion
+	if style.Now = e.tx.began; style.Now.IsZero() {
+		style.Now = e.cfg.now()
+	}
+	return style
+}

@@ -52,7 +52,7 @@ func (s *Session) runProgram(ctx context.Context, x execution) (string, error) {
 		}
 	}
 	rows := s.newSink(ctx, x)
-	defer rows.release()
+	defer s.releaseSink(rows)
 	if x.describe {
 		// A portal was checked by its Bind.
 		if err := p.program.Fold(&s.env.Env, x.params); err != nil {
@@ -119,7 +119,9 @@ func (s *Session) mayRun(p *prepared) error {
 // stable before the first row leaves, and holds rows back where they must not leave
 // before the statement is over.
 type rowSink struct {
-	session   *Session
+	tx        *txManager
+	env       *environment
+	maxBytes  int // Config.MaxBufferedBytes
 	ctx       context.Context
 	emit      func(types.Row) error // take
 	x         execution
@@ -133,23 +135,23 @@ type rowSink struct {
 // newSink gives the sink of one execution, to be released after it.
 func (s *Session) newSink(ctx context.Context, x execution) (r *rowSink) {
 	if r, s.sink = s.sink, nil; r == nil {
-		r = &rowSink{session: s}
+		r = &rowSink{tx: &s.tx, env: &s.env, maxBytes: s.cfg.MaxBufferedBytes}
 		r.emit = r.take
 	}
 	r.ctx, r.x, r.buffering = ctx, x, x.hold != nil || !x.prepared.program.ReadOnly()
 	return r
 }
 
-func (r *rowSink) release() {
-	*r = rowSink{session: r.session, emit: r.emit}
-	r.session.sink = r
+func (s *Session) releaseSink(r *rowSink) {
+	*r = rowSink{tx: r.tx, env: r.env, maxBytes: r.maxBytes, emit: r.emit}
+	s.sink = r
 }
 
 func (r *rowSink) take(row types.Row) error {
 	if r.buffering {
 		r.bytes += cursor.RowBytes(row)
-		if limit := r.session.cfg.MaxBufferedBytes; r.bytes > limit {
-			return sqlerr.New("53400", "the rows of this statement need more than the %d bytes that a session may hold back", limit).
+		if r.bytes > r.maxBytes {
+			return sqlerr.New("53400", "the rows of this statement need more than the %d bytes that a session may hold back", r.maxBytes).
 				WithHint("Rows are held back for RETURNING and FOR UPDATE.")
 		}
 		r.held = append(r.held, row)
@@ -164,7 +166,7 @@ func (r *rowSink) take(row types.Row) error {
 func (r *rowSink) announce() {
 	columns := r.x.prepared.program.Columns()
 	if columns != nil && !r.announced {
-		r.x.out.Begin(Result{Columns: columns, Formats: r.x.formats, Style: r.session.Style(), Describe: r.x.describe})
+		r.x.out.Begin(Result{Columns: columns, Formats: r.x.formats, Style: r.env.style(), Describe: r.x.describe})
 	}
 	r.announced = true
 }
@@ -174,7 +176,7 @@ func (r *rowSink) begin() error {
 	if r.stable {
 		return nil
 	}
-	if err := r.session.tx.waitStable(r.ctx); err != nil {
+	if err := r.tx.waitStable(r.ctx); err != nil {
 		return err
 	}
 	r.stable = true
@@ -186,14 +188,13 @@ func (r *rowSink) begin() error {
 // implicit transaction is not waited for: its commit will be, and nothing leaves
 // before.
 func (r *rowSink) done(txn *mvcc.Txn) error {
-	s, p := r.session, r.x.prepared
-	if p.program.Columns() == nil && s.tx.state() != txblock.Open && txn.HasWrites() {
-		s.tx.deferWaitStable()
+	if r.x.prepared.program.Columns() == nil && r.tx.state() != txblock.Open && txn.HasWrites() {
+		r.tx.deferWaitStable()
 		return nil
 	}
 	if r.x.hold != nil {
 		r.x.hold.rows = r.held
-		return s.tx.waitStable(r.ctx)
+		return r.tx.waitStable(r.ctx)
 	}
 	if err := r.begin(); err != nil {
 		return err

@@ -104,14 +104,7 @@ func (s *Session) StatusAtFlush() byte {
 }
 
 // Style is how the settings want values to be read and written as text.
-func (s *Session) Style() Style {
-	style := s.settings.Cached.Style
-	style.Types, style.Version = s.env.Types(nil), s.cfg.ServerVersion
-	if style.Now = s.tx.began(); style.Now.IsZero() {
-		style.Now = s.cfg.now()
-	}
-	return style
-}
+func (s *Session) Style() Style { return s.env.style() }
 
 // Changed gives the reported settings that changed since the last call; the first
 // call gives all of them.

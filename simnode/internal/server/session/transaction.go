@@ -35,7 +35,7 @@ func (t txModes) level() mvcc.Isolation {
 type transaction struct {
 	txModes
 	began      time.Time // now()
-	txn        *mvcc.Txn // nil until a command needs data, and once the node has taken it over
+	txn        *mvcc.Txn // nil until a command needs data, and again after its proposal or txManager.release
 	queried    bool      // a snapshot was taken
 	explicit   bool      // the client has sent BEGIN
 	numbering  numbering
