@@ -30,6 +30,8 @@ func (c Config) validateDatabase() error {
 		return errors.New("simnode: Database is set together with Postgres, which names its own")
 	case name != defaultDatabase && c.DSQL:
 		return errors.New("simnode: Database is set, but the only database of DSQL is postgres")
+	case name == "template0":
+		return errors.New("simnode: Database is template0, which accepts no connections")
 	case len(name) > maxNameBytes || !utf8.ValidString(name) || strings.ContainsAny(name, "/\x00"):
 		// The error doesn't quote the value, which may be a URL with a password.
 		return fmt.Errorf("simnode: Database must be a name such as shop: at most %d bytes of UTF-8, without a slash", maxNameBytes)

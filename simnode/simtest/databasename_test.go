@@ -49,6 +49,7 @@ func TestWrongDatabaseNamesAreRefused(t *testing.T) {
 	for _, cfg := range []simnode.Config{
 		{Database: strings.Repeat("a", 64)},
 		{Database: "\xff"},
+		{Database: "template0"},
 		{Database: "postgres://app:secret@localhost/shop"},
 		{Database: "shop", DSQL: true},
 		{Database: "shop", Postgres: "host=/nowhere"},
