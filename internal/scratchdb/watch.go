@@ -22,18 +22,24 @@ var (
 	changesShared = regexp.MustCompile(sharedCommands)
 	// grantTarget matches GRANT or REVOKE up to the keyword (group 1) after its privileges or roles.
 	grantTarget = regexp.MustCompile(`\b(?:grant|revoke)(?:\s|"[^"]*")(?:"[^"]*"|[^;"])*?\b(on|to|from)\b`)
-	dollarQuote = regexp.MustCompile(`\$\w*\$`)
+	// raisedMessage matches RAISE with its format, which is never run.
+	raisedMessage  = regexp.MustCompile(`\braise (\w+ ?)?'(''|[^'])*'`)
+	escapedSpace   = regexp.MustCompile(`\\[nrt]`)
+	runsDynamicSQL = regexp.MustCompile(`\bexecute\b`)
+	dollarQuote    = regexp.MustCompile(`\$\w*\$`)
 	// mayChangeShared adds the commands that can be about roles without saying so. A DO block can assemble
-	// any command, and EXECUTE runs one that was prepared earlier.
-	mayChangeShared = regexp.MustCompile(sharedCommands + `|\b(grant|revoke|create extension)\b|(^|; ?)(do|execute)\b`)
+	// any command, and EXECUTE runs one that was prepared earlier, or that a function is given.
+	mayChangeShared = regexp.MustCompile(sharedCommands + `|\b(grant|revoke|create extension|execute)\b|(^|; ?)do\b`)
 	// mayEndTransaction matches a DO or a CALL that may fail inside a transaction block.
 	mayEndTransaction = regexp.MustCompile(`\b(commit|rollback|call)\b`)
 )
 
 // hasSharedCommand reports whether the body of a routine or a block has a command about databases or roles,
-// outside its comments. GRANT and REVOKE without ON are such commands: they change a role's members.
+// outside its comments and messages. GRANT and REVOKE without ON are such commands: they change
+// a role's members.
 func hasSharedCommand(body string) bool {
 	text := strings.ToLower(stmtclass.Tidy(body)) + " "
+	text = escapedSpace.ReplaceAllString(raisedMessage.ReplaceAllString(text, " "), " ")
 	return changesShared.MatchString(text) ||
 		slices.ContainsFunc(grantTarget.FindAllStringSubmatch(text, -1), func(match []string) bool { return match[1] != "on" })
 }
@@ -54,6 +60,10 @@ type routines struct {
 	pattern *regexp.Regexp
 	// triggers is set if one is a trigger function, which any write can call.
 	triggers bool
+	// dynamic has the other routines with EXECUTE, which may get such a command as an argument. Only
+	// their direct calls are checked, because many triggers and committing procedures use them.
+	dynamic        map[string]bool
+	dynamicPattern *regexp.Regexp
 }
 
 // namedIn reports whether a text in lower case has the name of one of the routines.
@@ -68,13 +78,21 @@ func anyWord(names ...string) string {
 	return `(^|\W)(` + strings.Join(quoted, "|") + `)($|\W)`
 }
 
+// compileNames compiles anyWord for a set of names. It returns nil for an empty set.
+func compileNames(names map[string]bool) *regexp.Regexp {
+	if len(names) == 0 {
+		return nil
+	}
+	return regexp.MustCompile(anyWord(slices.Sorted(maps.Keys(names))...))
+}
+
 // NeedsCheck reports whether the transaction that runs a text needs CheckCommit. info describes the text.
 func (s *Scope) NeedsCheck(sql string, info stmtclass.Info) bool {
 	known := s.routines.Load()
 	switch {
 	case info.Class != stmtclass.Write, info.InSteps && info.Commands == 1:
 		return false
-	case info.DML && known.pattern == nil && !strings.Contains(sql, "pg_") && !strings.Contains(sql, "PG_"):
+	case info.DML && known.pattern == nil && known.dynamicPattern == nil && !strings.Contains(sql, "pg_") && !strings.Contains(sql, "PG_"):
 		return false // the usual case
 	case known.triggers && (info.Changes || info.Copy):
 		return true
@@ -89,7 +107,7 @@ func (s *Scope) NeedsCheck(sql string, info stmtclass.Info) bool {
 		}
 		return hasSharedCommand(sql)
 	}
-	return mayChangeShared.MatchString(text)
+	return mayChangeShared.MatchString(text) || known.dynamicPattern != nil && known.dynamicPattern.MatchString(text)
 }
 
 // routineBody is the body of the routine p. BEGIN ATOMIC and RETURN leave no text, so the names of the
@@ -109,7 +127,7 @@ const selectRoutines = `select coalesce(pg_catalog.string_agg(pg_catalog.concat(
 // that name them.
 func (s *Scope) LearnRoutines(tx Transaction) error {
 	for {
-		known, pattern := s.routines.Load(), sharedCommands+"|grant|revoke"
+		known, pattern := s.routines.Load(), sharedCommands+"|grant|revoke|execute"
 		if known.pattern != nil {
 			pattern += "|" + known.pattern.String()
 		}
@@ -117,20 +135,24 @@ func (s *Scope) LearnRoutines(tx Transaction) error {
 		if err != nil {
 			return err
 		}
-		next := &routines{names: map[string]bool{}, triggers: known.triggers}
+		next := &routines{names: map[string]bool{}, dynamic: map[string]bool{}, triggers: known.triggers}
 		maps.Copy(next.names, known.names)
+		maps.Copy(next.dynamic, known.dynamic)
 		for field := range strings.FieldsSeq(found) {
 			hexName, hexBody, _ := strings.Cut(field[1:], ":")
 			name, _ := hex.DecodeString(hexName) // the server has written both
 			body, _ := hex.DecodeString(hexBody)
-			if hasSharedCommand(string(body)) || known.namedIn(strings.ToLower(stmtclass.Tidy(string(body)))) {
-				next.names[string(name)], next.triggers = true, next.triggers || field[0] == 't'
+			text, isTrigger := strings.ToLower(stmtclass.Tidy(string(body))), field[0] == 't'
+			if hasSharedCommand(string(body)) || known.namedIn(text) {
+				next.names[string(name)], next.triggers = true, next.triggers || isTrigger
+			} else if !isTrigger && runsDynamicSQL.MatchString(text) {
+				next.dynamic[string(name)] = true
 			}
 		}
-		if len(next.names) == len(known.names) && next.triggers == known.triggers {
+		if len(next.names) == len(known.names) && len(next.dynamic) == len(known.dynamic) && next.triggers == known.triggers {
 			return nil
 		}
-		next.pattern = regexp.MustCompile(anyWord(slices.Sorted(maps.Keys(next.names))...))
+		next.pattern, next.dynamicPattern = compileNames(next.names), compileNames(next.dynamic)
 		s.routines.CompareAndSwap(known, next) // the next round looks for their callers
 	}
 }

@@ -18,12 +18,14 @@ func TestRoutinesChangeNoMembershipOfTheServer(t *testing.T) {
 	simbed.Exec(t, conn, "create role own; create table hires ()")
 	before := s.state(t)
 
-	// Privileges and comments are no memberships, so these may commit by themselves.
-	const harmless = "$$ begin -- grant access to own\n grant all on hires to own with grant option; revoke grant option for all on hires from own; commit; end $$"
+	// Privileges, comments and messages are no memberships, so these may commit by themselves.
+	const harmless = "$$ begin -- grant access to own\n grant all on hires to own with grant option; revoke grant option for all on hires from own; raise notice 'grant credits to user'; commit; end $$"
 	require.NoError(t, inTurn(t.Context(), conn.PgConn(), "do "+harmless, "create procedure permit() language plpgsql as "+harmless, "call permit()"))
 
 	for _, c := range []struct{ definition, use string }{
+		{"create function runs(s text) returns void language plpgsql as 'begin execute s; end'", "select runs(reverse('eldi ot krelc tnarg'))"},
 		{promote, "select promote()"},
+		{`create procedure escapes() language plpgsql as $$ begin execute E'grant\nclerk to idle'; end $$`, "call escapes()"},
 		{"create function demote() returns void language sql as 'REVOKE clerk /* on leave */\nFROM tester'", "select demote()"},
 		{`create procedure page() language sql as 'grant "on call", clerk to idle'`, "call page()"},
 		{"create function formats(r text) returns void language plpgsql as $$ begin execute format('grant %I to idle', r); end $$", "select formats('clerk')"},
