@@ -1,4 +1,4 @@
-//go:build cgo
+//go:build cgo && bothgrammars
 
 package parse_test
 
@@ -14,7 +14,8 @@ import (
 	"github.com/anywriter/anywriter/internal/longtest"
 )
 
-// Both builds of the grammar are the same grammar: equal trees, equal errors.
+// Both builds of the grammar are the same grammar: equal trees, equal errors. The test has a build
+// tag, which CI sets, because no other test with cgo compiles the WebAssembly runtime.
 func TestBuildsAgree(t *testing.T) {
 	longtest.Skip(t)
 	n := 0
