@@ -5,4 +5,6 @@
 // topology probe the listed nodes and adds each when it is ready. The package never judges health
 // or identity itself, and no operation passes through it. Open decide.go first, which holds the
 // decisions as pure functions, then discovery.go; dns.go, sql.go and mesh.go are the sources.
+//
+// The tests with a cluster are in package topology, in the files that begin with "discovery".
 package discovery

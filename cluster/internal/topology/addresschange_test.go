@@ -305,7 +305,7 @@ func TestRestartDividesNothing(t *testing.T) {
 
 func eventually(t *testing.T, condition func(*assert.CollectT)) {
 	t.Helper()
-	require.EventuallyWithT(t, condition, 30*time.Second, 5*time.Millisecond)
+	require.EventuallyWithT(t, condition, time.Minute, 5*time.Millisecond)
 }
 
 func poolerOf(t *testing.T, s *pgtest.Server) *pgtest.Bouncer {

@@ -4,4 +4,6 @@
 // It is pure: if it lacks such a reference, it returns the plan to run. It says which anomaly a
 // run shows; package explain puts that into words. Every rule that accepts a difference is in the
 // table of exemption.go. Open oracle.go first, then references.go.
+//
+// The tests judge real runs, so they are in package explore, in the files that begin with "oracle".
 package oracle

@@ -5,5 +5,6 @@
 // they commit, roll back and reach other nodes like any DDL. The package starts no goroutine: a job
 // runs with its statement, or after a hold in the first session that takes a snapshot.
 //
-// Open system.go first, then jobs.go.
+// Open system.go first, then jobs.go. The tests are in package dsql, in the files that begin
+// with "system".
 package system

@@ -1,4 +1,4 @@
-package system_test
+package dsql_test
 
 import (
 	"testing"
@@ -13,7 +13,7 @@ import (
 const arn = "'arn:aws:iam::123456789012:role/shop'"
 
 func TestAdmin(t *testing.T) {
-	inMode(t, func(t *testing.T, sim *simnode.Sim, a, _ *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, sim *simnode.Sim, a, _ *pgx.Conn) {
 		require.Equal(t, "admin f off", rows(t, a, "select rolname, rolsuper, current_setting('is_superuser') from pg_roles where rolname = current_user"))
 		require.Equal(t, "admin", rows(t, a, "select nspowner::regrole from pg_namespace where nspname = 'public'"))
 		execAll(t, a, "create schema shop", "create role clerk login", "grant usage on schema shop to clerk", "alter role clerk nologin")
@@ -29,7 +29,7 @@ func TestAdmin(t *testing.T) {
 }
 
 func TestIAMMappings(t *testing.T) {
-	inMode(t, func(t *testing.T, _ *simnode.Sim, a, b *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, _ *simnode.Sim, a, b *pgx.Conn) {
 		execAll(t, a, "create role clerk login", "aws iam grant clerk to "+arn, "aws iam grant clerk to "+arn)
 		require.Equal(t, "arn:aws:iam::123456789012:role/shop clerk clerk admin admin t", rows(t, b, `select arn, pg_role_oid::regrole,
 			pg_role_name, grantor_pg_role_oid::regrole, grantor_pg_role_name, iam_oid > 0 from sys.iam_pg_role_mappings`))
@@ -45,7 +45,7 @@ func TestIAMMappings(t *testing.T) {
 }
 
 func TestOtherRole(t *testing.T) {
-	inMode(t, func(t *testing.T, sim *simnode.Sim, a, _ *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, sim *simnode.Sim, a, _ *pgx.Conn) {
 		execAll(t, a, "create role clerk login", "aws iam grant clerk to "+arn, "create table t (n int)", "alter table t add constraint c check (n > 0) not valid")
 		release := hold(t, sim)
 		id := submit(t, a, "create index async on t (n)")

@@ -1,4 +1,4 @@
-package discovery_test
+package topology_test
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/assert"
@@ -35,11 +34,6 @@ func openCluster(t *testing.T, cfg driver.Config) *cluster.Cluster {
 	c, err := driver.FromDB(db)
 	require.NoError(t, err)
 	return c
-}
-
-func eventually(t *testing.T, condition func(*assert.CollectT)) {
-	t.Helper()
-	require.EventuallyWithT(t, condition, time.Minute, 5*time.Millisecond)
 }
 
 // catalogs imitates the columns that the built-in queries read.

@@ -1,4 +1,4 @@
-package tutorial_test
+package driver_test
 
 import (
 	"context"
@@ -16,10 +16,10 @@ import (
 	"github.com/anywriter/anywriter/simnode"
 )
 
-const pagePath = "../../../docs/tutorials/driver.md"
+const tutorialPath = "../docs/tutorials/driver.md"
 
-// steps lists the runs of the program in the order of the page's output blocks.
-var steps = []struct {
+// tutorialSteps lists the runs of the program in the order of the page's output blocks.
+var tutorialSteps = []struct {
 	name  string
 	run   func(context.Context, *sql.DB) error
 	fence bool
@@ -34,19 +34,19 @@ var steps = []struct {
 
 // TestPageShowsTheProgram checks that the page's code is the code that is compiled here.
 func TestPageShowsTheProgram(t *testing.T) {
-	require.Equal(t, []string{readFile(t, "testdata/schema.sql")}, blocks(t, "sql"))
+	require.Equal(t, []string{readPage(t, "testdata/tutorial.sql")}, tutorialBlocks(t, "sql"))
 
-	source := readFile(t, "program_test.go")
+	source := readPage(t, "tutorialprogram_test.go")
 	head, _, found := strings.Cut(source, "\n// run is ")
 	require.True(t, found)
 	require.Equal(t, []string{
-		strings.Replace(head, "package tutorial_test", "package main", 1),
+		strings.Replace(head, "package driver_test", "package main", 1),
 		asRun(t, source, "runStatement"),
 		asRun(t, source, "runKill"),
 		asRun(t, source, "runConflict"),
 		asRun(t, source, "runLostCommit"),
 		`dsn += "` + withFence("") + "\"\n",
-	}, blocks(t, "go"))
+	}, tutorialBlocks(t, "go"))
 
 	// The page describes the last step as an edit.
 	edited := strings.Replace(asRun(t, source, "runLostCommit"), "committed => true", "committed => false", 1)
@@ -55,12 +55,12 @@ func TestPageShowsTheProgram(t *testing.T) {
 
 // TestPageShowsTheOutput runs each step on a new cluster, as anywriter sim does.
 func TestPageShowsTheOutput(t *testing.T) {
-	outputs := blocks(t, "text")
-	require.Len(t, outputs, len(steps))
+	outputs := tutorialBlocks(t, "text")
+	require.Len(t, outputs, len(tutorialSteps))
 	address := regexp.MustCompile(`127\.0\.0\.1:\d+`)
-	for i, step := range steps {
+	for i, step := range tutorialSteps {
 		t.Run(step.name, func(t *testing.T) {
-			dsn := startCluster(t)
+			dsn := startTutorialCluster(t)
 			if step.fence {
 				dsn = withFence(dsn)
 			}
@@ -72,14 +72,14 @@ func TestPageShowsTheOutput(t *testing.T) {
 	}
 }
 
-// startCluster starts three nodes with the page's schema and returns their data source name.
-func startCluster(t *testing.T) string {
+// startTutorialCluster starts three nodes with the page's schema and returns their data source name.
+func startTutorialCluster(t *testing.T) string {
 	t.Helper()
 	sim := drivertest.StartSim(t, simnode.Config{Nodes: 3})
 	conn, err := pgconn.Connect(t.Context(), sim.DSN())
 	require.NoError(t, err)
 	defer conn.Close(t.Context())
-	require.NoError(t, conn.Exec(t.Context(), readFile(t, "testdata/schema.sql")).Close())
+	require.NoError(t, conn.Exec(t.Context(), readPage(t, "testdata/tutorial.sql")).Close())
 	return sim.DSN()
 }
 
@@ -93,7 +93,7 @@ func captureStdout(t *testing.T, f func()) string {
 	defer func() { os.Stdout = stdout }()
 	os.Stdout = file
 	f()
-	return readFile(t, file.Name())
+	return readPage(t, file.Name())
 }
 
 // asRun returns the declaration of a function of source, renamed to run.
@@ -105,20 +105,13 @@ func asRun(t *testing.T, source, name string) string {
 	return "func run(" + body + "\n}\n"
 }
 
-// blocks returns the page's fenced blocks in one language.
-func blocks(t *testing.T, language string) []string {
+// tutorialBlocks returns the page's fenced blocks in one language.
+func tutorialBlocks(t *testing.T, language string) []string {
 	t.Helper()
 	var out []string
-	for _, rest := range strings.Split(readFile(t, pagePath), "\n```"+language+"\n")[1:] {
+	for _, rest := range strings.Split(readPage(t, tutorialPath), "\n```"+language+"\n")[1:] {
 		block, _, _ := strings.Cut(rest, "```")
 		out = append(out, block)
 	}
 	return out
-}
-
-func readFile(t *testing.T, path string) string {
-	t.Helper()
-	text, err := os.ReadFile(path)
-	require.NoError(t, err)
-	return string(text)
 }

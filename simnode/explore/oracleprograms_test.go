@@ -1,4 +1,4 @@
-package oracle_test
+package explore_test
 
 import (
 	"context"
@@ -9,19 +9,15 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
-	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/simnode/explore"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-const schema = `
+const oracleSchema = `
 create table users (id int primary key, name text, points int not null default 100, used bool not null default false,
 	removed_at timestamptz, removed_by int, removed_millis bigint not null default 0, is_removed int not null default 0,
 	seen_at timestamptz not null default '2020-01-01', paid_until timestamptz not null default '2040-01-01');
@@ -38,7 +34,7 @@ insert into users (id, name) values (1, 'ann');
 insert into jobs values (1), (2);
 insert into sessions values ('0f8b2c6d41a97e35');`
 
-// script is the statements of a program or of a handler. Its result is the last value that it has read.
+// stepList is the statements of a program or of a handler. Its result is the last value that it has read.
 // In a statement, {v} is that value, {c} the number of the copy, {name} the request's parameter, {ms} the
 // Unix time in milliseconds, and {code} a short random code. A statement may begin with a verb:
 //
@@ -50,7 +46,7 @@ insert into sessions values ('0f8b2c6d41a97e35');`
 //	begin        begins a transaction, unless one is open
 //	say TEXT     makes the text the result
 //	call PATH    calls the stub, and reads the ID of its response
-type script []string
+type stepList []string
 
 var errRefused = errors.New("refused")
 
@@ -63,8 +59,8 @@ type interpreter struct {
 	value string
 }
 
-func (in *interpreter) run(ctx context.Context, s script) (_ string, err error) {
-	var undo script
+func (in *interpreter) run(ctx context.Context, s stepList) (_ string, err error) {
+	var undo stepList
 	for i := 0; i < len(s) && err == nil; i++ {
 		step := strings.NewReplacer("{v}", in.value, "{c}", fmt.Sprint(in.Number), "{name}", in.name,
 			"{ms}", fmt.Sprint(time.Now().UnixMilli()), "{code}", "k"+rand.Text()[:5]).Replace(s[i])
@@ -141,7 +137,7 @@ func (in *interpreter) call(path string) error {
 }
 
 // program makes a refusal a result. With keepsConnection, its connection outlives it, as one of a pool does.
-func (s script) program(keepsConnection bool) explore.Program {
+func (s stepList) program(keepsConnection bool) explore.Program {
 	return func(ctx context.Context, c explore.Copy) (string, error) {
 		pool, err := pgxpool.New(ctx, c.URL)
 		if err != nil {
@@ -165,22 +161,22 @@ func programs(list ...explore.Program) explore.Config {
 	return explore.Config{
 		Programs: list, Budget: explore.Budget{Runs: 60}, Stubs: []explore.Stub{{Name: "PAY", Response: []byte(`{"id": "` + chargeID + `"}`)}},
 		Init: func(ctx context.Context, url string) error {
-			_, err := script{schema}.program(false)(ctx, explore.Copy{URL: url})
+			_, err := stepList{oracleSchema}.program(false)(ctx, explore.Copy{URL: url})
 			return err
 		},
 	}
 }
 
-func alone(steps ...string) explore.Config { return programs(script(steps).program(false)) }
+func alone(steps ...string) explore.Config { return programs(stepList(steps).program(false)) }
 
-func twice(steps ...string) explore.Config {
-	return programs(script(steps).program(false), script(steps).program(false))
+func twoCopies(steps ...string) explore.Config {
+	return programs(stepList(steps).program(false), stepList(steps).program(false))
 }
 
 // route is a handler, and the requests that the client sends to it.
 type route struct {
 	pattern string
-	script  script
+	steps   stepList
 	// queries has the query of each request. nil means one request without a query.
 	queries []string
 }
@@ -191,7 +187,7 @@ func api(routes ...route) explore.Config {
 		for _, r := range routes {
 			method, path, _ := strings.Cut(r.pattern, " ")
 			for i := range max(len(r.queries), 1) {
-				err = errors.Join(err, send(ctx, method, c.ServiceURL+path+"?"+append(r.queries, "")[i]))
+				err = errors.Join(err, sendToRoute(ctx, method, c.ServiceURL+path+"?"+append(r.queries, "")[i]))
 			}
 		}
 		return "", err
@@ -201,7 +197,7 @@ func api(routes ...route) explore.Config {
 	return cfg
 }
 
-func send(ctx context.Context, method, url string) error {
+func sendToRoute(ctx context.Context, method, url string) error {
 	request, err := http.NewRequestWithContext(ctx, method, url, nil)
 	if err != nil {
 		return err
@@ -236,7 +232,7 @@ func serve(ctx context.Context, c explore.Copy, routes []route) error {
 			case in.conn = <-open:
 			default:
 			}
-			result, err := in.run(ctx, r.script)
+			result, err := in.run(ctx, r.steps)
 			if in.conn != nil && err == nil && in.conn.Conn().PgConn().TxStatus() == 'T' {
 				open <- in.conn
 			} else {

@@ -1,4 +1,4 @@
-package oracle_test
+package explore_test
 
 import (
 	"context"
@@ -36,7 +36,7 @@ const (
 
 // threeRoutes returns an API whose routes all begin with some steps.
 func threeRoutes(steps ...string) explore.Config {
-	return api(route{pattern: "POST /a", script: steps}, route{pattern: "POST /b", script: steps}, route{pattern: "POST /c", script: steps})
+	return api(route{pattern: "POST /a", steps: steps}, route{pattern: "POST /b", steps: steps}, route{pattern: "POST /c", steps: steps})
 }
 
 func with(cfg explore.Config, change func(*explore.Config)) explore.Config {
@@ -48,7 +48,7 @@ func with(cfg explore.Config, change func(*explore.Config)) explore.Config {
 func inChangingOrder(first, second string) explore.Config {
 	var hasRun atomic.Bool
 	cfg := programs(func(ctx context.Context, c explore.Copy) (string, error) {
-		steps := script{first, second}
+		steps := stepList{first, second}
 		if !hasRun.Swap(true) {
 			slices.Reverse(steps)
 		}
@@ -66,19 +66,19 @@ func inChangingOrder(first, second string) explore.Config {
 
 // besideFailure runs a script beside a copy that takes the first job.
 func besideFailure(steps ...string) explore.Config {
-	holder := script{"begin", takeJob, finishJob, "commit"}
-	return with(programs(holder.program(false), script(steps).program(false)), func(cfg *explore.Config) { cfg.Budget.Runs = 200 })
+	holder := stepList{"begin", takeJob, finishJob, "commit"}
+	return with(programs(holder.program(false), stepList(steps).program(false)), func(cfg *explore.Config) { cfg.Budget.Runs = 200 })
 }
 
 func allTwins() []twins {
 	signUp := func(insert string) explore.Config {
-		ensure := script{findTheme, insert}
+		ensure := stepList{findTheme, insert}
 		return api(
-			route{"POST /users", slices.Concat(script{"need insert into invitations values ('bob') on conflict do nothing returning name"}, ensure), []string{"name=dark"}},
-			route{pattern: "GET /a", script: ensure}, route{pattern: "GET /b", script: ensure})
+			route{"POST /users", slices.Concat(stepList{"need insert into invitations values ('bob') on conflict do nothing returning name"}, ensure), []string{"name=dark"}},
+			route{pattern: "GET /a", steps: ensure}, route{pattern: "GET /b", steps: ensure})
 	}
-	writer := route{pattern: "POST /notes", script: script{addNote}}
-	keepOneJob := script{
+	writer := route{pattern: "POST /notes", steps: stepList{addNote}}
+	keepOneJob := stepList{
 		"need select count(*) > 1 from jobs where not done",
 		"update jobs set done = true where id = {name} and (select count(*) from jobs where not done) > 1",
 	}
@@ -89,13 +89,13 @@ func allTwins() []twins {
 		},
 		{
 			rule: "time of last use", name: "days that are lost", kind: report.LostWrite, long: true,
-			harmless: api(writer, route{pattern: "GET /a", script: script{"try update users set seen_at = now() + interval '30 days'"}}),
-			harmful:  api(writer, route{pattern: "GET /a", script: script{"try update users set seen_at = greatest(seen_at, now()) + interval '30 days'"}}),
+			harmless: api(writer, route{pattern: "GET /a", steps: stepList{"try update users set seen_at = now() + interval '30 days'"}}),
+			harmful:  api(writer, route{pattern: "GET /a", steps: stepList{"try update users set seen_at = greatest(seen_at, now()) + interval '30 days'"}}),
 		},
 		{
 			rule: "time of last use", name: "a time that the request gives", kind: report.LostWrite, long: true,
-			harmless: api(writer, route{pattern: "GET /a", script: script{"try update users set seen_at = date_trunc('second', now())"}}),
-			harmful:  api(writer, route{pattern: "GET /a", script: script{"try update users set seen_at = '2031-05-06 07:00'"}}),
+			harmless: api(writer, route{pattern: "GET /a", steps: stepList{"try update users set seen_at = date_trunc('second', now())"}}),
+			harmful:  api(writer, route{pattern: "GET /a", steps: stepList{"try update users set seen_at = '2031-05-06 07:00'"}}),
 		},
 		{
 			rule: "call after a failure", kind: report.WrittenTwice,
@@ -108,32 +108,32 @@ func allTwins() []twins {
 		},
 		{
 			rule: "result of another moment", kind: report.NotSerial,
-			harmless: twice(addPoint, "select points from users"), harmful: twice("select points from users", addPoint),
+			harmless: twoCopies(addPoint, "select points from users"), harmful: twoCopies("select points from users", addPoint),
 		},
 		{
 			rule: "same write twice", name: "a code for one use", kind: report.LostUpdate,
-			harmless: twice("need select id from users where not used", "update users set used = true", "say admitted"),
-			harmful:  twice("need select points from users where points >= 60", "update users set points = {v} - 60", "say admitted"),
+			harmless: twoCopies("need select id from users where not used", "update users set used = true", "say admitted"),
+			harmful:  twoCopies("need select points from users where points >= 60", "update users set points = {v} - 60", "say admitted"),
 		},
 		{
 			rule: "same write twice", name: "a soft delete with a Unix time", kind: report.LostUpdate,
-			harmless: twice("need select id from users where removed_millis = 0", "update users set removed_millis = {ms}"),
-			harmful:  twice("need select id from users where removed_millis = 0", "update users set removed_millis = {ms}", addPoint),
+			harmless: twoCopies("need select id from users where removed_millis = 0", "update users set removed_millis = {ms}"),
+			harmful:  twoCopies("need select id from users where removed_millis = 0", "update users set removed_millis = {ms}", addPoint),
 		},
 		{
 			rule: "same write twice", name: "a soft delete with a number as its flag", kind: report.LostUpdate, long: true,
-			harmless: twice("need select id from users where is_removed = 0", "update users set is_removed = 1"),
-			harmful:  twice("need select is_removed from users where is_removed < 1", "update users set is_removed = {v} + 1"),
+			harmless: twoCopies("need select id from users where is_removed = 0", "update users set is_removed = 1"),
+			harmful:  twoCopies("need select is_removed from users where is_removed < 1", "update users set is_removed = {v} + 1"),
 		},
 		{
 			rule: "same write twice", name: "a soft delete that stores who has deleted", kind: report.NotSerial, long: true,
-			harmless: api(route{"DELETE /user", script{"need select id from users where removed_at is null", "update users set removed_at = now(), name = '{name}'"}, []string{"name=bob", "name=eve"}}),
-			harmful:  api(route{"POST /claim", script{"need select id from users where removed_at is null", "update users set removed_at = now(), name = '{name}'"}, []string{"name=bob", "name=eve"}}),
+			harmless: api(route{"DELETE /user", stepList{"need select id from users where removed_at is null", "update users set removed_at = now(), name = '{name}'"}, []string{"name=bob", "name=eve"}}),
+			harmful:  api(route{"POST /claim", stepList{"need select id from users where removed_at is null", "update users set removed_at = now(), name = '{name}'"}, []string{"name=bob", "name=eve"}}),
 		},
 		{
 			rule: "same write twice", name: "a token for each", kind: report.NotSerial, long: true,
-			harmless: twice("need select id from users where not used", "update users set used = true"),
-			harmful:  twice("need select id from users where not used", "update users set used = true", "say {code}"),
+			harmless: twoCopies("need select id from users where not used", "update users set used = true"),
+			harmful:  twoCopies("need select id from users where not used", "update users set used = true", "say {code}"),
 		},
 		{
 			rule: "same write twice", name: "a deletion of another row that doesn't happen", kind: report.NotSerial, long: true,
@@ -141,18 +141,18 @@ func allTwins() []twins {
 		},
 		{
 			rule: "open transaction that has only read", name: "a write", kind: report.OpenTransaction,
-			harmless: programs(script{addPoint, "begin", "select points from users"}.program(true)),
-			harmful:  programs(script{"begin", addPoint, "select points from users"}.program(true)),
+			harmless: programs(stepList{addPoint, "begin", "select points from users"}.program(true)),
+			harmful:  programs(stepList{"begin", addPoint, "select points from users"}.program(true)),
 		},
 		{
 			rule: "open transaction that has only read", name: "a leak after an error", kind: report.OpenTransaction,
-			harmless: programs(script{"begin", "select points from users"}.program(true)),
-			harmful:  programs(script{"begin", "select points from users", "commit"}.program(true)),
+			harmless: programs(stepList{"begin", "select points from users"}.program(true)),
+			harmful:  programs(stepList{"begin", "select points from users", "commit"}.program(true)),
 		},
 		{
 			rule: "open transaction that has only read", name: "a lock", kind: report.OpenTransaction, long: true,
-			harmless: programs(script{"begin", "select points from users"}.program(true)),
-			harmful:  programs(script{"begin", "select points from users for update"}.program(true)),
+			harmless: programs(stepList{"begin", "select points from users"}.program(true)),
+			harmful:  programs(stepList{"begin", "select points from users for update"}.program(true)),
 		},
 		{
 			rule: "stale read", kind: report.StaleRead,
@@ -166,17 +166,17 @@ func allTwins() []twins {
 		{
 			rule: "skipped row", kind: report.LostUpdate, long: true,
 			harmless: besideFailure("begin", takeJob, finishJob, "commit"),
-			harmful:  twice("begin", takeJob, finishJob, "select points from users", "update users set points = {v} + 1", "commit"),
+			harmful:  twoCopies("begin", takeJob, finishJob, "select points from users", "update users set points = {v} + 1", "commit"),
 		},
 		{
 			rule: "busy lock", kind: report.LostUpdate,
-			harmless: twice("need select pg_try_advisory_lock(1) as skip_it", "select points from users", "update users set points = {v} + 1"),
-			harmful:  twice("select points, pg_try_advisory_lock(1) as skip_it from users", "update users set points = {v} + 1"),
+			harmless: twoCopies("need select pg_try_advisory_lock(1) as skip_it", "select points from users", "update users set points = {v} + 1"),
+			harmful:  twoCopies("select points, pg_try_advisory_lock(1) as skip_it from users", "update users set points = {v} + 1"),
 		},
 		{
 			rule: "refusal in other words", kind: report.FailedCheck,
-			harmless: api(writer, route{pattern: "POST /a", script: script{"try select name from users", "need select 1 from users where used"}}),
-			harmful:  api(writer, route{pattern: "POST /a", script: script{"say true", "try select used from users", "need select {v} from users"}}),
+			harmless: api(writer, route{pattern: "POST /a", steps: stepList{"try select name from users", "need select 1 from users where used"}}),
+			harmful:  api(writer, route{pattern: "POST /a", steps: stepList{"say true", "try select used from users", "need select {v} from users"}}),
 		},
 		{
 			rule: "row of defaults", name: "a chosen value", kind: report.LostWrite,
@@ -219,13 +219,13 @@ func allTwins() []twins {
 		},
 		{
 			rule: "lost session", kind: report.HalfDone,
-			harmless: api(route{pattern: "POST /a", script: script{logOut, "insert into sessions values ('another')"}}),
-			harmful:  api(route{pattern: "POST /a", script: script{logOut, addPoint}}),
+			harmless: api(route{pattern: "POST /a", steps: stepList{logOut, "insert into sessions values ('another')"}}),
+			harmful:  api(route{pattern: "POST /a", steps: stepList{logOut, addPoint}}),
 		},
 		{
 			rule: "repeated request", kind: report.WrittenTwice,
-			harmless: api(route{pattern: "POST /a", script: script{addNote, "insert into notes (text) values ('more')"}}),
-			harmful:  with(api(route{pattern: "POST /a", script: script{addNote, "insert into notes (text) values ('more')"}}), func(cfg *explore.Config) { cfg.Retry = true }),
+			harmless: api(route{pattern: "POST /a", steps: stepList{addNote, "insert into notes (text) values ('more')"}}),
+			harmful:  with(api(route{pattern: "POST /a", steps: stepList{addNote, "insert into notes (text) values ('more')"}}), func(cfg *explore.Config) { cfg.Retry = true }),
 		},
 	}
 }
@@ -281,7 +281,7 @@ func TestExemptions(t *testing.T) {
 func TestAnAliasDoesNotExemptALostUpdate(t *testing.T) {
 	t.Parallel()
 	for _, alias := range []string{"ok", "skip_it"} {
-		r := explored(t, twice("select points, pg_try_advisory_xact_lock(1) as "+alias+" from users",
+		r := explored(t, twoCopies("select points, pg_try_advisory_xact_lock(1) as "+alias+" from users",
 			"update users set points = {v} + 10 * {c}", "insert into sessions values ('first')"))
 		require.NotNil(t, r.Finding, "%s: %v", alias, r)
 		require.Equal(t, report.LostUpdate, r.Finding.Kind, "%v", r)
@@ -292,8 +292,8 @@ func TestOpenReadsAreOneLineAndTheSearchGoesOn(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
 	cfg := api(
-		route{pattern: "POST /a", script: script{"begin", addNote, "commit", "begin", "select name from users"}},
-		route{pattern: "POST /b", script: script{"begin", addPoint, "try commit", "begin", "select id from jobs"}})
+		route{pattern: "POST /a", steps: stepList{"begin", addNote, "commit", "begin", "select name from users"}},
+		route{pattern: "POST /b", steps: stepList{"begin", addPoint, "try commit", "begin", "select id from jobs"}})
 	cfg.Budget.Runs = 80
 	r := explored(t, cfg)
 	require.Equal(t, []string{"POST /a", "POST /b"}, listed(t, r, "open transaction that has only read").Routes, "%v", r)
@@ -304,17 +304,17 @@ func TestOpenReadsAreOneLineAndTheSearchGoesOn(t *testing.T) {
 // The clean run refuses the invitation, so only the other order shows that its code varies.
 func TestARandomCodeOfAnotherOrderIsNoRace(t *testing.T) {
 	t.Parallel()
-	closing := script{"update users set used = true"}
+	closing := stepList{"update users set used = true"}
 	for name, code := range map[string]string{
 		"letters":   "'{code}'",
 		"digits":    "floor(100000 + random() * 900000)::text",
 		"hex":       "substr(md5(random()::text), 1, 4)",
 		"two parts": "upper(substr(md5(random()::text), 1, 3) || '-' || substr(md5(random()::text), 1, 3))",
 	} {
-		inviting := script{"begin", "need select not used from users for update", "insert into invitations values ('bob', " + code + ") returning code", "commit"}
+		inviting := stepList{"begin", "need select not used from users for update", "insert into invitations values ('bob', " + code + ") returning code", "commit"}
 		for kind, cfg := range map[string]explore.Config{
 			"programs": programs(closing.program(false), inviting.program(false)),
-			"requests": api(route{pattern: "POST /close", script: closing}, route{pattern: "POST /invite", script: inviting}),
+			"requests": api(route{pattern: "POST /close", steps: closing}, route{pattern: "POST /invite", steps: inviting}),
 		} {
 			t.Run(name+"/"+kind, func(t *testing.T) {
 				if cfg.EachRequest {

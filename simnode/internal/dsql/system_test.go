@@ -1,4 +1,4 @@
-package system_test
+package dsql_test
 
 import (
 	"strings"
@@ -7,30 +7,19 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-// inMode runs a test in virtual time, with connections of admin to nodes 1 and 2.
-func inMode(t *testing.T, run func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn)) {
+// onTwoNodes runs a test in virtual time, with connections of admin to nodes 1 and 2.
+func onTwoNodes(t *testing.T, run func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn)) {
 	t.Helper()
 	virtualtime.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{DSQL: true, InMemory: true})
 		run(t, sim, simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2))
 	})
-}
-
-// execAll runs each statement in a transaction of its own.
-func execAll(t *testing.T, conn *pgx.Conn, statements ...string) {
-	t.Helper()
-	for _, sql := range statements {
-		simbed.Exec(t, conn, sql)
-	}
 }
 
 // rows returns a result as text, with spaces between values and commas between rows.
@@ -50,7 +39,7 @@ func rows(t *testing.T, conn *pgx.Conn, sql string) string {
 }
 
 func TestIdentity(t *testing.T) {
-	inMode(t, func(t *testing.T, _ *simnode.Sim, a, _ *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, _ *simnode.Sim, a, _ *pgx.Conn) {
 		for sql, want := range map[string]string{
 			"select version(), sys.dsql_major_version()":              "PostgreSQL 16 1",
 			"show server_version_num":                                 "160015",
@@ -73,7 +62,7 @@ func TestIdentity(t *testing.T) {
 }
 
 func TestCollationIsC(t *testing.T) {
-	inMode(t, func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn) {
 		execAll(t, a, "create domain label as text",
 			"create table w (s text primary key, v varchar(9), c char(3), d label, j jsonb)",
 			"create index async by_v on w (v)", "create index async by_j on w ((j ->> 'k'))", "create index async by_lower on w (lower(s))",
@@ -116,7 +105,7 @@ func TestCollationIsC(t *testing.T) {
 }
 
 func TestDumpLeavesOutTheSystem(t *testing.T) {
-	inMode(t, func(t *testing.T, sim *simnode.Sim, a, _ *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, sim *simnode.Sim, a, _ *pgx.Conn) {
 		d, err := sim.Dump(t.Context(), "postgres")
 		require.NoError(t, err)
 		require.Empty(t, d.Schema)

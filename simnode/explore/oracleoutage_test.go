@@ -1,4 +1,4 @@
-package oracle_test
+package explore_test
 
 import (
 	"context"
@@ -20,9 +20,9 @@ import (
 func serveUntilAWriteFails(ctx context.Context, c explore.Copy) error {
 	var isBroken atomic.Bool
 	server := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, err := script{"begin", "select name from users"}.program(true)(ctx, c)
+		_, err := stepList{"begin", "select name from users"}.program(true)(ctx, c)
 		if err == nil && !isBroken.Load() {
-			_, err = script{addNote}.program(false)(ctx, c)
+			_, err = stepList{addNote}.program(false)(ctx, c)
 			isBroken.Store(err != nil)
 		}
 		if err != nil || isBroken.Load() {
@@ -41,8 +41,8 @@ func TestAnOpenReadIsNotListedForTheOtherRouteOfAPair(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
 	cfg := api(
-		route{pattern: "POST /peek", script: script{"begin", addPoint, "commit", "begin", "select points from users"}},
-		route{pattern: "POST /add", script: script{"begin", "update users set points = points + 2", "commit"}})
+		route{pattern: "POST /peek", steps: stepList{"begin", addPoint, "commit", "begin", "select points from users"}},
+		route{pattern: "POST /add", steps: stepList{"begin", "update users set points = points + 2", "commit"}})
 	cfg.Budget.Runs = 120
 	r := explored(t, cfg)
 	require.Positive(t, r.Routes[0].Pairs, "%v", r)

@@ -1,4 +1,4 @@
-package oracle_test
+package explore_test
 
 import (
 	"context"
@@ -21,14 +21,14 @@ func TestACodeThatWasANumberByChanceIsNoRace(t *testing.T) {
 		if n := stored.Load(); n == 1 || n == 2 { // the run in question comes before its reference
 			code = fmt.Sprint(7000 - 1234*n)
 		}
-		steps := script{"begin", "need select not used from users for update", "insert into invitations values ('bob', '" + code + "') returning code", "commit"}
+		steps := stepList{"begin", "need select not used from users for update", "insert into invitations values ('bob', '" + code + "') returning code", "commit"}
 		result, err := steps.program(false)(ctx, c)
 		if result == code {
 			stored.Add(1)
 		}
 		return result, err
 	}
-	r := explored(t, programs(script{"update users set used = true"}.program(false), inviting))
+	r := explored(t, programs(stepList{"update users set used = true"}.program(false), inviting))
 	require.Nil(t, r.Finding, "%v", r)
 	require.Greater(t, stored.Load(), int32(3))
 }

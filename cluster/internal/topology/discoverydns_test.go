@@ -1,4 +1,4 @@
-package discovery_test
+package topology_test
 
 import (
 	"net"

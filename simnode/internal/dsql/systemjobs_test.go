@@ -1,4 +1,4 @@
-package system_test
+package dsql_test
 
 import (
 	"fmt"
@@ -44,7 +44,7 @@ func succeeds(t *testing.T, conn *pgx.Conn, id string) (ok bool) {
 }
 
 func TestAsyncStatements(t *testing.T) {
-	inMode(t, func(t *testing.T, _ *simnode.Sim, a, b *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, _ *simnode.Sim, a, b *pgx.Conn) {
 		execAll(t, a, people, "begin")
 		id := submit(t, a, byMail)
 		simbed.Fails(t, a, "55000", "call sys.wait_for_job($1)", id)
@@ -74,7 +74,7 @@ func TestAsyncStatements(t *testing.T) {
 }
 
 func TestDuplicatesLeaveAnInvalidIndex(t *testing.T) {
-	inMode(t, func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn) {
 		execAll(t, a, people, "insert into people values (1, 'x'), (2, 'x'), (3, 'x'), (4, 'y')")
 		require.False(t, succeeds(t, b, submit(t, a, byMail)))
 		require.Equal(t, `failed could not create unique index "by_mail": Key (mail)=(x) is duplicated.`, rows(t, b, "select status, details from sys.jobs"))
@@ -98,7 +98,7 @@ func TestDuplicatesLeaveAnInvalidIndex(t *testing.T) {
 func TestValidation(t *testing.T) {
 	for name, constraint := range map[string]string{"check": "check (age < 2)", "foreign key": "foreign key (age) references people"} {
 		t.Run(name, func(t *testing.T) {
-			inMode(t, func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn) {
+			onTwoNodes(t, func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn) {
 				const validate, validated = "alter table async people validate constraint c", "select convalidated from pg_constraint where conname = 'c'"
 				execAll(t, a, people, "insert into people values (1, 'x', 5)", "alter table people add constraint c "+constraint+" not valid")
 				require.False(t, succeeds(t, b, submit(t, a, validate)))
@@ -119,7 +119,7 @@ func TestValidation(t *testing.T) {
 }
 
 func TestHeldJobs(t *testing.T) {
-	inMode(t, func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn) {
 		execAll(t, a, people, "select simnode.hold_jobs()")
 		require.Equal(t, "hold_jobs", sim.Injections()[0].Kind)
 		id := submit(t, a, byMail)
@@ -151,7 +151,7 @@ func TestHeldJobs(t *testing.T) {
 }
 
 func TestWritesBeforeTheCommitCountForTheBuild(t *testing.T) {
-	inMode(t, func(t *testing.T, _ *simnode.Sim, a, b *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, _ *simnode.Sim, a, b *pgx.Conn) {
 		execAll(t, a, people, "begin")
 		id := submit(t, a, byMail)
 		execAll(t, b, "insert into people values (1, 'x'), (2, 'x')")
@@ -161,7 +161,7 @@ func TestWritesBeforeTheCommitCountForTheBuild(t *testing.T) {
 }
 
 func TestReleaseAmongWriters(t *testing.T) {
-	inMode(t, func(t *testing.T, sim *simnode.Sim, a, _ *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, sim *simnode.Sim, a, _ *pgx.Conn) {
 		release := hold(t, sim)
 		execAll(t, a, people)
 		id := submit(t, a, byMail)
@@ -189,7 +189,7 @@ func TestReleaseAmongWriters(t *testing.T) {
 }
 
 func TestJobThatCommitsAfterTheRelease(t *testing.T) {
-	inMode(t, func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn) {
 		release := hold(t, sim)
 		execAll(t, a, people, "begin", byMail)
 		release()
@@ -201,7 +201,7 @@ func TestJobThatCommitsAfterTheRelease(t *testing.T) {
 }
 
 func TestJobsOutlastRestartsAndExpire(t *testing.T) {
-	inMode(t, func(t *testing.T, sim *simnode.Sim, a, _ *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, sim *simnode.Sim, a, _ *pgx.Conn) {
 		execAll(t, a, people)
 		id := submit(t, a, byMail)
 		for _, n := range sim.Nodes() {
@@ -217,7 +217,7 @@ func TestJobsOutlastRestartsAndExpire(t *testing.T) {
 }
 
 func TestImageWithAHeldJob(t *testing.T) {
-	inMode(t, func(t *testing.T, sim *simnode.Sim, a, _ *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, sim *simnode.Sim, a, _ *pgx.Conn) {
 		hold(t, sim)
 		execAll(t, a, people, byMail)
 		image, err := sim.Image(t.Context())
@@ -229,7 +229,7 @@ func TestImageWithAHeldJob(t *testing.T) {
 }
 
 func TestBuildOfALargeTable(t *testing.T) {
-	inMode(t, func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn) {
+	onTwoNodes(t, func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn) {
 		execAll(t, a, people)
 		for from := 0; from < 4000; from += 2000 {
 			execAll(t, a, fmt.Sprintf("insert into people select i, i from generate_series(%d, %d) i", from, from+1999))

@@ -1,4 +1,4 @@
-package oracle_test
+package explore_test
 
 import (
 	"testing"
@@ -11,10 +11,10 @@ import (
 func TestOtherDifferencesOfOneRuleHaveTheirOwnLines(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
-	refusing := script{"try select name from users", "need select 1 from users where used"}
+	refusing := stepList{"try select name from users", "need select 1 from users where used"}
 	cfg := api(
-		route{pattern: "POST /note", script: script{addNote, "insert into notes (text) values ('more')"}}, route{pattern: "POST /point", script: script{addPoint, "update users set is_removed = is_removed + 1"}},
-		route{pattern: "POST /a", script: refusing}, route{pattern: "POST /b", script: refusing})
+		route{pattern: "POST /note", steps: stepList{addNote, "insert into notes (text) values ('more')"}}, route{pattern: "POST /point", steps: stepList{addPoint, "update users set is_removed = is_removed + 1"}},
+		route{pattern: "POST /a", steps: refusing}, route{pattern: "POST /b", steps: refusing})
 	cfg.Budget.Runs = 500
 	r := explored(t, cfg)
 	subjects := map[string][]string{}
@@ -37,16 +37,16 @@ func TestALearnedFailureIsOneLineForAllRoutes(t *testing.T) {
 func TestAChangedFlagBesideASuccessIsNoFailure(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
-	order := script{`say {"ok": true, "status": "paid", "firstOrder": false}`, "try " + addNote + ` returning '{"ok": true, "status": "paid", "firstOrder": true}'`}
-	r := explored(t, api(route{pattern: "POST /order", script: order}, route{pattern: "POST /point", script: script{addPoint}}))
+	order := stepList{`say {"ok": true, "status": "paid", "firstOrder": false}`, "try " + addNote + ` returning '{"ok": true, "status": "paid", "firstOrder": true}'`}
+	r := explored(t, api(route{pattern: "POST /order", steps: order}, route{pattern: "POST /point", steps: stepList{addPoint}}))
 	require.Contains(t, r.String(), "no verdict")
 }
 
 func TestAResponseThatStillReportsSuccessIsNoFailure(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
-	subscribe := script{`say {"ok": true, "status": "already subscribed"}`, "try " + addNote + ` returning '{"ok": true, "status": "subscribed"}'`}
-	r := explored(t, api(route{pattern: "POST /subscribe", script: subscribe}, route{pattern: "POST /point", script: script{addPoint}}))
+	subscribe := stepList{`say {"ok": true, "status": "already subscribed"}`, "try " + addNote + ` returning '{"ok": true, "status": "subscribed"}'`}
+	r := explored(t, api(route{pattern: "POST /subscribe", steps: subscribe}, route{pattern: "POST /point", steps: stepList{addPoint}}))
 	require.Contains(t, r.String(), "no verdict")
 	require.Contains(t, r.String(), "already subscribed")
 }
