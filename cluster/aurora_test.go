@@ -14,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/fence"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -109,6 +110,7 @@ func TestAuroraSeedsCanBeReplaced(t *testing.T) {
 }
 
 func TestPromotionIsFollowedWithoutDNS(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	faults := map[string]func(*simnode.Node) simnode.Undo{"kill": (*simnode.Node).Kill, "freeze": (*simnode.Node).Freeze, "isolate": (*simnode.Node).Isolate}
 	for name, inject := range faults {
 		for _, c := range []struct {

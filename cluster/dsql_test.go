@@ -410,6 +410,7 @@ func TestDSQLAcceptsTokensAndEvictions(t *testing.T) {
 }
 
 func TestDSQLUnusedPoolSleeps(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	for params, sleeps := range map[string]bool{"": true, "&engine=dsql": true, "&min_idle=1": false, "&pool_max_conn_idle_time=5m": false} {
 		t.Run(params, func(t *testing.T) {
 			onDSQL(t, func(t *testing.T, s *dsqlStandIn) {

@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
@@ -87,6 +88,7 @@ func takeVisits(t *testing.T, server *pgtest.Server) string {
 }
 
 func TestHiddenWriteIsNotRepeated(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	runScript(t, server, hiddenWriteSchema)

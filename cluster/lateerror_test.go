@@ -13,6 +13,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -85,6 +86,7 @@ func waysToCommit(ctx context.Context, pool *cluster.Cluster) map[string]func(id
 }
 
 func TestCancelDuringCommit(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	t.Parallel()
 	server := startWithCancelAtCommit(t)
 	id, late := 0, 0

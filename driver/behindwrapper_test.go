@@ -73,6 +73,7 @@ func TestNothingStarvesBehindWrappers(t *testing.T) {
 // looks for them in the next checkouts. One of the two methods that say where a
 // checkout ends is enough.
 func TestNothingMixesBehindWrappers(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	behindWrappers(t, func(t *testing.T, f forwards, open func(params ...string) *sql.DB) {
 		if f&(forwardsReset|forwardsValid) == 0 {
 			return

@@ -178,6 +178,7 @@ func (p poolProgram) run(t *testing.T, d time.Duration, peer bool) (logins []tim
 }
 
 func TestLoginsAndAgesBesidePgx(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	const ms, duration = time.Millisecond, 45 * time.Second
 	for name, c := range map[string]struct {
 		poolProgram

@@ -17,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -133,6 +134,7 @@ func holdConns(t *testing.T, db *sql.DB, n int, kind string) (release func()) {
 }
 
 func TestNestedCallsComplete(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	for kind := range holders {
 		for name, maxOpen := range map[string]int{"no limit": 0, "50 handles": 50} {
 			t.Run(kind+", "+name, func(t *testing.T) {
@@ -270,6 +272,7 @@ func nestedCall(t *testing.T, db *sql.DB) time.Duration {
 }
 
 func TestLimitStaysLargerWhileItIsNeeded(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	virtualtime.Test(t, func(t *testing.T) {
 		db := openCounted(t, nil)
 		db.SetMaxIdleConns(100)
@@ -302,6 +305,7 @@ func TestFullServerMakesWorkWaitWhileTheLimitGrows(t *testing.T) {
 }
 
 func TestPoolShrinksAfterABurst(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	for name, c := range map[string]struct {
 		maxIdle int
 		params  []string

@@ -84,6 +84,7 @@ func (c *dsqlCluster) open(t *testing.T, fenced bool) *sql.DB {
 }
 
 func TestConformanceOnDSQL(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	t.Parallel()
 	for _, fenced := range []bool{false, true} {
 		t.Run(fmt.Sprint("fenced=", fenced), func(t *testing.T) {

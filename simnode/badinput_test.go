@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -214,6 +215,7 @@ func TestPipelineSkipsToSync(t *testing.T) {
 
 // Text that is deep, wide or long is refused, and the process lives.
 func TestExcessiveStatements(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	sim := simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true})
 	conn := simbed.Connect(t, sim, 1)
 	nested := func(open, inner, shut string, depth int) string {

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/hook"
@@ -130,6 +131,7 @@ func TestDSQLTakesCancelRequestsWithAndWithoutTLS(t *testing.T) {
 }
 
 func TestDSQLEndsAConnectionAfterAnHourButNotInATransaction(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	virtualtime.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{DSQL: true, Nodes: 1, InMemory: true})
 		idle, busy := mustLogInToDSQL(t, sim), mustLogInToDSQL(t, sim)

@@ -46,6 +46,7 @@ func (w workplace) explore(args string) (status int, r jsonReport) {
 }
 
 func TestExploreJudges(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	bank(t).requireKinds(map[string]report.Kind{
 		`-- sh once.sh`:                   "",
 		`-- sh retry.sh`:                  report.WrittenTwice,
@@ -106,6 +107,7 @@ func (w workplace) requireKinds(kinds map[string]report.Kind) {
 }
 
 func TestExploreSaysWhyItCannotJudge(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	w := bank(t)
 	for args, want := range map[string]string{
 		``:                                               "needs a command",
@@ -172,6 +174,7 @@ func TestExploreLeavesNoChild(t *testing.T) {
 }
 
 func TestExplorePrintsNoControlCharacters(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	const controls = "\x1b\a\r\b\x7f\u009b\u202e"
 	w := bank(t)
 	for _, script := range []string{

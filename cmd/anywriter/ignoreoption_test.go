@@ -5,9 +5,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 func TestPrintedIgnoreFlagSilencesTheFinding(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	w := newWorkplace(t, map[string]string{
 		"s.sql":    `create table "Ann's" (n int, "seen,$last" int); insert into "Ann's" values (1, 0); create table log (v text)`,
 		"visit.sh": `client "update \"Ann's\" set \"seen,\$last\" = 1; insert into log values ('x')" || true`,

@@ -168,6 +168,7 @@ func TestAnInterruptEndsTheServiceAndTheSetup(t *testing.T) {
 }
 
 func TestOnceAttachesTheStandardStreams(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	w := bank(t)
 	_, r := w.explore("--init s.sql -- sh retry.sh")
 	require.NotNil(t, r.Finding, r.Error)

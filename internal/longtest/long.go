@@ -2,6 +2,7 @@ package longtest
 
 import (
 	"flag"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,10 +26,35 @@ func Count(all, usually int) int {
 // Skip skips a test unless -long is given or -run names the test.
 func Skip(t testing.TB) {
 	t.Helper()
-	if !On() && !names(flag.Lookup("test.run").Value.String(), t.Name()) {
+	if !On() && !isNamed(t) {
 		t.Skip("takes long: run it with -long")
 	}
 }
+
+// fullEnv names the environment variable with which CI turns [Quick] off.
+const fullEnv = "ANYWRITER_TEST_FULL"
+
+// Quick reports whether a test should do less than it does in CI, as in a plain go test. It is
+// false if -long is given, if -run names the test, or if ANYWRITER_TEST_FULL is set.
+func Quick(t testing.TB) bool { return !On() && !isNamed(t) && os.Getenv(fullEnv) == "" }
+
+// Sample returns how many seeds or cases a test runs: few if [Quick], and otherwise all.
+func Sample(t testing.TB, few, all int) int {
+	if Quick(t) {
+		return few
+	}
+	return all
+}
+
+// SkipIfQuick skips a test if [Quick]. Unlike [Skip], it keeps the test in CI's stages test and race.
+func SkipIfQuick(t testing.TB) {
+	t.Helper()
+	if Quick(t) {
+		t.Skipf("takes seconds: run it with -long or %s=1", fullEnv)
+	}
+}
+
+func isNamed(t testing.TB) bool { return names(flag.Lookup("test.run").Value.String(), t.Name()) }
 
 // names reports whether a pattern of -run has the whole name of a test's top-level test.
 func names(pattern, test string) bool {

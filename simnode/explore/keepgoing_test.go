@@ -58,6 +58,7 @@ func kindsOf(r *report.Report) (kinds []report.Kind) {
 }
 
 func TestKeepGoingReportsEachFindingOnce(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	notOverdrawn := func(ctx context.Context, url string) error {
 		_, err := connected(func(ctx context.Context, conn *pgx.Conn) (string, error) {
 			var balance int

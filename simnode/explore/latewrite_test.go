@@ -82,6 +82,7 @@ func addLateRoutes(s routedService) {
 }
 
 func TestWriteAfterTheResponseBelongsToItsRequest(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	for name, c := range map[string]struct {
 		line     string
 		long     bool

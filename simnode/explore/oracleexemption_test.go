@@ -252,6 +252,7 @@ func TestEachExemptionHasTwins(t *testing.T) {
 }
 
 func TestExemptions(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	for _, pair := range allTwins() {
 		t.Run(pair.rule+"/"+pair.name, func(t *testing.T) {
 			if pair.long || pair.harmless.EachRequest { // a sweep takes seconds

@@ -95,6 +95,7 @@ func TestSweepOfACorrectAPIIsComplete(t *testing.T) {
 }
 
 func TestSweepFindsEachBugOnce(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	for name, change := range map[string]func(*testing.T, *explore.Config){
 		"by default": func(*testing.T, *explore.Config) {},
 		"with jobs":  func(t *testing.T, cfg *explore.Config) { longtest.Skip(t); cfg.Jobs = 3 },

@@ -124,6 +124,7 @@ func measure(t *testing.T, g *target, who subject, p phases, deadline time.Durat
 //
 // With -long the cells in virtual time also run by pgx's interface; with -matrix.pgx all do.
 func TestMatrix(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	most := thorough() || *only != ""
 	t.Run("virtual", func(t *testing.T) {
 		for _, f := range matrix() {

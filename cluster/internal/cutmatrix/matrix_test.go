@@ -22,7 +22,7 @@ import (
 
 var (
 	cutSeed  = flag.Uint64("cuts.seed", 1, "seed of the cut matrix")
-	cutCount = flag.Int("cuts.count", 0, "number of cuts per server; 0: 400 on PostgreSQL and 1,600 on the simulator with -long, else a quarter")
+	cutCount = flag.Int("cuts.count", 0, "number of cuts per server; 0: 400 on PostgreSQL and 1,600 on the simulator with -long, else at most a quarter")
 	cutFence = flag.String("cuts.fence", "", "commit_fence of all cuts; empty: drawn for each block")
 	cutOnly  = flag.Int("cuts.only", -1, "run the cut of this number only")
 )
@@ -44,7 +44,7 @@ func TestCutMatrix(t *testing.T) {
 func cutMatrix(t *testing.T, server *cutServer) {
 	server.prepare(t)
 	ledger, next := &cutLedger{}, atomic.Int64{}
-	from, to := server.numbers()
+	from, to := server.numbers(t)
 	next.Store(int64(from) - cutBlock)
 	began := time.Now()
 	var workers sync.WaitGroup

@@ -146,7 +146,7 @@ func usableFence(t *testing.T, dsn, table string) []string {
 }
 
 // numbers are those of the cuts of this run.
-func (s *cutServer) numbers() (from, to int) {
+func (s *cutServer) numbers(t *testing.T) (from, to int) {
 	switch {
 	case *cutOnly >= 0:
 		return *cutOnly, *cutOnly + 1
@@ -154,6 +154,8 @@ func (s *cutServer) numbers() (from, to int) {
 		return 0, *cutCount
 	case longtest.On():
 		return 0, s.cuts
+	case longtest.Quick(t):
+		return 0, 4 * cutBlock
 	default:
 		return 0, s.cuts / 4 // enough for every message
 	}

@@ -128,15 +128,17 @@ func answerAll(f *Facts, v sqlstate.Verdict, visit func(*Facts, Reason)) {
 }
 
 // allAttempts calls visit for every combination of the facts that decide the outcome. The race
-// detector makes that take minutes and has nothing to find in it, so it gets a sample.
-func allAttempts(visit func(f *Facts, v sqlstate.Verdict, reason Reason)) {
+// detector makes that take minutes and has nothing to find in it, so it gets a sample, as a quick
+// run does.
+func allAttempts(t *testing.T, visit func(f *Facts, v sqlstate.Verdict, reason Reason)) {
 	var f Facts
 	responses := allResponses()
 	random := rand.New(rand.NewPCG(1, 1))
+	sampled := longtest.Race || longtest.Quick(t)
 	for _, profile := range distinctProfiles() {
 		for request := range allRequests {
 			for _, response := range responses {
-				if longtest.Race && random.IntN(20) > 0 {
+				if sampled && random.IntN(20) > 0 {
 					continue
 				}
 				for n := range digits(2 * (ConnInFailedTx + 1)) {
@@ -177,7 +179,7 @@ func describe(f Facts) string {
 func TestOutcomesAreProven(t *testing.T) {
 	t.Parallel()
 	c, reached := checker{t, map[string]bool{}}, [NeedsOverloads]int{}
-	allAttempts(func(f *Facts, v sqlstate.Verdict, reason Reason) {
+	allAttempts(t, func(f *Facts, v sqlstate.Verdict, reason Reason) {
 		reached[reason]++
 		req, lookups := &f.Request, &f.Lookups
 		commitsAlone := !f.Profile.CommitsInParts && (!f.Profile.ForeignTables || lookups.RemoteTables == No)
@@ -259,7 +261,7 @@ func TestDoubtNeverMakesCertain(t *testing.T) {
 	c := checker{t, map[string]bool{}}
 	var g Facts
 	worse := map[*engine.Profile]*engine.Profile{}
-	allAttempts(func(f *Facts, v sqlstate.Verdict, reason Reason) {
+	allAttempts(t, func(f *Facts, v sqlstate.Verdict, reason Reason) {
 		if reason.Outcome() != outcome.CommitSent {
 			return
 		}
@@ -306,7 +308,7 @@ func TestRetriesAreSafe(t *testing.T) {
 		closed    bool
 	}
 	c, sessions, seen := checker{t, map[string]bool{}}, allSessions(), map[input]bool{}
-	allAttempts(func(f *Facts, v sqlstate.Verdict, reason Reason) {
+	allAttempts(t, func(f *Facts, v sqlstate.Verdict, reason Reason) {
 		req := &f.Request
 		key := input{v, reason, f.Response.Error, f.Response.Failure, req.Scope, req.Commit, Write, f.Lookups.Overloads, f.Response.Conn == ConnClosed}
 		if req.looksLikeRead() {

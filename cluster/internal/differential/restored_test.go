@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
@@ -67,6 +68,7 @@ func underOneName(b *splitBrain, c *cluster.Config) {
 }
 
 func TestRestoredClusterTakesWrites(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	for name, restore := range map[string]func(b *splitBrain){
 		"the primary first": func(b *splitBrain) {
 			b.restartAs(0, false, 1)

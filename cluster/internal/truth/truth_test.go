@@ -20,7 +20,7 @@ var (
 
 const (
 	// A seed takes about half a second of processor time, most of it in PostgreSQL's logins.
-	quickSeeds, longSeeds = 20, 64
+	quickSeeds, fullSeeds, longSeeds = 3, 20, 64
 	// workers run scenarios at the same time, which mostly wait for stalls and timeouts.
 	workers = 12
 )
@@ -28,7 +28,7 @@ const (
 // TestOutcomes runs generated writes under faults. Afterwards no mark may exist twice,
 // NotSent and DefinitelyAborted must have left none, and Committed all.
 func TestOutcomes(t *testing.T) {
-	first, count := max(*seedFlag, 1), cmp.Or(*seedsFlag, longtest.Count(longSeeds, quickSeeds))
+	first, count := max(*seedFlag, 1), cmp.Or(*seedsFlag, longtest.Sample(t, quickSeeds, longtest.Count(longSeeds, fullSeeds)))
 	if *seedFlag != 0 && *seedsFlag == 0 {
 		count = 1
 	}
@@ -58,7 +58,7 @@ func TestOutcomes(t *testing.T) {
 	}
 	wg.Wait()
 	t.Log(&total)
-	if first == 1 && total.counts["scenarios"] >= quickSeeds { // PgBouncer may be missing
+	if first == 1 && total.counts["scenarios"] >= fullSeeds { // PgBouncer may be missing
 		total.checkCoverage(t)
 	}
 }

@@ -23,15 +23,19 @@ var (
 	// skip and skipUnlessRace are the functions of longtest that skip a test.
 	skip           = symbol{dir: longFlag.dir, name: "Skip"}
 	skipUnlessRace = symbol{dir: longFlag.dir, name: "SkipUnlessRace"}
+	// quick is the function of longtest that is always false in CI.
+	quick = symbol{dir: longFlag.dir, name: "Quick"}
 	// goStatement stands for every go statement and WaitGroup.Go call in a test file.
 	goStatement = symbol{name: "go"}
 
 	testName = regexp.MustCompile(`^(Test|Fuzz|Example)`)
 )
 
-// longTests returns, by directory, the tests that read the flag -long.
+// longTests returns, by directory, the tests whose work in CI depends on the flag -long.
 func longTests(files []*tidy.File) map[string][]string {
-	return newGraph(files).testsReaching(longFlag)
+	g := newGraph(files)
+	delete(g.referrers, quick)
+	return g.testsReaching(longFlag)
 }
 
 // skippedTests returns, by directory, the tests that call longtest.Skip for themselves or a subtest.

@@ -28,6 +28,7 @@ func TestLongTests(t *testing.T) {
 			var long = flag.Bool("long", false, "")
 			const Race = false
 			func On() bool { return *long }
+			func Quick(t testing.TB) bool { return !On() }
 			func Skip(t testing.TB) { if !On() { t.Skip() } }`,
 		"fixture/fixture.go": "package fixture\n" + importLongtest + `
 			func Seeds() bool { return longtest.On() }
@@ -40,6 +41,7 @@ func TestLongTests(t *testing.T) {
 			func TestSubtest(t *testing.T) { t.Run("", func(t *testing.T) { longtest.Skip(t) }) }
 			func TestFixture(t *testing.T) { f.Seeds() }
 			func TestOtherFixture(t *testing.T) { f.Open() }
+			func TestQuick(t *testing.T) { longtest.Quick(t) }
 			func TestRaceOnly(t *testing.T) { if longtest.Race { t.Skip() } }
 			func BenchmarkLong(b *testing.B) { longtest.Skip(b) }`,
 		"p/p_test.go": `package p

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -296,6 +297,7 @@ func TestLimitsOfASchema(t *testing.T) {
 }
 
 func TestLimitOfTables(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	simbed.Virtual(t, simnode.Config{Nodes: 1, DSQL: true}, func(t *testing.T, sim *simnode.Sim) {
 		conn := simbed.Connect(t, sim, 1)
 		for i := range 999 { // Virtual has created one

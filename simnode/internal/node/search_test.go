@@ -43,7 +43,7 @@ func TestSearch(t *testing.T) {
 		t.Log(w, w.oracle.verdicts)
 		return
 	}
-	seeds := uint64(20)
+	seeds := uint64(longtest.Sample(t, 4, 20))
 	switch {
 	case *manySeeds > 0:
 		seeds = *manySeeds
@@ -171,6 +171,7 @@ func TestSearchCatchesMutants(t *testing.T) {
 // The bugs of the storage that a node can see are caught here too; the others are
 // the volume's own search's.
 func TestSearchCatchesStorageMutants(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	heads, quorum := []int{headFault, idleFault}, []int{quorumFault, idleFault, idleFault, idleFault}
 	const rare = mutant.OldConfigVotes | mutant.OldestSlot | mutant.NoPredecessor | mutant.SettleAnyEpoch
 	behind := []int{deafFault, freezeFault, partitionFault}

@@ -108,6 +108,7 @@ func TestLargeOperandsCountTogether(t *testing.T) {
 
 // A step that has ended, or passes its rows on, holds nothing: together these handle many times the limit.
 func TestMemoryIsGivenBack(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	simbed.Virtual(t, simnode.Config{StatementMemoryBytes: 1 << 20}, func(t *testing.T, sim *simnode.Sim) {
 		conn := simbed.Connect(t, sim, 1)
 		simbed.Exec(t, conn, greedySchema+`; create view few as table many limit 40000;

@@ -33,6 +33,7 @@ func TestDSQL(t *testing.T) {
 }
 
 func TestCorrectOnDSQL(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	t.Parallel()
 	for name, programs := range map[string][]simtest.Func{
 		"RunTx":                  copies(2, transferByRunTx),

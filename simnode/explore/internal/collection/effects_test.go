@@ -27,6 +27,7 @@ import (
 var payments = []explore.Stub{{Name: "PAYMENTS", Response: []byte(`{"id": "ch_1"}`)}}
 
 func TestEffects(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	t.Parallel()
 	with, atomically := simtest.Explorer{Stubs: payments}, simtest.Explorer{Stubs: payments, AllOrNothing: true}
 	checkBugs(t, []bug{

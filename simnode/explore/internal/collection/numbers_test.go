@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -124,6 +125,7 @@ func depositTwice(races func(run int64) bool) poolFunc {
 }
 
 func TestUnstableAmountGivesNoVerdict(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	t.Parallel()
 	var counter atomic.Int64
 	for _, c := range []struct {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -27,6 +28,7 @@ func maintainedWorker(nth int32, tasks ...string) explore.Program {
 }
 
 func TestJobThatStillAdvancesIsNotLost(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	const (
 		rescue   = "update jobs set state = 'retryable', run_at = now() + interval '1 minute' where state = 'running' and until < now()"
 		schedule = "update jobs set state = 'queued' where state = 'retryable' and run_at <= now()"

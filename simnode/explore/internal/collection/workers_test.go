@@ -470,6 +470,7 @@ func workerBugs() []workerBug {
 }
 
 func TestWorkers(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	t.Parallel()
 	for _, b := range workerBugs() {
 		t.Run(b.name+"/wrong", func(t *testing.T) {

@@ -101,6 +101,7 @@ func TestSearchesInGiST(t *testing.T) {
 
 // Few rows, so that each search is carried out by the index.
 func TestRandomSearchesInGiST(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	c := newEngine(t).client()
 	c.must(t, `create extension pg_trgm; create table indexed (id int primary key, s text, r int8range); create table plain (like indexed);
 		create index on indexed using gist (s gist_trgm_ops, r);

@@ -112,6 +112,7 @@ func (g generator) indexable() string {
 // Whatever path a condition takes, it gives the rows for which it is true when it is
 // evaluated on every row.
 func TestPathsAgreeWithScan(t *testing.T) {
+	longtest.SkipIfQuick(t)
 	c := newEngine(t).client()
 	c.must(t, randomTable)
 	g := generator{rand.New(rand.NewPCG(*seedFlag, 1))}
