@@ -257,6 +257,10 @@ func TestLengthsOfStringsCountBytes(t *testing.T) {
 		simbed.Fails(t, conn, "54000", fmt.Sprintf("update t set %s = %[1]s || 'é'", column))
 	}
 	simbed.Fails(t, conn, "54000", "insert into t (v) select free from t")
+	for _, sql := range []string{"create domain word as varchar", "create domain noun as word", "create table nouns (n noun)", "insert into nouns select v from t"} {
+		simbed.Exec(t, conn, sql)
+	}
+	simbed.Fails(t, conn, "54000", "insert into nouns select free from t")
 }
 
 func TestSequenceOfNoIntegerTypeIsInvalid(t *testing.T) {

@@ -57,11 +57,11 @@ func (t *transaction) CheckStatement(stmt *ast.Statement, writes, inBlock bool) 
 }
 
 // CheckWrite implements session.Rules.
-func (t *transaction) CheckWrite(table *catalog.Table, row types.Row) error {
+func (t *transaction) CheckWrite(r catalog.Reader, table *catalog.Table, row types.Row) error {
 	if err := t.add(writesRows); err != nil { // a query may have called a function that writes
 		return err
 	}
-	size, err := dialect.StoredSize(table, row)
+	size, err := dialect.StoredSize(r, table, row)
 	if err != nil {
 		return err
 	}

@@ -59,6 +59,9 @@ func TestServerVersionFollowsTheData(t *testing.T) {
 		assert.Regexp(t, `^16\.`, conn.PgConn().ParameterStatus("server_version"))
 		assert.Regexp(t, `^PostgreSQL 16`, simbed.Value(t, conn, "select version()"))
 		simbed.Exec(t, conn, columnsOf16)
+		if cfg.Aurora {
+			assert.Equal(t, "16.0.0", simbed.Value(t, conn, "select aurora_version()"))
+		}
 	}
 	simbed.Fails(t, simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1), "42703", columnsOf16)
 	for want, cfg := range map[string]simnode.Config{
@@ -99,6 +102,10 @@ func TestLaterClausesAreFollowedOrRefused(t *testing.T) {
 	for _, c := range []struct{ sql, code, hint string }{
 		{"set transaction_timeout = '1s'", "42704", "17.*--postgres"},
 		{"set debug_parallel_query = on", "42704", "--server-version 16"},
+		{"set createrole_self_grant = 'set,inherit'", "42704", "16.*--postgres"},
+		{"grant pg_maintain to r1", "42704", "17.*--postgres"},
+		{"grant pg_create_subscription to r1", "42704", "--server-version 16"},
+		{"create database x locale_provider builtin", "0A000", `17\.$`},
 		{"set event_triggers = off", "42704", "17.*--postgres"},
 		{"alter table t set (autovacuum_vacuum_max_threshold = 1)", "22023", "18.*--postgres"},
 		{"create sequence s unlogged", "42601", "^$"},
@@ -111,8 +118,8 @@ func TestLaterClausesAreFollowedOrRefused(t *testing.T) {
 		{"copy t from stdin (colour)", "42601", "^$"},
 		{"explain (memory) table t", "42601", "17.*--postgres"},
 		{"grant maintain on t to r1", "42601", "17.*--postgres"},
-		{"create statistics on a, b from t", "0A000", "16.*--postgres"},
-		{"alter domain d add not null", "0A000", "17.*--postgres"},
+		{"create statistics on a, b from t", "0A000", `16 and isn't simulated\.$`},
+		{"alter domain d add not null", "0A000", `17\.$`},
 		{"create database x icu_rules 'a'", "42601", "16.*--postgres"},
 		{"create collation c (provider = icu, locale = 'und', rules = '&a < b')", "42601", "16.*--postgres"},
 		{"create publication p with (publish_generated_columns = stored)", "42601", "18.*--postgres"},
@@ -126,7 +133,7 @@ func TestLaterClausesAreFollowedOrRefused(t *testing.T) {
 // The scripts get the responses of PostgreSQL 16. Each line is one step.
 func TestVersion16CatalogsAndClauses(t *testing.T) {
 	server := realURL(t, 16)
-	for name, versions := range map[string][]int{"catalogs.sql": {16}, "clauses.sql": {15, 16}} {
+	for name, versions := range map[string][]int{"catalogs.sql": {16}, "keywords.sql": {16}, "clauses.sql": {15, 16}} {
 		script, err := os.ReadFile(filepath.Join("testdata", "serverversion", name))
 		require.NoError(t, err)
 		steps := []pgdiff.Step{{SQL: "drop schema public cascade; create schema public"}}

@@ -17,7 +17,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
-const laterSQLSchema = `create table t (id int primary key, j jsonb); create view v as select * from t`
+const laterSQLSchema = `create table t (id int primary key, j jsonb, g int generated always as (1) stored); create view v as select * from t`
 
 // laterSQL has statements that PostgreSQL 15 refuses, with the simulator's SQLSTATE in that version.
 var laterSQL = []struct {
@@ -47,6 +47,9 @@ var laterSQL = []struct {
 	{16, false, "42883", "select generate_series(now(), now(), '1 day', 'UTC')"},
 	{16, false, "42703", "select system_user"},
 	{16, false, "0A000", "select xmlserialize(content '<a/>' as text indent)"},
+	{17, false, "0A000", "alter table t alter g set expression as (2)"},
+	{17, false, "0A000", "create collation c (provider = builtin, locale = 'C')"},
+	{17, false, "42704", "grant select on t to pg_maintain"},
 	{17, false, "42883", "select random(1, 6)"},
 	{17, false, "42883", "select to_bin(5)"},
 	{17, false, "42883", "select json_value(j, '$.a') from t"},
@@ -115,8 +118,16 @@ func TestHintsNameTheVersion(t *testing.T) {
 			}
 			require.NotNil(t, e, c.sql)
 			assert.Equal(t, c.code, e.Code, c.sql)
-			assert.Regexp(t, fmt.Sprintf("needs PostgreSQL %d; .* %s", c.since, flag), e.Hint, c.sql)
+			if c.since == 16 && !c.simulated {
+				assert.Contains(t, e.Hint, "came with PostgreSQL 16 and isn't simulated", c.sql)
+			} else {
+				assert.Contains(t, e.Hint, fmt.Sprint("needs PostgreSQL ", c.since), c.sql)
+			}
+			text := e.Message + e.Hint
+			assert.Contains(t, text, flag, c.sql)
+			assert.NotContains(t, strings.Replace(text, flag, "", 1), "--postgres", c.sql)
 		}
+		assert.Equal(t, "1", simbed.Value(t, conn, "select json('1')::text"))
 		for _, mistake := range []string{
 			"select nosuch(1)", "select random('a'::text)", "select public.any_value(1)", "select json_object(1)",
 			"select json_value(1 2)", "select old.id from t", "select 1 a virtual", "select (", ")",
@@ -162,6 +173,11 @@ func TestDSQLHasNothingAfterVersion16(t *testing.T) {
 		assert.Equal(t, "42883", e.Code, sql)
 		assert.Contains(t, e.Hint, "needs PostgreSQL 18", sql)
 	}
+	simbed.Fails(t, conn, "42601", "alter table t alter j set statistics default")
+	simbed.Fails(t, conn, "0A000", "alter table t set access method default")
+	simbed.Fails(t, conn, "0A000", "merge into t using t u on true when not matched by target then do nothing")
+	simbed.Exec(t, conn, "alter table t alter j set statistics 0")
+	simbed.Fails(t, conn, "42601", "alter statistics s set statistics default")
 	simbed.Exec(t, conn, "create function uuidv7() returns uuid language sql as 'select gen_random_uuid()'")
 	simbed.Exec(t, conn, "select uuidv7()")
 }

@@ -8,8 +8,8 @@ var laterOptions = map[string]map[string]int{
 	"ANALYZE":          {"buffer_usage_limit": 16},
 	"COLLATE":          {"unicode": 16, "pg_c_utf8": 17, "pg_unicode_fast": 18},
 	"COPY":             {"default": 16, "on_error": 17, "log_verbosity": 17, "force_null *": 17, "force_not_null *": 17, "reject_limit": 18},
-	"CREATE COLLATION": {"rules": 16},
-	"CREATE DATABASE":  {"icu_rules": 16, "builtin_locale": 17},
+	"CREATE COLLATION": {"rules": 16, "provider builtin": 17},
+	"CREATE DATABASE":  {"icu_rules": 16, "builtin_locale": 17, "locale_provider builtin": 17},
 	"EVENT TRIGGER":    {"login": 17},
 	"EXPLAIN":          {"generic_plan": 16, "memory": 17, "serialize": 17},
 	"GRANT":            {"maintain": 17},
@@ -28,6 +28,19 @@ var laterOptions = map[string]map[string]int{
 func (e *Error) ForOption(command, option string) *Error {
 	if version := laterOptions[command][option]; version != 0 {
 		return e.Since(version, command+" … "+strings.ToUpper(option))
+	}
+	return e
+}
+
+// ForRole returns e, with the hint of Since if a later version predefines the role that e misses.
+func (e *Error) ForRole(name string) *Error {
+	switch name {
+	case "pg_create_subscription", "pg_use_reserved_connections":
+		return e.SimulatedSince(16, "Role "+name)
+	case "pg_maintain":
+		return e.Since(17, "Role "+name)
+	case "pg_signal_autovacuum_worker":
+		return e.Since(18, "Role "+name)
 	}
 	return e
 }

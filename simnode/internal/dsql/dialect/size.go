@@ -15,7 +15,7 @@ const compressAboveBytes = 2 << 10
 
 // StoredSize returns the bytes that a row adds to its transaction, or the error of a key, a column
 // or a row that is too large. A nil row is a deleted one.
-func StoredSize(table *catalog.Table, row types.Row) (int, error) {
+func StoredSize(r catalog.Reader, table *catalog.Table, row types.Row) (int, error) {
 	if row == nil {
 		return 0, nil
 	}
@@ -26,7 +26,7 @@ func StoredSize(table *catalog.Table, row types.Row) (int, error) {
 	}
 	total := 0
 	for i, d := range row {
-		if err := checkLength(&table.Columns[i], d); err != nil {
+		if err := checkLength(r, &table.Columns[i], d); err != nil {
 			return 0, err
 		}
 		size := columnSize(&table.Columns[i], d)
@@ -63,18 +63,23 @@ func CheckKey(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 }
 
 // checkLength refuses a value that is too long for varchar or char, before compression and padding.
-func checkLength(column *catalog.Column, d types.Datum) error {
+func checkLength(r catalog.Reader, column *catalog.Column, d types.Datum) error {
 	text, _ := d.(string)
 	var violation Violation
 	switch {
-	case column.Type == types.Varchar && len(text) > maxVarcharBytes:
+	case len(text) > maxVarcharBytes && baseType(r, column.Type) == types.Varchar:
 		violation = VarcharTooLong
-	case column.Type == types.Bpchar && len(strings.TrimRight(text, " ")) > maxCharBytes:
+	case len(strings.TrimRight(text, " ")) > maxCharBytes && baseType(r, column.Type) == types.Bpchar:
 		violation = CharTooLong
 	default:
 		return nil
 	}
 	return violation.Err().WithDetail("Column \"%s\" has %d bytes.", column.Name, len(text)).WithHint("Use a column of text.")
+}
+
+func baseType(r catalog.Reader, oid types.OID) types.OID {
+	values := types.Env{Types: catalog.NewUserTypes(r, nil)}
+	return values.BaseType(oid)
 }
 
 // columnSize returns the size of a value. Large text and JSON count as compressed, unless the

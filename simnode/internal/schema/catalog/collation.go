@@ -69,7 +69,7 @@ func (c Classes) CollationName(stored string) string {
 		return c.searchName(types.RegcollationOID, e)
 	}
 	_, name := CollationParts(c.Reader, stored)
-	return QuoteIdentifier(name)
+	return c.Quote(name)
 }
 
 // Collation returns the collation of a column.

@@ -137,7 +137,7 @@ const Unwritten = "unwritten."
 func (c Classes) OperatorName(name string, function uint32) string {
 	if function >= FirstUserOID {
 		if f, ok := FunctionByOID(c.Reader, function); ok && !slices.Contains(c.Path.schemas(), f.Schema) {
-			return "OPERATOR(" + QuoteIdentifier(f.Schema) + "." + name + ")"
+			return "OPERATOR(" + c.Quote(f.Schema) + "." + name + ")"
 		}
 	}
 	return name

@@ -37,6 +37,9 @@ const (
 func RolesOf(r Reader, role uint32, via Via) []uint32 {
 	out := []uint32{role}
 	for i := 0; i < len(out); i++ {
+		if out[i] == monitorOID {
+			out = append(out, readSettingsOID, readStatsOID, scanTablesOID)
+		}
 		for _, m := range FindEntry(r, ClassMembership, "", out[i]).Memberships {
 			blocked := via == ViaSet && m.NoSet || via == ViaInherit && !m.Inherits(r, out[i])
 			if !blocked && !slices.Contains(out, m.Role) {

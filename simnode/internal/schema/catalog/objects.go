@@ -56,7 +56,7 @@ func (c Classes) ObjectNamed(of types.OID, text string) (uint32, error) {
 				return r.OID, nil
 			}
 		}
-		return 0, sqlerr.New("42704", "role \"%s\" does not exist", name)
+		return 0, sqlerr.New("42704", "role \"%s\" does not exist", name).ForRole(name)
 	}
 	if x := FindExtension(c.Reader, unaccent); x != nil && of == types.RegdictionaryOID && name == unaccent && (schema == "" || schema == x.Schema) {
 		return x.OID, nil
@@ -94,23 +94,23 @@ func (c Classes) ObjectName(of types.OID, oid uint32) string {
 		name, ok = c.operatorName(oid, of == types.RegoperatorOID)
 	case types.RegnamespaceOID:
 		if name, ok = SchemaName(c.Reader, oid); ok {
-			name = QuoteIdentifier(name)
+			name = c.Quote(name)
 		}
 	case types.RegroleOID:
 		for _, r := range AllRoles(c.Roles, c.Reader) {
 			if r.OID == oid {
-				name, ok = QuoteIdentifier(r.Name), true
+				name, ok = c.Quote(r.Name), true
 			}
 		}
 	default:
 		if name, ok = pgdata.NamesOf(simpleObjects[of].catalog).ByOID[oid]; ok {
-			name = QuoteIdentifier(name)
+			name = c.Quote(name)
 		} else if e := EntryByOID(c.Reader, searchClasses[of], oid); e != nil {
 			return c.searchName(of, e)
 		} else if x := FindExtension(c.Reader, unaccent); isUnaccent(x, oid) && of == types.RegdictionaryOID {
 			name, ok = unaccent, true
 			if !slices.Contains(c.Path.schemas(), x.Schema) {
-				name = QuoteIdentifier(x.Schema) + "." + name
+				name = c.Quote(x.Schema) + "." + name
 			}
 		}
 	}
@@ -220,14 +220,14 @@ func (c Classes) TypeName(oid types.OID, typmod int32) string {
 	case rel.Kind == KindArrayType:
 		return c.TypeName(rel.ElementOf, typmod) + "[]"
 	}
-	name := QuoteIdentifier(rel.Name)
+	name := c.Quote(rel.Name)
 	if pgdata.OfExtension(oid) {
 		name = types.WithTypmod(name, typmod)
 	}
 	if found, ok := FindType(c.Reader, c.Path, "", rel.Name); ok && found == oid {
 		return name
 	}
-	return QuoteIdentifier(rel.Schema) + "." + name
+	return c.Quote(rel.Schema) + "." + name
 }
 
 // arguments writes the types of a function's arguments.
@@ -318,16 +318,16 @@ func (c Classes) functionName(oid uint32, whole bool) (string, bool) {
 	} else if x != "" {
 		return c.qualifier(x) + p.Name, true
 	}
-	name := QuoteIdentifier(p.Name)
+	name := c.Quote(p.Name)
 	if whole {
 		found, err := c.procedureNamed(name + "(" + c.arguments(p.Args, "") + ")")
 		if err != nil || found != oid {
-			name = QuoteIdentifier(schema) + "." + name
+			name = c.Quote(schema) + "." + name
 		}
 		return name + "(" + c.arguments(p.Args, "") + ")", true
 	}
 	if found, err := c.functionNamed("", p.Name, p.Name); err != nil || found != oid {
-		name = QuoteIdentifier(schema) + "." + name
+		name = c.Quote(schema) + "." + name
 	}
 	return name, true
 }
@@ -335,16 +335,16 @@ func (c Classes) functionName(oid uint32, whole bool) (string, bool) {
 // FunctionName names a function as a call finds it.
 func (c Classes) FunctionName(oid uint32) string {
 	if p := pgdata.ProcByOID(oid); p != nil && !pgdata.OfExtension(oid) {
-		return strings.TrimPrefix(BuiltinSchema(p.Name)+".", SchemaCatalog+".") + QuoteIdentifier(p.Name)
+		return strings.TrimPrefix(BuiltinSchema(p.Name)+".", SchemaCatalog+".") + c.Quote(p.Name)
 	}
 	f, ok := FunctionByOID(c.Reader, oid)
 	switch {
 	case !ok:
 		return strconv.FormatUint(uint64(oid), 10)
 	case c.Shows(f):
-		return QuoteIdentifier(f.Name)
+		return c.Quote(f.Name)
 	}
-	return QuoteIdentifier(f.Schema) + "." + QuoteIdentifier(f.Name)
+	return c.Quote(f.Schema) + "." + c.Quote(f.Name)
 }
 
 // Shows reports whether the path leads to a function by its name and arguments.

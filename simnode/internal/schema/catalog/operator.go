@@ -67,7 +67,7 @@ func (c Classes) operatorQualifier(e *Entry) string {
 	if found != nil && found.OID == o.OID {
 		return ""
 	}
-	return QuoteIdentifier(e.Schema) + "."
+	return c.Quote(e.Schema) + "."
 }
 
 // UserOperatorName names a user-defined operator as an expression finds it.

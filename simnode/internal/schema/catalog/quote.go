@@ -1,6 +1,11 @@
 package catalog
 
-import "strings"
+import (
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+)
 
 // keywords are the words that PostgreSQL 15 takes as a name only in quotes: those
 // of pg_get_keywords() that are not unreserved.
@@ -17,7 +22,7 @@ const keywords = ` all analyse analyze and any array as asc asymmetric authoriza
  xmlexists xmlforest xmlnamespaces xmlparse xmlpi xmlroot xmlserialize xmltable `
 
 // QuoteIdentifier writes a name so that SQL reads it back, in quotes only where it
-// must be, as PostgreSQL's quote_ident does.
+// must be, as quote_ident of PostgreSQL 15 does. SQL for clients needs QuoteIdentifierAt.
 func QuoteIdentifier(name string) string {
 	plain := name != ""
 	for i, r := range name {
@@ -30,3 +35,19 @@ func QuoteIdentifier(name string) string {
 	}
 	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 }
+
+// keywordsOf16 are the words that PostgreSQL 16 adds to keywords.
+var keywordsOf16 = []string{"json_array", "json_arrayagg", "json_object", "json_objectagg", "system_user"}
+
+// QuoteIdentifierAt is QuoteIdentifier with the keywords of a version.
+func QuoteIdentifierAt(v pgdata.Version, name string) string {
+	if v >= pgdata.V16 && slices.Contains(keywordsOf16, name) {
+		return `"` + name + `"`
+	}
+	return QuoteIdentifier(name)
+}
+
+// Quote is QuoteIdentifier with the keywords of the database's version.
+func (c Classes) Quote(name string) string { return quoteIn(c.Reader, name) }
+
+func quoteIn(r Reader, name string) string { return QuoteIdentifierAt(ServerVersion(r), name) }

@@ -52,6 +52,14 @@ const (
 	publicOwnerOID uint32 = 6171
 )
 
+// pg_monitor, and the roles that it is a member of.
+const (
+	monitorOID      uint32 = 3373
+	readSettingsOID uint32 = 3374
+	readStatsOID    uint32 = 3375
+	scanTablesOID   uint32 = 3377
+)
+
 // Roles is RolesAt for version 15.
 func Roles(names []string) []Role { return RolesAt(pgdata.V15, names) }
 
@@ -60,10 +68,10 @@ func Roles(names []string) []Role { return RolesAt(pgdata.V15, names) }
 func RolesAt(v pgdata.Version, names []string) []Role {
 	roles := []Role{
 		{OID: bootstrapOID, Name: Bootstrap, Super: true, Login: true},
-		{OID: 3373, Name: "pg_monitor"},
-		{OID: 3374, Name: "pg_read_all_settings"},
-		{OID: 3375, Name: "pg_read_all_stats"},
-		{OID: 3377, Name: "pg_stat_scan_tables"},
+		{OID: monitorOID, Name: "pg_monitor"},
+		{OID: readSettingsOID, Name: "pg_read_all_settings"},
+		{OID: readStatsOID, Name: "pg_read_all_stats"},
+		{OID: scanTablesOID, Name: "pg_stat_scan_tables"},
 		{OID: 4200, Name: "pg_signal_backend"},
 		{OID: 4544, Name: "pg_checkpoint"},
 		{OID: 4569, Name: "pg_read_server_files"},

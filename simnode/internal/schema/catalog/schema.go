@@ -124,9 +124,9 @@ func (p Path) Describe(r Reader, rel *Relation) string {
 
 // name writes a relation's name as SQL finds it along the path.
 func (p Path) name(r Reader, rel *Relation) string {
-	name := QuoteIdentifier(rel.Name)
+	name := quoteIn(r, rel.Name)
 	if !p.Shows(r, rel) {
-		name = QuoteIdentifier(rel.Schema) + "." + name
+		name = quoteIn(r, rel.Schema) + "." + name
 	}
 	return name
 }

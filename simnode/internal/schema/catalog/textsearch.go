@@ -30,11 +30,11 @@ func (c Classes) entryNamed(class Class, schema, name string) uint32 {
 
 // searchName writes the name of a user's configuration or dictionary as SQL finds it.
 func (c Classes) searchName(of types.OID, e *Entry) string {
-	name := QuoteIdentifier(e.Name)
+	name := c.Quote(e.Name)
 	if oid, _ := c.ObjectNamed(of, name); oid == e.OID {
 		return name
 	}
-	return QuoteIdentifier(e.Schema) + "." + name
+	return c.Quote(e.Schema) + "." + name
 }
 
 // EntryByOID finds an entry of a class, or gives nil. r may be nil.

@@ -70,7 +70,7 @@ func (c Classes) ExtensionClass(name string) string {
 		if slices.Contains(c.Path.schemas(), x.Schema) {
 			return name
 		}
-		return QuoteIdentifier(x.Schema) + "." + name
+		return c.Quote(x.Schema) + "." + name
 	}
 	return ""
 }
@@ -220,11 +220,11 @@ func (u *UserTypes) describe(t *Type) *types.UserType {
 // TypeName writes the name of a type as SQL would, with its schema if the path doesn't
 // lead to it.
 func (p Path) TypeName(r Reader, t *Type) string {
-	name := QuoteIdentifier(t.Name)
+	name := quoteIn(r, t.Name)
 	if oid, ok := FindType(r, p, "", t.Name); ok && oid == t.OID {
 		return name
 	}
-	return QuoteIdentifier(t.Schema) + "." + name
+	return quoteIn(r, t.Schema) + "." + name
 }
 
 // Fields gives the columns as the fields of the table's row type.
@@ -266,7 +266,7 @@ func ArrayType(r Reader, of *Type) *Relation {
 // qualifier returns the schema of an extension with a dot, "" if the path has it.
 func (c Classes) qualifier(extension string) string {
 	if x := FindExtension(c.Reader, extension); x != nil && !slices.Contains(c.Path.schemas(), x.Schema) {
-		return QuoteIdentifier(x.Schema) + "."
+		return c.Quote(x.Schema) + "."
 	}
 	return ""
 }

@@ -101,7 +101,7 @@ func (id *identity) takeRole(key, name string, local bool) error {
 // mayTake refuses a role that doesn't exist, or that the role own may not become.
 func (id *identity) mayTake(r catalog.Reader, key, own, name string) error {
 	if catalog.StoredRole(r, name) == nil && !slices.ContainsFunc(id.cfg.Roles, func(r catalog.Role) bool { return r.Name == name }) {
-		return sqlerr.New("22023", "role \"%s\" does not exist", name)
+		return sqlerr.New("22023", "role \"%s\" does not exist", name).ForRole(name)
 	}
 	user, wanted := privilege.Of(r, id.roleNow(r, own)), catalog.RoleOID(id.cfg.Roles, r, name)
 	if user == nil || user.OID == wanted || key == setting.KeyCurrentRole && slices.Contains(catalog.RolesOf(r, user.OID, catalog.ViaSet), wanted) {

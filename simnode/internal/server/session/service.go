@@ -39,8 +39,8 @@ type Rules interface {
 	// CheckStatement refuses a statement that is about to run. writes is set if it may write, lock
 	// or define something.
 	CheckStatement(stmt *ast.Statement, writes, inBlock bool) error
-	// CheckWrite is the transaction's mvcc.WriteCheck.
-	CheckWrite(table *catalog.Table, row types.Row) error
+	// CheckWrite is the transaction's mvcc.WriteCheck. r is its catalog.
+	CheckWrite(r catalog.Reader, table *catalog.Table, row types.Row) error
 	// Commit decides the transaction.
 	Commit(ctx context.Context, c Commit) error
 }
@@ -106,7 +106,8 @@ func (sp *servicePolicy) begin() string {
 
 func (sp *servicePolicy) initTxn(txn *mvcc.Txn) {
 	if sp.tx.active() {
-		txn.SetOptimistic(sp.rules.CheckWrite)
+		rules := sp.rules
+		txn.SetOptimistic(func(table *catalog.Table, row types.Row) error { return rules.CheckWrite(txn, table, row) })
 	}
 }
 

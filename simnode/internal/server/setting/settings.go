@@ -65,7 +65,10 @@ func (s *Values) Define(name string) (*Definition, string) {
 
 func unrecognized(name string) *sqlerr.Error {
 	err := sqlerr.New("42704", "unrecognized configuration parameter \"%s\"", name)
-	if cameWith16(name) {
+	switch {
+	case cameWith16(name) && keepsDefault(strings.ToLower(name)):
+		return err.Since(16, "The setting")
+	case cameWith16(name):
 		return err.SimulatedSince(16, "The setting")
 	}
 	return err.ForOption("SET", strings.ToLower(name))

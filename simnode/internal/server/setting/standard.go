@@ -16,6 +16,10 @@ var standardSettings string
 const onlyDefault = ` array_nulls transform_null_equals quote_all_identifiers backslash_quote allow_system_table_mods
  timezone_abbreviations lc_monetary lc_numeric lc_time temp_tablespaces default_toast_compression exit_on_error createrole_self_grant `
 
+func keepsDefault(key string) bool {
+	return strings.Contains(onlyDefault, " "+key+" ") || strings.Contains(onlyDefault, " "+key+"\n")
+}
+
 // standard reads a table in the form of standardSettings.
 func standard(table string) []Definition {
 	var out []Definition
@@ -32,7 +36,7 @@ func standard(table string) []Definition {
 
 func standardCheck(f []string) func(name, value string) (string, error) {
 	switch kind, base := f[2], f[3]; {
-	case strings.Contains(onlyDefault, " "+f[0]+" "), strings.Contains(onlyDefault, " "+f[0]+"\n"):
+	case keepsDefault(f[0]):
 		return checkOnly(f[7])
 	case kind == "bool":
 		return checkBool

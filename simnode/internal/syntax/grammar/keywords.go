@@ -20,12 +20,6 @@ var laterKeywords = map[string]pgdata.Version{
 	"json_table": 17, "json_value": 17,
 }
 
-// IsLaterKeyword reports whether version v quotes a name that PostgreSQL 15 doesn't.
-func IsLaterKeyword(word string, v pgdata.Version) bool {
-	since, ok := laterKeywords[word]
-	return ok && since <= v
-}
-
 // isIdentifier reports whether a keyword of the grammar is an identifier in version v. system_user
 // always is: the simulator lacks that function, and stores the name without quotes.
 func isIdentifier(word string, v pgdata.Version) bool {

@@ -185,6 +185,8 @@ func (t *translator) alterProperty(out *ast.AlterCommand, c *pgquery.AlterTableC
 	case pgquery.AlterTableType_AT_SetAccessMethod:
 		out.Action = ast.AlterNothing
 		t.accessMethod(c.GetName())
+	case pgquery.AlterTableType_AT_SetExpression:
+		t.fail(sqlerr.Unsupported("ALTER TABLE … "+alterFeatures[c.Subtype]).Since(17, "SET EXPRESSION"))
 	default:
 		t.unsupported("ALTER TABLE … " + cmp.Or(alterFeatures[c.GetSubtype()], "with this action"))
 	}

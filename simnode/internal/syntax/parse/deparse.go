@@ -13,17 +13,16 @@ import (
 func (t *translator) forDeparse(stmt *pgquery.Node) *pgquery.Node {
 	stmt = proto.CloneOf(stmt)
 	walk(stmt.ProtoReflect(), func(m proto.Message) {
+		for _, operand := range bareOperands(m) {
+			if isOperation(operand) {
+				parenthesize(operand)
+			}
+		}
 		switch m := m.(type) {
-		case *pgquery.Node:
-			if m.GetJsonIsPredicate() != nil {
-				parenthesize(m)
-			}
-		case *pgquery.NullTest:
-			if m.Arg.GetBoolExpr() != nil {
-				parenthesize(m.Arg)
-			}
 		case *pgquery.A_Indirection:
-			if isJSONConstructor(m.Arg) || m.Arg.GetCoalesceExpr() != nil || m.Arg.GetMinMaxExpr() != nil || m.Arg.GetCaseExpr() != nil {
+			switch nodeName(m.Arg) {
+			case "ColumnRef", "ParamRef", "A_Indirection", "FuncCall", "A_Expr", "TypeCast", "RowExpr", "A_ArrayExpr": // Deparse is right
+			default:
 				parenthesize(m.Arg)
 			}
 		case *pgquery.RangeFunction:
@@ -33,6 +32,53 @@ func (t *translator) forDeparse(stmt *pgquery.Node) *pgquery.Node {
 		}
 	})
 	return stmt
+}
+
+// bareOperands returns the operands of a node that grammar.Deparse may write without parentheses.
+// Some may be nil.
+func bareOperands(m proto.Message) []*pgquery.Node {
+	switch m := m.(type) {
+	case *pgquery.A_Expr:
+		switch m.Kind {
+		case pgquery.A_Expr_Kind_AEXPR_OP, pgquery.A_Expr_Kind_AEXPR_DISTINCT:
+			return slices.DeleteFunc([]*pgquery.Node{m.Lexpr, m.Rexpr}, isBasicOperation)
+		case pgquery.A_Expr_Kind_AEXPR_SIMILAR:
+			return append([]*pgquery.Node{m.Lexpr}, m.Rexpr.GetFuncCall().GetArgs()...)
+		}
+		return append([]*pgquery.Node{m.Lexpr, m.Rexpr}, m.Rexpr.GetList().GetItems()...)
+	case *pgquery.TypeCast:
+		return slices.DeleteFunc([]*pgquery.Node{m.Arg}, isBasicOperation)
+	case *pgquery.NullTest:
+		return []*pgquery.Node{m.Arg}
+	case *pgquery.BooleanTest:
+		return []*pgquery.Node{m.Arg}
+	case *pgquery.CollateClause:
+		return []*pgquery.Node{m.Arg}
+	case *pgquery.SubLink:
+		return []*pgquery.Node{m.Testexpr}
+	case *pgquery.JsonIsPredicate:
+		return []*pgquery.Node{m.Expr}
+	case *pgquery.XmlExpr:
+		return m.Args
+	case *pgquery.FuncCall:
+		if m.Funcformat == pgquery.CoercionForm_COERCE_SQL_SYNTAX {
+			return m.Args
+		}
+	}
+	return nil
+}
+
+// isBasicOperation reports whether grammar.Deparse puts n in parentheses beside an operator or a cast.
+// A second pair would halve the depth that a stored expression may have.
+func isBasicOperation(n *pgquery.Node) bool {
+	return n.GetAExpr() != nil || n.GetBoolExpr() != nil || n.GetNullTest() != nil || n.GetBooleanTest() != nil
+}
+
+// isOperation reports whether the text of n may begin or end with an operand, which an operator next to
+// it could take. Calls in SQL's own syntax include AT TIME ZONE, OVERLAPS and IS NORMALIZED.
+func isOperation(n *pgquery.Node) bool {
+	return isBasicOperation(n) || n.GetCollateClause() != nil || n.GetJsonIsPredicate() != nil || n.GetSubLink().GetTestexpr() != nil ||
+		n.GetXmlExpr().GetOp() == pgquery.XmlExprOp_IS_DOCUMENT || n.GetFuncCall().GetFuncformat() == pgquery.CoercionForm_COERCE_SQL_SYNTAX
 }
 
 func isJSONConstructor(n *pgquery.Node) bool { return strings.HasPrefix(nodeName(n), "Json") }

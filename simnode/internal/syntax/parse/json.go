@@ -38,6 +38,10 @@ func (t *translator) sqlJSON(n *pgquery.Node) ast.Expr {
 		return t.jsonAggregate(ast.JSONClauses{Kind: ast.JSONArrayAgg, AbsentOnNull: c.AbsentOnNull}, c.Constructor, t.jsonValue(c.Arg))
 	case *pgquery.Node_JsonArrayQueryConstructor:
 		return t.jsonArrayQuery(e.JsonArrayQueryConstructor)
+	case *pgquery.Node_JsonParseExpr: // before PostgreSQL 17, json(x) is an ordinary call
+		if c := e.JsonParseExpr; !c.UniqueKeys && c.Expr.GetFormat().GetFormatType() == pgquery.JsonFormatType_JS_FORMAT_DEFAULT {
+			return &ast.Func{At: t.at(c.Location), Name: "json", Args: []ast.Expr{t.expr(c.Expr.RawExpr)}}
+		}
 	case *pgquery.Node_JsonIsPredicate:
 		if t.release >= pgdata.V16 {
 			return t.isJSON(e.JsonIsPredicate)

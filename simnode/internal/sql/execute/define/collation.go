@@ -22,7 +22,7 @@ func (c *command) createCollation(n *ast.CreateCollation) error {
 		return err
 	}
 	e := catalog.FindEntry(c.Tx, catalog.ClassCollation, schema, n.Name.Name)
-	exists := e.OID != 0 || isOwnSearchObject(&ast.Object{Kind: ast.ObjectCollation, Schema: schema, Name: e.Name})
+	exists := e.OID != 0 || isBuiltinEntry(&ast.Object{Kind: ast.ObjectCollation, Schema: schema, Name: e.Name})
 	switch {
 	case exists && n.IfNotExists:
 		c.Env.Tell(sqlerr.New("42710", "%s, skipping", duplicateEntry(e).Message))
@@ -59,7 +59,7 @@ func collationOptions(options []ast.Option) ([]string, error) {
 	_, known := collation.ParseICU(locale)
 	switch {
 	case !strings.EqualFold(given["provider"], "icu"):
-		return nil, sqlerr.Unsupported("CREATE COLLATION with a provider other than ICU")
+		return nil, sqlerr.Unsupported("CREATE COLLATION with a provider other than ICU").ForOption("CREATE COLLATION", "provider "+strings.ToLower(given["provider"]))
 	case !named:
 		return nil, sqlerr.New("42P17", "parameter \"locale\" must be specified")
 	case !known:

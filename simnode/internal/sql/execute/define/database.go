@@ -133,7 +133,8 @@ func databaseOptions(e *catalog.Entry, options []ast.Option, more ...string) (ma
 		case o.Name != "tablespace" && !slices.Contains(kept, o.Name) && !slices.Contains(more, o.Name):
 			return nil, sqlerr.New("42601", "option \"%s\" not recognized", o.Name).ForOption("CREATE DATABASE", o.Name).At(o.Position())
 		case fixed && o.Given && !slices.Contains(values, strings.Map(lowerAlphanumeric, o.Value)):
-			return nil, sqlerr.Unsupported("a database with " + strings.ToUpper(o.Name) + " '" + o.Value + "'").At(o.Position())
+			return nil, sqlerr.Unsupported("a database with "+strings.ToUpper(o.Name)+" '"+o.Value+"'").
+				ForOption("CREATE DATABASE", o.Name+" "+strings.ToLower(o.Value)).At(o.Position())
 		case slices.Contains(kept, o.Name):
 			option, err := keptOption(o)
 			if err != nil {

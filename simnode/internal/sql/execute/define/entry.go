@@ -44,7 +44,7 @@ func (c *command) findEntry(o *ast.Object) (*catalog.Relation, error) {
 	if o.Kind == ast.ObjectStatistics {
 		class = catalog.ClassStatistics
 	}
-	if isOwnSearchObject(o) {
+	if isBuiltinEntry(o) {
 		return nil, sqlerr.Unsupported("a change of the built-in " + string(class) + " " + o.Name)
 	}
 	if o.Schema == "" && o.Kind != ast.ObjectPublication && o.Kind != ast.ObjectEventTrigger {

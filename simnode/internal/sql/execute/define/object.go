@@ -209,7 +209,7 @@ func (c *command) rename(n *ast.Rename) error {
 	case rel.Entry != nil:
 		e := *rel.Entry
 		e.Name = n.To
-		if catalog.FindEntry(c.Tx, e.Class, e.Schema, e.Name).OID != 0 || isOwnSearchObject(&ast.Object{Kind: o.Kind, Schema: e.Schema, Name: e.Name}) {
+		if catalog.FindEntry(c.Tx, e.Class, e.Schema, e.Name).OID != 0 || isBuiltinEntry(&ast.Object{Kind: o.Kind, Schema: e.Schema, Name: e.Name}) {
 			return duplicateEntry(&e)
 		}
 		return c.storeEntry(&e)

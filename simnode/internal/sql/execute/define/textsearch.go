@@ -13,8 +13,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
-// isOwnSearchObject reports whether a name means a configuration, dictionary or collation of PostgreSQL's.
-func isOwnSearchObject(o *ast.Object) bool {
+// isBuiltinEntry reports whether a name means a configuration, dictionary or collation of PostgreSQL's.
+func isBuiltinEntry(o *ast.Object) bool {
 	table, ok := map[ast.ObjectKind]string{
 		ast.ObjectSearchConfig: "pg_ts_config", ast.ObjectDictionary: "pg_ts_dict", ast.ObjectCollation: "pg_collation",
 	}[o.Kind]
@@ -73,7 +73,7 @@ func (c *command) searchEntry(n *ast.TextSearch) (*catalog.Entry, error) {
 		return nil, err
 	}
 	e := catalog.FindEntry(c.Tx, class, schema, o.Name)
-	if e.OID != 0 || isOwnSearchObject(&ast.Object{Kind: o.Kind, Schema: schema, Name: o.Name}) {
+	if e.OID != 0 || isBuiltinEntry(&ast.Object{Kind: o.Kind, Schema: schema, Name: o.Name}) {
 		// PostgreSQL leaves this to the index of its catalog, and migrations catch that error.
 		return nil, sqlerr.New("23505", "%s", duplicateEntry(e).Message)
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 // qualified names a relation with its schema.
-func qualified(schema, name string) string {
-	return catalog.QuoteIdentifier(schema) + "." + catalog.QuoteIdentifier(name)
+func (s *Source) qualified(schema, name string) string {
+	return s.Quote(schema) + "." + s.Quote(name)
 }
 
 // tableName names a table: with its schema, or in the short form only where it needs one.
@@ -20,7 +20,7 @@ func (s *Source) tableName(t *catalog.Table, pretty bool) string {
 	if pretty {
 		return s.ClassOf(t.OID).Name
 	}
-	return qualified(t.Schema, t.Name)
+	return s.qualified(t.Schema, t.Name)
 }
 
 // IndexDefinition writes CREATE INDEX, "" if there is no such index.
@@ -38,7 +38,7 @@ func (s *Source) IndexDefinition(oid uint32, pretty bool) (string, error) {
 	if ix.Unique {
 		b.WriteString("UNIQUE ")
 	}
-	b.WriteString("INDEX " + catalog.QuoteIdentifier(ix.Name) + " ON ")
+	b.WriteString("INDEX " + s.Quote(ix.Name) + " ON ")
 	if t.Kind() == catalog.KindPartitioned {
 		b.WriteString("ONLY ")
 	}
@@ -59,7 +59,7 @@ func (s *Source) IndexDefinition(oid uint32, pretty bool) (string, error) {
 	}
 	b.WriteString(")")
 	if len(ix.Include) > 0 {
-		b.WriteString(" INCLUDE (" + columnList(t, ix.Include) + ")")
+		b.WriteString(" INCLUDE (" + s.columnList(t, ix.Include) + ")")
 	}
 	if ix.NullsNotDistinct {
 		b.WriteString(" NULLS NOT DISTINCT")
@@ -78,10 +78,10 @@ func (s *Source) IndexDefinition(oid uint32, pretty bool) (string, error) {
 // IndexKey writes what key i of an index is made of.
 func (s *Source) IndexKey(t *catalog.Table, ix *catalog.Index, i int, pretty bool) (string, error) {
 	if i >= len(ix.Columns) {
-		return catalog.QuoteIdentifier(t.Columns[ix.Include[i-len(ix.Columns)]].Name), nil
+		return s.Quote(t.Columns[ix.Include[i-len(ix.Columns)]].Name), nil
 	}
 	if c := ix.Columns[i]; c >= 0 {
-		return catalog.QuoteIdentifier(t.Columns[c].Name), nil
+		return s.Quote(t.Columns[c].Name), nil
 	}
 	nth := 0
 	for _, c := range ix.Columns[:i] {
@@ -168,10 +168,10 @@ func (s *Source) keyOptions(t *catalog.Table, ix *catalog.Index, i int) string {
 	return out + [...]string{"", " DESC NULLS LAST", " NULLS FIRST", " DESC"}[option(ix, i)]
 }
 
-func columnList(t *catalog.Table, columns []int) string {
+func (s *Source) columnList(t *catalog.Table, columns []int) string {
 	names := make([]string, len(columns))
 	for i, c := range columns {
-		names[i] = catalog.QuoteIdentifier(t.Columns[c].Name)
+		names[i] = s.Quote(t.Columns[c].Name)
 	}
 	return strings.Join(names, ", ")
 }
@@ -211,7 +211,7 @@ func (s *Source) ConstraintOf(t *catalog.Table, oid uint32, pretty bool) (string
 			if ix.Operators != nil {
 				return s.exclusionDefinition(t, ix, pretty)
 			}
-			return keyDefinition(t, ix), nil
+			return s.keyDefinition(t, ix), nil
 		}
 	}
 	for i := range t.Checks {
@@ -255,7 +255,7 @@ func deferring(deferrable, deferred bool) string {
 	return out
 }
 
-func keyDefinition(t *catalog.Table, ix *catalog.Index) string {
+func (s *Source) keyDefinition(t *catalog.Table, ix *catalog.Index) string {
 	out := "UNIQUE "
 	if ix.Primary {
 		out = "PRIMARY KEY "
@@ -263,17 +263,17 @@ func keyDefinition(t *catalog.Table, ix *catalog.Index) string {
 	if ix.NullsNotDistinct {
 		out += "NULLS NOT DISTINCT "
 	}
-	out += "(" + columnList(t, ix.Columns) + ")"
+	out += "(" + s.columnList(t, ix.Columns) + ")"
 	if len(ix.Include) > 0 {
-		out += " INCLUDE (" + columnList(t, ix.Include) + ")"
+		out += " INCLUDE (" + s.columnList(t, ix.Include) + ")"
 	}
 	return out + deferring(ix.Deferrable, ix.Deferred)
 }
 
 func (s *Source) foreignKeyDefinition(t *catalog.Table, k *catalog.ForeignKey) string {
-	out := "FOREIGN KEY (" + columnList(t, k.Columns) + ") REFERENCES " + s.ClassOf(k.Table).Name
+	out := "FOREIGN KEY (" + s.columnList(t, k.Columns) + ") REFERENCES " + s.ClassOf(k.Table).Name
 	if r, ok := s.Reader.RelationByOID(k.Table); ok && r.Table != nil && r.Table.Index(k.Key) != nil {
-		out += "(" + columnList(r.Table, ReferencedColumns(k, r.Table.Index(k.Key))) + ")"
+		out += "(" + s.columnList(r.Table, ReferencedColumns(k, r.Table.Index(k.Key))) + ")"
 	}
 	if k.Match == 'f' {
 		out += " MATCH FULL"
@@ -288,7 +288,7 @@ func (s *Source) foreignKeyDefinition(t *catalog.Table, k *catalog.ForeignKey) s
 		out += " ON DELETE " + a
 	}
 	if k.SetColumns != nil {
-		out += " (" + columnList(t, k.SetColumns) + ")"
+		out += " (" + s.columnList(t, k.SetColumns) + ")"
 	}
 	out += deferring(k.Deferrable, k.Deferred)
 	if k.NotValid {
@@ -321,22 +321,22 @@ func (s *Source) triggerDefinition(t *catalog.Table, g *catalog.Trigger, pretty 
 				continue
 			}
 			if e == "UPDATE" && len(g.Columns) > 0 {
-				e += " OF " + columnList(t, g.Columns)
+				e += " OF " + s.columnList(t, g.Columns)
 			}
 			events = append(events, e)
 		}
 	}
-	out += catalog.QuoteIdentifier(g.Name) + " " + g.Timing + " " + strings.Join(events, " OR ") + " ON " + s.tableName(t, pretty) + " "
+	out += s.Quote(g.Name) + " " + g.Timing + " " + strings.Join(events, " OR ") + " ON " + s.tableName(t, pretty) + " "
 	if g.Constraint {
 		out += map[bool]string{false: "NOT "}[g.Deferrable] + "DEFERRABLE INITIALLY " + map[bool]string{true: "DEFERRED ", false: "IMMEDIATE "}[g.Deferred]
 	}
 	if g.Old != "" || g.New != "" {
 		out += "REFERENCING "
 		if g.Old != "" {
-			out += "OLD TABLE AS " + catalog.QuoteIdentifier(g.Old) + " "
+			out += "OLD TABLE AS " + s.Quote(g.Old) + " "
 		}
 		if g.New != "" {
-			out += "NEW TABLE AS " + catalog.QuoteIdentifier(g.New) + " "
+			out += "NEW TABLE AS " + s.Quote(g.New) + " "
 		}
 	}
 	out += "FOR EACH STATEMENT "
@@ -372,7 +372,7 @@ func (s *Source) exclusionDefinition(t *catalog.Table, ix *catalog.Index, pretty
 	}
 	out := "EXCLUDE USING " + cmp.Or(ix.Method, "btree") + " (" + strings.Join(keys, ", ") + ")"
 	if len(ix.Include) > 0 {
-		out += " INCLUDE (" + columnList(t, ix.Include) + ")"
+		out += " INCLUDE (" + s.columnList(t, ix.Include) + ")"
 	}
 	out += parameters(ix.With)
 	if ix.Where != "" {

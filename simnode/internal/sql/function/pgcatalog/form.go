@@ -10,10 +10,13 @@ import (
 
 // form is what is the same for all rows of a catalog.
 type form struct {
-	at    map[string]int // positions of the columns
+	at    map[string]int // positions of the columns, or laterColumn
 	zero  types.Row      // what columns hold of which nothing is said
 	fixed []types.Row
 }
+
+// laterColumn is the position of a column that only a later version has.
+const laterColumn = -1
 
 var forms sync.Map // of *form, by formKey
 
@@ -28,6 +31,13 @@ func formOf(t *catalog.Table) *form {
 		return f.(*form)
 	}
 	f := &form{at: map[string]int{}, zero: make(types.Row, len(t.Columns))}
+	for _, later := range pgdata.V16.Relations() {
+		if later.Schema == t.Schema && later.Name == t.Name {
+			for _, c := range later.Columns {
+				f.at[c.Name] = laterColumn
+			}
+		}
+	}
 	for i, c := range t.Columns {
 		f.at[c.Name] = i
 		switch {
@@ -122,6 +132,9 @@ func (r *rows) add(cells ...any) {
 	for i := 0; i < len(cells); i += 2 {
 		at, ok := r.at[cells[i].(string)]
 		if !ok {
+			panic("pgcatalog: no column " + cells[i].(string))
+		}
+		if at == laterColumn {
 			continue
 		}
 		row[at] = cells[i+1]

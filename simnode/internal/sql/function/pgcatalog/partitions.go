@@ -74,8 +74,11 @@ func (s *Source) PartitionKey(oid uint32, pretty bool) (string, error) {
 	}
 	keys := slices.Clone(r.Table.Partition.Keys)
 	for i, key := range keys {
-		if !strings.HasPrefix(key, "(") {
-			continue // a column
+		if !strings.HasPrefix(key, "(") { // a column, stored with the quotes of version 15
+			if !strings.HasPrefix(key, `"`) {
+				keys[i] = s.Quote(key)
+			}
+			continue
 		}
 		sql, err := s.write(core.Kept{SQL: key, Table: oid, Pretty: pretty})
 		if err != nil {

@@ -80,7 +80,7 @@ func (s *Source) StatisticsDefinition(oid uint32, pretty bool) (string, error) {
 		return "", err
 	}
 	r, _ := s.Reader.RelationByOID(oid)
-	out := "CREATE STATISTICS " + qualified(r.Schema, r.Entry.Name)
+	out := "CREATE STATISTICS " + s.qualified(r.Schema, r.Entry.Name)
 	if n := len(r.Entry.Options); n == 1 || n == 2 {
 		out += " (" + strings.Join(r.Entry.Options, ", ") + ")"
 	}

@@ -3,12 +3,14 @@ package systems
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/schema/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -18,7 +20,7 @@ import (
 // Aurora cluster and server from another.
 func aurora() map[string]core.Code {
 	return map[string]core.Code{
-		"aurora_version":                always("15.0.0"),
+		"aurora_version":                {Fn: auroraVersion},
 		"aurora_db_instance_identifier": ofAurora("aurora_db_instance_identifier", func(a core.Aurora) types.Datum { return a.Name() }),
 		"pg_control_system": ofAurora("pg_control_system", func(a core.Aurora) types.Datum {
 			const controlVersion, catalogVersion int32 = 1300, 202209061 // of PostgreSQL 15
@@ -34,6 +36,10 @@ func aurora() map[string]core.Code {
 		"aurora_inject_crash": injection(injectCrash), "aurora_inject_replica_failure": injection(injectReplicaFailure),
 		"aurora_inject_disk_failure": injection(injectDiskFault), "aurora_inject_disk_congestion": injection(injectDiskFault),
 	}
+}
+
+func auroraVersion(c *core.Context, _ []types.Datum) (types.Datum, error) {
+	return fmt.Sprintf("%d.0.0", catalog.ServerVersion(c.Catalog)), nil
 }
 
 func ofAurora(name string, f func(core.Aurora) types.Datum) core.Code {

@@ -87,7 +87,7 @@ func ruleDefinition(s *pgcatalog.Source, oid uint32, pretty bool) (string, error
 	text, err := viewDefinition(s, oid, pretty)
 	name := s.TableName(oid)
 	if !pretty {
-		name = catalog.QuoteIdentifier(rel.Schema) + "." + catalog.QuoteIdentifier(rel.Name)
+		name = s.Quote(rel.Schema) + "." + s.Quote(rel.Name)
 	}
 	return "CREATE RULE \"_RETURN\" AS\n    ON SELECT TO " + name + " DO INSTEAD " + text, err
 }

@@ -69,7 +69,7 @@ func argumentText(s *pgcatalog.Source, p *pgdata.Proc, a parameter, defaults boo
 		out = "IN "
 	}
 	if a.name != "" {
-		out += catalog.QuoteIdentifier(a.name) + " "
+		out += s.Quote(a.name) + " "
 	}
 	out += s.TypeName(a.of, types.NoTypmod)
 	if !defaults || a.mode == 'o' {
@@ -137,7 +137,7 @@ func resultText(s *pgcatalog.Source, p *pgdata.Proc) string {
 		var columns []string
 		for _, a := range parameters(p) {
 			if a.mode == 't' {
-				columns = append(columns, catalog.QuoteIdentifier(a.name)+" "+s.TypeName(a.of, types.NoTypmod))
+				columns = append(columns, s.Quote(a.name)+" "+s.TypeName(a.of, types.NoTypmod))
 			}
 		}
 		return "TABLE(" + strings.Join(columns, ", ") + ")"
@@ -183,17 +183,17 @@ func functionDefinition(s *pgcatalog.Source, args []types.Datum) (types.Datum, e
 	if p.Kind == 'p' {
 		kind = "PROCEDURE "
 	}
-	out := "CREATE OR REPLACE " + kind + catalog.QuoteIdentifier(f.Schema) + "." + catalog.QuoteIdentifier(p.Name) + "(" + list + ")\n"
+	out := "CREATE OR REPLACE " + kind + s.Quote(f.Schema) + "." + s.Quote(p.Name) + "(" + list + ")\n"
 	if p.Kind != 'p' {
 		out += " RETURNS " + resultText(s, p) + "\n"
 	}
-	out += " LANGUAGE " + catalog.QuoteIdentifier(f.Language) + "\n"
+	out += " LANGUAGE " + s.Quote(f.Language) + "\n"
 	if traits := traitsOf(f, support); traits != nil {
 		out += " " + strings.Join(traits, " ") + "\n"
 	}
 	for _, setting := range f.Settings {
 		name, value, _ := strings.Cut(setting, "=")
-		out += " SET " + catalog.QuoteIdentifier(name) + " TO " + quoted(name, value) + "\n"
+		out += " SET " + s.Quote(name) + " TO " + quoted(name, value) + "\n"
 	}
 	return out + bodyText(s, f) + "\n", nil
 }

@@ -133,7 +133,7 @@ func serialSequence(s *pgcatalog.Source, args []types.Datum) (types.Datum, error
 func ownedSequence(s *pgcatalog.Source, t *catalog.Table, column int) types.Datum {
 	for _, r := range s.Reader.Relations() {
 		if r.Kind == catalog.KindSequence && r.Sequence.OwnedByTable == t.OID && r.Sequence.OwnedByColumn == column {
-			return catalog.QuoteIdentifier(r.Schema) + "." + catalog.QuoteIdentifier(r.Name)
+			return s.Quote(r.Schema) + "." + s.Quote(r.Name)
 		}
 	}
 	return nil

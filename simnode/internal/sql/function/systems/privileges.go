@@ -71,7 +71,7 @@ func userNamed(s *pgcatalog.Source, d types.Datum) (*privilege.User, error) {
 	case name == s.Session.SessionUser:
 		return nil, nil
 	}
-	return nil, sqlerr.New("42704", "role \"%s\" does not exist", name)
+	return nil, sqlerr.New("42704", "role \"%s\" does not exist", name).ForRole(name)
 }
 
 // objectsAsked returns the objects on any of which a privilege counts; nil for an unknown OID.
@@ -177,7 +177,7 @@ func hasRole(s *pgcatalog.Source, args []types.Datum) (d types.Datum, err error)
 		}
 	}
 	rel, ok := s.Reader.RelationByOID(oids[0])
-	has := !ok || rel.Role == nil || rel.Role.Super
+	has := ok && rel.Role != nil && rel.Role.Super || slices.ContainsFunc(s.Roles, func(r catalog.Role) bool { return r.OID == oids[0] && r.Super })
 	for word := range strings.SplitSeq(args[2].(string), ",") {
 		word = strings.TrimSpace(word)
 		name, option, withOption := strings.Cut(strings.ToLower(word), " with ")

@@ -161,7 +161,7 @@ func (f *formatter) value(i int, kind rune) (string, error) {
 	text := types.FormatTextIn(f.types[i], d, types.Env{Location: f.c.Location, Times: f.c.Times})
 	switch kind {
 	case 'I':
-		return catalog.QuoteIdentifier(text), nil
+		return catalog.QuoteIdentifierAt(f.c.Values.Version, text), nil
 	case 'L':
 		return quoteLiteral(text), nil
 	}

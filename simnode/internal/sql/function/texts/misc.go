@@ -47,8 +47,8 @@ func quoted(null types.Datum) core.Code {
 	}}
 }
 
-func quoteIdent(_ *core.Context, args []types.Datum) (types.Datum, error) {
-	return catalog.QuoteIdentifier(args[0].(string)), nil
+func quoteIdent(c *core.Context, args []types.Datum) (types.Datum, error) {
+	return catalog.QuoteIdentifierAt(c.Values.Version, args[0].(string)), nil
 }
 
 // unistr reads \XXXX, \+XXXXXX, \uXXXX, \UXXXXXXXX and \\.

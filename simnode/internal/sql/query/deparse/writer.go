@@ -7,9 +7,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
-	"github.com/anywriter/anywriter/simnode/internal/syntax/grammar"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -22,6 +20,8 @@ type Namer interface {
 	OperatorName(name string, function uint32) string
 	UserOperatorName(name string, operator uint32) string
 	CollationName(stored string) string
+	// Quote writes any other name.
+	Quote(name string) string
 }
 
 // Options say how to write.
@@ -80,13 +80,7 @@ func (w *writer) fail(what string) {
 	}
 }
 
-func (w *writer) name(s string) {
-	if grammar.IsLaterKeyword(s, w.Version) {
-		w.put(`"`, s, `"`)
-		return
-	}
-	w.put(catalog.QuoteIdentifier(s))
-}
+func (w *writer) name(s string) { w.put(w.Namer.Quote(s)) }
 
 // typeName names a type. Plain character would mean character(1).
 func (w *writer) typeName(oid types.OID, typmod int32) string {

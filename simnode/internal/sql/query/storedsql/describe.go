@@ -40,7 +40,7 @@ func Describe(meaning analyze.Context, namer deparse.Namer, k core.Kept) (core.E
 	out := core.Expression{Name: analyze.ColumnName(written), Type: x.Type(), TypMod: tree.TypmodOf(x)}
 	options := deparse.Options{Namer: namer, Query: q, Pretty: k.Pretty, Columns: []string{}}
 	for _, c := range t.Columns {
-		options.Columns = append(options.Columns, catalog.QuoteIdentifier(c.Name))
+		options.Columns = append(options.Columns, namer.Quote(c.Name))
 	}
 	if k.Value != 0 {
 		options.Columns = []string{"VALUE"}
@@ -79,7 +79,7 @@ func describeTargets(c analyze.Context, namer deparse.Namer, k core.Kept) (core.
 	q.Rels[0].Name = t.Name
 	options := deparse.Options{Namer: namer, Query: q, Pretty: k.Pretty}
 	for _, c := range t.Columns {
-		options.Columns = append(options.Columns, catalog.QuoteIdentifier(c.Name))
+		options.Columns = append(options.Columns, namer.Quote(c.Name))
 	}
 	texts, targets := make([]string, len(q.Targets)), make([]core.Expression, len(q.Targets))
 	for i, x := range q.Targets {

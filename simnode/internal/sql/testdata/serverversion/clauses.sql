@@ -43,3 +43,8 @@ alter table s alter c set storage main
 reindex database
 reindex system
 create unlogged table u (a int generated always as identity (logged), b int generated always as identity); select relname, relpersistence from pg_class where relkind = 'S' order by 1
+create role outsider
+select a, b, pg_has_role(a, b, 'member') from unnest('{postgres,pg_monitor,pg_read_all_stats,outsider}'::name[]) a, unnest('{pg_monitor,pg_read_all_stats,outsider}'::name[]) b order by 1, 2
+drop role outsider
+create view operands as select (a and b) in (false) c, (a and b) = any(array[false]) d, (a and b) between false and false e, (a and b) in (select false) f, (a is distinct from b) is null g, (array(select 1))[1] h, json('1') from (values (false, true)) v(a, b)
+table operands

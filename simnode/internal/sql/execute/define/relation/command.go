@@ -45,7 +45,7 @@ func (c *Command) FindRole(name string) (*catalog.Relation, error) {
 			return &catalog.Relation{OID: r.OID, Name: name, Kind: catalog.KindRole, Role: r}, nil
 		}
 	}
-	return nil, sqlerr.New("42704", "role \"%s\" does not exist", name)
+	return nil, sqlerr.New("42704", "role \"%s\" does not exist", name).ForRole(name)
 }
 
 // RoleName gives the name of a role that must be there.
