@@ -108,6 +108,7 @@ func FuzzAgreesWithPgx(f *testing.F) {
 	for _, name := range []string{
 		"postgres://u:p@h:1,i/d?application_name=x", "postgres://u:p%40q?r@[::1]/d?host=/tmp&port=3&sslmode=disable",
 		`host=h user=u password='it\'s' dbname=d`, `host = h password=a\ b\\ user=u dbname='x y'`, "user=a user= port= host=",
+		"postgres://[X:1]", "host=h:1", "host=[::1]",
 	} {
 		f.Add(name)
 	}
@@ -120,6 +121,9 @@ func FuzzAgreesWithPgx(f *testing.F) {
 		if strings.TrimSpace(name) != name || strings.Contains(name, "/?") || strings.HasSuffix(name, "/") ||
 			strings.ContainsAny(name[:min(1, len(name))], "'\"`\ufeff") {
 			return // what stands around a name
+		}
+		if c, err := pgx.ParseConfig(name); err == nil && (strings.Count(c.Host, ":") == 1 || strings.HasPrefix(c.Host, "[")) {
+			return // pgx can't dial such a host, and splitPorts takes it apart
 		}
 		agrees(t, name)
 	})
