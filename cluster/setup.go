@@ -160,8 +160,10 @@ func (driverAPI) SessionUse(s *Session) sessionUse { return sessionUse{bound: s.
 // ChangedSession reports whether the text of the last statement shows a change of the server session.
 func (driverAPI) ChangedSession(s *Session) bool { return s.lastStatement().Dirties(false) }
 
-// KeepSettings calls Session.keepSettings.
+// KeepSettings calls Session.keepSettings. The wrapper's Connect is still running, so the handle's
+// age begins anew.
 func (driverAPI) KeepSettings(ctx context.Context, s *Session, sql string, args [][]byte, before sessionUse) error {
+	s.handle = s.cluster.topology.Follower().Reopen(s.handle)
 	return s.keepSettings(ctx, sql, args, before)
 }
 

@@ -66,6 +66,13 @@ func (f *Follower) start() {
 	}
 }
 
+// Reopen returns the handle that takes the place of h; see handles.Set.Reopen.
+func (f *Follower) Reopen(h *Handle) *Handle {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.set.Reopen(h, f.topology.clock.Nanos())
+}
+
 // CheckOut records the beginning of a checkout other than a handle's first.
 func (f *Follower) CheckOut(h *Handle) { h.CheckOut(f.topology.clock.Nanos()) }
 

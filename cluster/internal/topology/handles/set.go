@@ -51,6 +51,21 @@ func (s *Set) Open(now int64) *Handle {
 	return h
 }
 
+// Reopen replaces a handle that database/sql hasn't got yet with a new one. database/sql counts
+// the age from the end of a wrapper's Connect, whose statements may have waited for a connection.
+func (s *Set) Reopen(h *Handle, now int64) *Handle {
+	s.remove(h)
+	return s.Open(now)
+}
+
+func (s *Set) remove(h *Handle) {
+	s.open.Remove(h.elem)
+	h.elem = nil
+	if s.oldest == h {
+		s.oldest = nil
+	}
+}
+
 // CallersWait records that callers wait for a handle, as they do at the limit of SetMaxOpenConns. A
 // handle that returns then goes straight to one of them, and takes no idle place. The next surplus
 // close shows that the wait is over.
@@ -146,11 +161,7 @@ func (s *Set) chooseOldest(returned *Handle, now int64) {
 
 // Close removes a handle. returnsHidden is set if a wrapper keeps Return from being called.
 func (s *Set) Close(h *Handle, returnsHidden bool, now int64) {
-	s.open.Remove(h.elem)
-	h.elem = nil
-	if s.oldest == h {
-		s.oldest = nil
-	}
+	s.remove(h)
 	c := closing{age: time.Duration(now - h.openedAt), proven: h.provenAge(), places: s.places.count, returnsHidden: returnsHidden}
 	s.lifetime = s.lifetime.afterProof(c.proven)
 	if c.age >= s.proven { // s.proven may be its own proof, or have grown beyond its age

@@ -211,3 +211,15 @@ func TestIdleTimeShowsNoPlaces(t *testing.T) {
 	require.Zero(t, s.places.count)
 	require.Equal(t, AgeLimits{Max: time.Minute + time.Second}, s.limits())
 }
+
+func TestTimeInConnectProvesNoAge(t *testing.T) {
+	s := newScript()
+	h := s.Open(s.now)
+	s.wait(time.Minute)
+	h = s.Reopen(h, s.now)
+	s.put(h)
+	s.useAfter(3*time.Second, h)
+	limits, _ := s.AgeLimits()
+	require.Equal(t, AgeLimits{Max: 3 * time.Second}, limits)
+	require.Equal(t, 1, s.Len())
+}
