@@ -110,6 +110,9 @@ type loadClient struct {
 	// calls has the calls of the current phase. Each is one checkout.
 	calls  []loadCall
 	lastID int64
+	// unseenExpiries counts the handles that expired in their first checkout, before any handle was
+	// reused. No driver can tell that from SetMaxIdleConns(0).
+	unseenExpiries int64
 }
 
 type loadCall struct {
@@ -125,7 +128,7 @@ type loadCall struct {
 func (c *loadClient) call(run func(id int64) error) error {
 	c.mu.Lock()
 	c.lastID++
-	call := loadCall{id: c.lastID, began: time.Now(), afterExpiry: c.db.Stats().MaxLifetimeClosed > 0}
+	call := loadCall{id: c.lastID, began: time.Now(), afterExpiry: c.db.Stats().MaxLifetimeClosed > c.unseenExpiries}
 	c.mu.Unlock()
 	call.err = run(call.id)
 	call.took = time.Since(call.began)
@@ -156,6 +159,9 @@ func (c *loadClient) run(p phase) []loadCall {
 		})
 	}
 	all.Wait()
+	if expired := c.db.Stats().MaxLifetimeClosed; expired == c.lastID { // one handle for each call so far
+		c.unseenExpiries = expired
+	}
 	return c.calls
 }
 
