@@ -21,7 +21,7 @@ func (t *translator) forDeparse(stmt *pgquery.Node) *pgquery.Node {
 		switch m := m.(type) {
 		case *pgquery.A_Indirection:
 			switch nodeName(m.Arg) {
-			case "ColumnRef", "ParamRef", "A_Indirection", "FuncCall", "A_Expr", "TypeCast", "RowExpr", "A_ArrayExpr": // Deparse is right
+			case "ColumnRef", "ParamRef", "A_Indirection", "FuncCall", "A_Expr", "TypeCast", "RowExpr": // both builds of Deparse are right
 			default:
 				parenthesize(m.Arg)
 			}
