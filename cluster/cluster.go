@@ -71,7 +71,10 @@ type Cluster struct {
 //
 // Open returns without waiting for a node, so only operations and [Cluster.Ping] report
 // unreachable nodes. It doesn't keep the context. The caller must call [Cluster.Close].
-func Open(_ context.Context, config Config) (*Cluster, error) {
+func Open(_ context.Context, config Config) (*Cluster, error) { return openCluster(config, false) }
+
+// openCluster is Open. forOperation is topology.Config.ForOperation.
+func openCluster(config Config, forOperation bool) (*Cluster, error) {
 	config, warnings, err := config.resolve()
 	if err != nil {
 		return nil, err
@@ -90,7 +93,7 @@ func Open(_ context.Context, config Config) (*Cluster, error) {
 		c.fence.On, warnings = false, append(warnings, err.Error()) // auto: resolve refuses the others
 	}
 	c.events.init(config.Events, config.Logger)
-	c.topology, err = topology.Open(c.topologyConfig())
+	c.topology, err = topology.Open(c.topologyConfig(forOperation))
 	if err != nil {
 		return nil, err
 	}
@@ -125,10 +128,10 @@ func newContentionManager(c *Cluster) *contention.Manager {
 }
 
 // topologyConfig returns the part of the configuration that concerns the nodes.
-func (c *Cluster) topologyConfig() topology.Config {
+func (c *Cluster) topologyConfig(forOperation bool) topology.Config {
 	config := topology.Config{
 		Nodes: c.config.seeds().Servers(), Settings: c.settings, Mixed: c.config.mixed(), Seed: c.config.Seed, Clock: c.clock,
-		Dial: topology.DialFunc(c.config.DialFunc), Events: &c.events,
+		Dial: topology.DialFunc(c.config.DialFunc), Events: &c.events, ForOperation: forOperation,
 		Hooks: hook.Hooks{
 			Before: c.config.BeforeConnect, After: c.config.AfterConnect, NewError: newHookError,
 			WrapTracer: c.wrapTracer,

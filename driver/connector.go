@@ -69,14 +69,14 @@ func (c *Connector) Driver() driver.Driver { return boundDriver{connector: c} }
 func (c *Connector) Cluster() (*cluster.Cluster, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.open(context.Background())
+	return c.openOnce(context.Background(), cluster.Open)
 }
 
 // addHandle returns the cluster for a new handle, whose Close must call removeHandle.
 func (c *Connector) addHandle(ctx context.Context) (*cluster.Cluster, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	opened, err := c.open(ctx)
+	opened, err := c.openOnce(ctx, internals.OpenForHandle)
 	if err != nil {
 		return nil, err
 	}
@@ -102,15 +102,15 @@ func (c *Connector) removeHandle() {
 	}
 }
 
-// open opens the cluster once. The caller holds the mutex.
-func (c *Connector) open(ctx context.Context) (*cluster.Cluster, error) {
+// openOnce returns the cluster, and calls open if there is none yet. The caller holds the mutex.
+func (c *Connector) openOnce(ctx context.Context, open func(context.Context, Config) (*cluster.Cluster, error)) (*cluster.Cluster, error) {
 	if c.closed.Load() {
 		return nil, cluster.ErrClosed
 	}
 	if c.cluster != nil {
 		return c.cluster, nil
 	}
-	opened, err := cluster.Open(ctx, c.config) // no I/O: it only starts goroutines
+	opened, err := open(ctx, c.config) // no I/O: it only starts goroutines
 	if err != nil {
 		return nil, err
 	}

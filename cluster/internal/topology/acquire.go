@@ -164,6 +164,15 @@ func (t *Topology) acquire(ctx context.Context, r *Request, choice *Choice) (Lea
 	return s.lease, err
 }
 
+// begunOperations returns the number of the newest operation. That includes the one for which the
+// topology was opened, whose goroutine may be slower than the first login.
+func (t *Topology) begunOperations() uint64 {
+	if t.config.ForOperation {
+		return max(t.sequence.Load(), 1)
+	}
+	return t.sequence.Load()
+}
+
 // awaitStartup wakes the topology if it sleeps, and waits for the first round of probes. So a wrong
 // list is noticed before anything is written, and the first operations are spread over all nodes.
 func (t *Topology) awaitStartup(ctx context.Context) error {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +17,8 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
 )
 
 // TestDenialsAreReportedAtOnce: the driver doesn't wait if waiting can't help, and the
@@ -122,4 +125,61 @@ func TestDenialPasses(t *testing.T) {
 	}
 	require.Contains(t, <-warned, "absent.invalid:1")
 	require.Empty(t, warned, "it is said once")
+}
+
+// PgBouncer holds the login after a denied one for server_login_retry, which is 15 s by default.
+func TestFirstOperationNeedsOneLogin(t *testing.T) {
+	t.Parallel()
+	for name, operation := range map[string]func(*sql.Conn, context.Context) error{
+		"ping": (*sql.Conn).PingContext,
+		"exec": func(conn *sql.Conn, ctx context.Context) error {
+			_, err := conn.ExecContext(ctx, "select 1")
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				db, logins, create := openAbsentDatabase(t)
+				conn, err := db.Conn(t.Context())
+				require.NoError(t, err)
+				defer conn.Close()
+				virtualtime.Sleep(50 * time.Millisecond) // on a busy machine the prober overtakes the caller
+				drivertest.RequireState(t, operation(conn, t.Context()), "3D000")
+				require.EqualValues(t, 1, logins.Load())
+
+				create()
+				require.NoError(t, operation(conn, t.Context()))
+			})
+		})
+	}
+}
+
+func TestDenialBeforeTheFirstHandleIsNotReported(t *testing.T) {
+	t.Parallel()
+	virtualtime.Test(t, func(t *testing.T) {
+		db, logins, create := openAbsentDatabase(t)
+		drivertest.ClusterOf(t, db)
+		virtualtime.Sleep(50 * time.Millisecond)
+		require.EqualValues(t, 1, logins.Load())
+		create()
+		require.NoError(t, db.Ping())
+	})
+}
+
+// openAbsentDatabase opens a DB whose database doesn't exist until create is called.
+func openAbsentDatabase(t *testing.T) (db *sql.DB, logins *atomic.Int64, create func()) {
+	sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
+	logins = new(atomic.Int64)
+	db = drivertest.OpenWith(t, strings.Replace(sim.DSN(), "/postgres?", "/later?", 1), func(c *driver.Config) {
+		c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+			logins.Add(1)
+			return sim.Dial(ctx, network, address)
+		}
+	})
+	return db, logins, func() {
+		admin := drivertest.OpenSim(t, sim, true)
+		defer admin.Close()
+		_, err := admin.Exec("create database later")
+		require.NoError(t, err)
+	}
 }

@@ -260,7 +260,7 @@ func (p *prober) probeNewConn(ctx context.Context) (nodestate.LoginResult, error
 	case ctx.Err() != nil, loggedIn && pgerr.Code(err) == "", n.isNotOnline(err):
 		return nodestate.LoginAbandoned, err
 	case first:
-		seq = n.topology.sequence.Load() // this login stands in for those of the first operations
+		seq = n.topology.begunOperations() // this login stands in for those of the first operations
 	}
 	b.last, b.since = loginFailure(err), cmp.Or(b.since, n.topology.clock.Nanos())
 	event := nodestate.Dialed{Err: err, Unreachable: isUnreachable(err)}

@@ -36,6 +36,8 @@ type Config struct {
 	Settings dsn.Settings
 	// Mixed allows nodes of different clusters.
 	Mixed bool
+	// ForOperation says that the first operation has begun, although it hasn't called Acquire yet.
+	ForOperation bool
 	// Seed fixes the random choices. 0 means the seed of a simulated cluster, or a random one.
 	Seed   uint64
 	Clock  Clock
