@@ -110,8 +110,10 @@ type loadClient struct {
 	// calls has the calls of the current phase. Each is one checkout.
 	calls  []loadCall
 	lastID int64
-	// unseenExpiries counts the handles that expired in their first checkout, before any handle was
-	// reused. No driver can tell that from SetMaxIdleConns(0).
+	// ended counts the calls that have returned. reused is set once they outnumber the handles.
+	ended  int64
+	reused bool
+	// unseenExpiries counts the handles that had expired by then.
 	unseenExpiries int64
 }
 
@@ -128,14 +130,26 @@ type loadCall struct {
 func (c *loadClient) call(run func(id int64) error) error {
 	c.mu.Lock()
 	c.lastID++
-	call := loadCall{id: c.lastID, began: time.Now(), afterExpiry: c.db.Stats().MaxLifetimeClosed > c.unseenExpiries}
+	call := loadCall{id: c.lastID, began: time.Now(), afterExpiry: c.expiredAfterReuse()}
 	c.mu.Unlock()
 	call.err = run(call.id)
 	call.took = time.Since(call.began)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.calls = append(c.calls, call)
+	c.ended++
 	return call.err
+}
+
+// expiredAfterReuse reports whether a handle has expired since one was first reused. An earlier expiry
+// may look like SetMaxIdleConns(0), so guarantees.md excludes it. The caller holds c.mu.
+func (c *loadClient) expiredAfterReuse() bool {
+	s := c.db.Stats()
+	if !c.reused {
+		handles := int64(s.OpenConnections) + s.MaxIdleClosed + s.MaxIdleTimeClosed + s.MaxLifetimeClosed
+		c.reused, c.unseenExpiries = c.ended > handles, s.MaxLifetimeClosed
+	}
+	return s.MaxLifetimeClosed > c.unseenExpiries
 }
 
 // run returns the calls of a phase when all have ended.
@@ -159,9 +173,6 @@ func (c *loadClient) run(p phase) []loadCall {
 		})
 	}
 	all.Wait()
-	if expired := c.db.Stats().MaxLifetimeClosed; expired == c.lastID { // one handle for each call so far
-		c.unseenExpiries = expired
-	}
 	return c.calls
 }
 
