@@ -49,7 +49,7 @@ type Limiter struct {
 	rate       rateLimiter
 
 	mu      sync.Mutex
-	fullErr error         // fullErr is the server's refusal, and nil after a successful login.
+	fullErr error         // fullErr is the server's refusal, until a login succeeds or finds the server gone.
 	backoff time.Duration // backoff is zero exactly if fullErr is nil.
 	retryAt int64         // retryAt is the earliest time to dial a full server.
 }
@@ -127,17 +127,17 @@ func (l *Limiter) RecordConnect(now int64, err error) (full bool) {
 	full = err != nil && l.config.IsTooManyConns != nil && l.config.IsTooManyConns(err)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch {
+	switch kind := health.KindOf(err); {
 	case full:
 		l.backoff = min(max(2*l.backoff, minBackoff), maxBackoff)
 		l.fullErr, l.retryAt = err, now+int64(l.backoff)
-	case err == nil:
+	case err == nil, kind == health.EventRefused, kind == health.EventReset: // a server that restarts is empty
 		l.fullErr, l.backoff = nil, 0
 	}
 	return full
 }
 
-// ServerFull reports whether the server has been full since the last successful login.
+// ServerFull reports whether the server has been full since a login last succeeded or found it gone.
 func (l *Limiter) ServerFull() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
