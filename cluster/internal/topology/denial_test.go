@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
@@ -182,4 +183,26 @@ func openAbsentDatabase(t *testing.T) (db *sql.DB, logins *atomic.Int64, create 
 		_, err := admin.Exec("create database later")
 		require.NoError(t, err)
 	}
+}
+
+func TestFailingHookLeavesTheProbersConnection(t *testing.T) {
+	t.Parallel()
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
+		var fails atomic.Bool
+		db := drivertest.OpenWith(t, drivertest.WithParams(sim.DSN(), "min_idle=0"), func(c *driver.Config) {
+			c.DialFunc = sim.Dial
+			c.BeforeConnect = func(context.Context, *pgx.ConnConfig) error {
+				if fails.Load() {
+					return errors.New("no token")
+				}
+				return nil
+			}
+		})
+		defer drivertest.Hold(t, db, sim.Node(1), 1)()
+		virtualtime.Sleep(5 * time.Second)
+		fails.Store(true)
+		_, err := db.Exec("select 1")
+		require.NoError(t, err)
+	})
 }

@@ -404,7 +404,7 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 	ctx, cancel := n.topology.withLoginGrace(ctx, p.sockets)
 	defer cancel()
 	// The first operation gets the prober's connection, so that it waits for only one login. So does
-	// an operation without another node if the server refuses it, or if it has no connection to wait
+	// an operation without another node if its login is refused, or if it has no connection to wait
 	// for while logins are slow or fail.
 	w, _ := ctx.Value(waiterKey{}).(waiter)
 	starved := func() bool { return w.lastResort && p.openConns() == 0 }
@@ -424,7 +424,8 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 		conn, err = p.dial(ctx)
 	}
 	p.renewal.recordLogin(time.Since(began), err, n.topology.clock.Nanos())
-	if w.lastResort && pgerr.Code(err) != "" || err != nil && health.KindOf(err) != health.EventProbeTimeout && starved() {
+	refused := err != nil && (pgerr.Code(err) != "" || isDenial(err))
+	if w.lastResort && refused || err != nil && health.KindOf(err) != health.EventProbeTimeout && starved() {
 		if c, err := p.takeFromProber(ctx, true); c != nil || err != nil {
 			return c, err
 		}
