@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
@@ -29,5 +30,19 @@ func TestWakingPoolSkipsAFrozenNode(t *testing.T) {
 			}
 			time.Sleep(200 * time.Millisecond)
 		}
+	})
+}
+
+func TestFirstWakeSkipsANodeThatHasDelayedTheStart(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
+		defer sim.Node(1).Freeze()()
+		db := drivertest.OpenWith(t, sim.DSN(), func(c *driver.Config) { c.DialFunc = sim.Dial })
+		db.SetMaxIdleConns(0)
+		require.NoError(t, db.Ping())
+		virtualtime.Sleep(3 * time.Second)
+		began := time.Now()
+		require.NoError(t, db.Ping())
+		require.Less(t, time.Since(began), 250*time.Millisecond)
 	})
 }

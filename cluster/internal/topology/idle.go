@@ -192,7 +192,7 @@ type idleState struct {
 	sleep atomic.Pointer[sleepPeriod]
 	// wokeAt is when the last sleep ended, by the topology's clock, or 0.
 	wokeAt atomic.Int64
-	// fullStartupAt is when it last woke and waited for all nodes. It belongs to idleLoop.
+	// fullStartupAt is when it last started or woke, and waited for all nodes. It belongs to idleLoop.
 	fullStartupAt int64
 }
 
@@ -204,7 +204,8 @@ type sleepPeriod struct {
 	done chan struct{}
 }
 
-func (s *idleState) init(settings *dsn.Settings) {
+func (s *idleState) init(settings *dsn.Settings, now int64) {
+	s.fullStartupAt = now
 	byDefault := min(dsn.DefaultSettings().MinIdle, settings.MaxConnsPerNode)
 	s.keepWarm = settings.MinIdle > 0 && (settings.MinIdleSet || settings.MinIdle != byDefault)
 	s.timeoutCh = make(chan struct{}, 1)

@@ -152,7 +152,7 @@ func Open(config Config) (*Topology, error) {
 	}, rand.Uint64())
 	t.shutdown.init()
 	t.follower.topology, t.follower.waitCh = t, make(chan struct{}, 1)
-	t.idle.init(&t.settings)
+	t.idle.init(&t.settings, t.clock.Nanos())
 	t.admission = admission.New(balancer.MaxCandidates, t.settings.MaxConnsPerNode, t.clock.Nanos)
 	t.update(func(map[*Node][]nodestate.Event) {
 		monitored := make([]health.Node, len(config.Nodes))
