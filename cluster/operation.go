@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/hedge"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // operation is a statement, BEGIN or COMMIT with all its attempts.
@@ -49,6 +50,11 @@ type operation struct {
 	omitFenceRow bool
 	// inUse is set from reuseOperation until the operation is cleared.
 	inUse bool
+}
+
+// onlySets reports whether the operation makes settings of the session, and does nothing else.
+func (o *operation) onlySets() bool {
+	return o.Info.Dirt == stmtclass.DirtSetting && o.Task == nil && stmtclass.OnlySets(o.SQL)
 }
 
 // purpose says why an operation sends its statement.

@@ -132,7 +132,7 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result err
 	}
 	if err == nil {
 		s.markUsed(o)
-		s.onlySettings = onlySettings && o.Info.Dirt == stmtclass.DirtSetting && o.Task == nil && stmtclass.OnlySets(o.SQL)
+		s.onlySettings = onlySettings && o.onlySets()
 	}
 	return err
 }

@@ -576,3 +576,28 @@ func TestPingKeepsTheSettingsOfAWrapper(t *testing.T) {
 		require.EqualValues(t, 1, hooks.Load(), "the connection wasn't reset")
 	})
 }
+
+// With pgx the wrapper gets a new connection. Here it may get an idle one that has just broken.
+func TestOnlySetIsRepeatedAfterALostResponse(t *testing.T) {
+	for text, repeated := range map[string]bool{
+		"set search_path = app":                           true,
+		"set search_path = app; create table public.t ()": false,
+		"select set_config('search_path', 'app', false)":  false, // the name may be overloaded
+	} {
+		t.Run(text, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
+				_, err := sim.Node(1).CutAfter(simnode.Statements(text), 1)
+				require.NoError(t, err)
+				connector, _ := newConnector(t, sim.DSN(), func(c *driver.Config) { c.DialFunc = sim.Dial })
+				db := openWithSetup(t, connector, byExec(text))
+				if !repeated {
+					require.Equal(t, driver.CommitSent, driver.OutcomeOf(db.Ping()))
+					return
+				}
+				require.Equal(t, "app", valueOf(t, db, "show search_path"))
+				require.Positive(t, drivertest.ClusterOf(t, db).Stats().Nodes[0].Retries)
+			})
+		})
+	}
+}

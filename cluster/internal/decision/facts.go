@@ -224,7 +224,7 @@ type Session struct {
 	CanRedirect bool
 	// ChoseReadOnly is set if the program itself may have made the transaction read-only.
 	ChoseReadOnly bool
-	// Idempotent is set by WithIdempotent.
+	// Idempotent is set by WithIdempotent, and for a SET.
 	Idempotent bool
 	// ReadsByText is set if only their text says that the work's queries change nothing.
 	ReadsByText bool
