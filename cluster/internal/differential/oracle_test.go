@@ -127,8 +127,8 @@ type round struct {
 
 func (c *comparison) runOps(kinds []opKind) *violation {
 	r := &round{justDisrupted: time.Since(c.driverEnv.lastDisruption) <= untestedIdleTime}
-	if c.scenario.databaseSQL && c.lastID == 0 {
-		c.openedAt = time.Now() // database/sql opens the pool at its first use
+	if cl, ok := c.driver.(sqlClient); ok && cl.db.Stats().OpenConnections == 0 {
+		c.openedAt = time.Now() // the first handle opens the pool, or wakes it
 	}
 	r.safetyDelay = c.safetyDelay()
 	for _, kind := range kinds {
@@ -154,6 +154,9 @@ func (c *comparison) runOps(kinds []opKind) *violation {
 
 	c.refereeEnv.locked(func() { r.pingedForbidden = c.refereeEnv.pingedForbidden })
 	c.log[len(c.log)-1] += fmt.Sprintf("  [pgx: %s; anywriter: %s]", summarize(r.referee), summarize(r.driver))
+	if c.mentions("default_transaction_read_only is turned on") && r.waitingWritesTakeAllHandles(c.scenario.program.maxOpen) {
+		r.lockedOut = true
+	}
 	c.remember(r)
 	if found := c.checkStandbyReads(r); found != nil {
 		return found
@@ -254,6 +257,18 @@ func (r *round) allowedTime() time.Duration {
 		longest = max(longest, want.took)
 	}
 	return longest + r.safetyDelay + allowedDelay
+}
+
+// waitingWritesTakeAllHandles reports whether the writes that have failed with pgx can exhaust
+// SetMaxOpenConns. With the driver each of them keeps its handle while it waits for a writer.
+func (r *round) waitingWritesTakeAllHandles(maxOpen int) bool {
+	waiting := 0
+	for i, want := range r.referee {
+		if r.ops[i].kind.writes() && want.err != nil && r.driver[i].took > r.allowedTime() {
+			waiting++
+		}
+	}
+	return maxOpen > 0 && waiting >= maxOpen
 }
 
 // isOwed reports whether the driver must complete an operation because pgx has.
