@@ -181,3 +181,13 @@ func TestUpgradeWhileLoginsOfStandbyAreSlow(t *testing.T) {
 	}})
 	require.Nil(t, found, strings.Join(log, "\n"))
 }
+
+// A trial finds that a superseded node, which the prober has as down, is the primary again.
+func TestFormerPrimaryIsUsedAtOnceAfterItsPromotion(t *testing.T) {
+	env := setup{servers: 3, targets: []target{1, 2, 0}, front: noPooler, dialer: plainDialer}
+	twoFailovers := disruption(func(e *environment) { e.promote(true); e.promote(false) }, "two primaries fail")
+	failback := disruption(func(e *environment) { e.startAll(); e.promote(true); e.startAll() }, "the first primary is promoted")
+	for wait := time.Second; wait < 2*time.Second; wait += 100 * time.Millisecond {
+		requireNoViolation(t, env, pause(time.Second), twoFailovers, pause(wait), failback, work(slices.Repeat([]opKind{opRead}, 24)...))
+	}
+}

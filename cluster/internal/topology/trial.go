@@ -134,8 +134,8 @@ func (n *Node) trial(hookCtx context.Context, mayDial bool) {
 		}
 	}
 	s = n.state()
-	if mayDial && (!s.TakesWrites() || s.SameAs != "") && s.Profile.HasStandbys() && !s.OneOfMany {
-		n.redialForPrimary(ctx)
+	if mayDial && (!s.TakesWrites() || s.SameAs != "") && s.Profile.HasStandbys() && !s.OneOfMany && n.redialForPrimary(ctx) {
+		n.trial(hookCtx, false) // the prober may still have the node as down
 	}
 }
 
@@ -199,11 +199,12 @@ func (n *Node) recordBrokenConn(conn *pgconn.PgConn, err error) {
 // redialForPrimary opens a connection to see where the node's address leads now. If that is a
 // writer, the node moves there and the pool keeps the connection. Until then the open connections
 // stay, because the address may accept no others.
-func (n *Node) redialForPrimary(ctx context.Context) {
+func (n *Node) redialForPrimary(ctx context.Context) (found bool) {
 	ctx, cancel := context.WithTimeout(ctx, poolWait) // the login goes on afterwards
 	defer cancel()
 	conn, err := n.pool.AcquireNew(dials.IgnoreBlock(context.WithValue(ctx, waiterKey{}, waiter{redial: true})))
 	if err == nil {
 		n.pool.release(conn, n.topology.clock.Nanos())
 	}
+	return err == nil
 }
