@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
@@ -62,6 +64,8 @@ type comparison struct {
 	// warm is set while the driver must have an open connection to the primary: it has
 	// completed an operation there, and no change has ended connections since.
 	warm bool
+	// wasFull is set once pgx has met the environment's limit of clients.
+	wasFull bool
 	// writes has the driver's result for each write.
 	writes map[operation]result
 	// log has a line for each step so far.
@@ -154,10 +158,8 @@ func (c *comparison) runOps(kinds []opKind) *violation {
 
 	c.refereeEnv.locked(func() { r.pingedForbidden = c.refereeEnv.pingedForbidden })
 	c.log[len(c.log)-1] += fmt.Sprintf("  [pgx: %s; anywriter: %s]", summarize(r.referee), summarize(r.driver))
-	if c.mentions("default_transaction_read_only is turned on") && r.waitingWritesTakeAllHandles(c.scenario.program.maxOpen) {
-		r.lockedOut = true
-	}
 	c.remember(r)
+	r.lockedOut = r.lockedOut || c.meetsLimit(r)
 	if found := c.checkStandbyReads(r); found != nil {
 		return found
 	}
@@ -165,6 +167,24 @@ func (c *comparison) runOps(kinds []opKind) *violation {
 		return found
 	}
 	return r.checkCompletion()
+}
+
+// meetsLimit reports whether a round has met a limit of the comparison that only its results show.
+// docs/internals/routing.md has the reasons.
+func (c *comparison) meetsLimit(r *round) bool {
+	program := c.scenario.program
+	switch {
+	case c.mentions("default_transaction_read_only is turned on") && r.waitingWritesTakeAllHandles(program.maxOpen):
+		return true
+	case c.wasFull && (program.wrapper == hidesValidator || program.wrapper == hidesBoth):
+		return true // idle handles may hold all connections
+	default:
+		return anyFailedWith(r.driver, sqlstate.ReadOnlySQLTransaction) && c.driverEnv.poolerMixesServers()
+	}
+}
+
+func anyFailedWith(results []result, code string) bool {
+	return slices.ContainsFunc(results, func(r result) bool { return pgerr.Code(r.err) == code })
 }
 
 // mentions reports whether the setup or a step so far has a text.
@@ -236,6 +256,9 @@ func (c *comparison) remember(r *round) {
 		// Behind a pooler, the driver's next probe may still find another cluster and replace all connections.
 		settled := c.scenario.setup.front == noPooler || !r.justDisrupted
 		c.warm = c.warm || settled && got.err == nil && got.source != "" && !got.source.forbidden()
+	}
+	if c.scenario.setup.maxClients != 0 && anyFailedWith(r.referee, c.scenario.setup.fullCode) {
+		c.wasFull = true
 	}
 	if slices.ContainsFunc(r.driver, lostConn) {
 		c.warm = false
