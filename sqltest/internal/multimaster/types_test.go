@@ -49,7 +49,7 @@ func checkTypes(t *testing.T, dsn string) {
 		return conn.LoadTypes(ctx, []string{"mood", "_mood", "diary", "_diary", "span", "short"})
 	}
 	// The documentation of LoadTypes suggests to load the types once, and to register them on all connections.
-	var mu sync.Mutex
+	var mu sync.Mutex // also guards the shared EnumCodec, which a scan changes while other logins register it
 	var loaded []*pgtype.Type
 	loadOnce := func(ctx context.Context, conn *pgx.Conn) (_ []*pgtype.Type, err error) {
 		mu.Lock()
@@ -64,6 +64,8 @@ func checkTypes(t *testing.T, dsn string) {
 			config := drivertest.Config(t, dsn+"&balancer=round_robin")
 			config.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 				types, err := typesOf(ctx, conn)
+				mu.Lock()
+				defer mu.Unlock()
 				conn.TypeMap().RegisterTypes(types)
 				return err
 			}
@@ -84,10 +86,12 @@ func checkTypes(t *testing.T, dsn string) {
 				var short int
 				var other any
 				rows, _ := c.Query(t.Context(), "select $1::diary[], '[sad,glad]'::span, $2::short, 'other'::other", want, 7) // Err has the error
+				mu.Lock()
 				_, err := pgx.ForEachRow(rows, []any{&got, &span, &short, &other}, func() error {
 					oids[rows.FieldDescriptions()[0].DataTypeOID] = true
 					return nil
 				})
+				mu.Unlock()
 				require.NoError(t, err)
 				assert.Equal(t, []any{want, "glad", 7, "other"}, []any{got, span.Upper, short, other})
 			}
