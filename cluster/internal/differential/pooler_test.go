@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
@@ -42,6 +43,35 @@ type pooler struct {
 	lastPID uint32
 	// idle holds the server connections that no client is using, in transaction mode.
 	idle []*serverConn
+	// roomCh, if not nil, keeps clients from getting a server connection until it is closed, or for
+	// queryWaitTimeout.
+	roomCh           <-chan struct{}
+	queryWaitTimeout time.Duration
+}
+
+var errQueryWaitTimeout = errors.New("query_wait_timeout")
+
+// crowd lets no further client have a server connection until ctx ends.
+func (p *pooler) crowd(ctx context.Context, queryWaitTimeout time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.roomCh, p.queryWaitTimeout = ctx.Done(), queryWaitTimeout
+}
+
+// awaitRoom waits until a client may have a server connection.
+func (p *pooler) awaitRoom() error {
+	p.mu.Lock()
+	roomCh, timeout := p.roomCh, p.queryWaitTimeout
+	p.mu.Unlock()
+	if roomCh == nil {
+		return nil
+	}
+	select {
+	case <-roomCh:
+		return nil
+	case <-time.After(timeout):
+		return errQueryWaitTimeout
+	}
 }
 
 // listen serves clients on the loopback for the length of a test, and returns a DSN.
@@ -112,7 +142,11 @@ func (p *pooler) serveLogin(conn net.Conn, startup *pgproto3.StartupMessage) {
 		if err != nil {
 			return
 		}
-		if err := c.forward(request); err != nil {
+		switch err := c.forward(request); {
+		case errors.Is(err, errQueryWaitTimeout):
+			sendFatal(conn, "08P01", err.Error())
+			return
+		case err != nil:
 			sendFatal(conn, "08P01", "server connection failed: "+err.Error())
 			return
 		}
@@ -238,6 +272,9 @@ func (c *poolerClient) server(toStandby bool) (*serverConn, error) {
 		if server.toStandby == toStandby {
 			return server, nil
 		}
+	}
+	if err := c.pooler.awaitRoom(); err != nil {
+		return nil, err
 	}
 	server := c.pooler.takeIdle(toStandby)
 	if server == nil {

@@ -4,6 +4,12 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // After a failover, the pool's first login at a slow pooler ends just before the prober finds the
@@ -14,4 +20,43 @@ func TestFailoverKeepsNewConnectionToPooler(t *testing.T) {
 	requireNoViolation(t, env,
 		pause(209*time.Millisecond), work(opWrite, opWrite, opWrite), setLoginTime(0, 15*time.Second), failover,
 		work(slices.Repeat([]opKind{opRead, opWrite}, 12)...))
+}
+
+// A transaction holds the pooler's last server connection, while the program writes without a deadline.
+func TestWaitForCrowdedPoolerEndsAsWithPgx(t *testing.T) {
+	const never = 10 * time.Minute
+	for name, c := range map[string]struct {
+		queryWaitTimeout, crowdedFor time.Duration
+		// failsWithin is 0 if the write must succeed.
+		failsWithin time.Duration
+	}{
+		"short timeout":                  {300 * time.Millisecond, never, 62 * time.Second},
+		"short timeout, early room":    {300 * time.Millisecond, 40 * time.Second, 0},
+		"default timeout":                {2*time.Minute + 300*time.Millisecond, never, 122 * time.Second},
+		"default timeout, timely room": {2 * time.Minute, 110 * time.Second, 0},
+		"no timeout, late room":        {never, 5 * time.Minute, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				env := newEnvironment(t, setup{servers: 1, targets: []target{thePrimary}, front: transactionPooler, dialer: plainDialer})
+				p := openAnywriter(t, env.dsn()+" min_idle=0", env.dial)
+				tx, err := p.BeginTx(t.Context(), pgx.TxOptions{})
+				require.NoError(t, err)
+				_, err = tx.Exec(t.Context(), insertSQL, 1)
+				require.NoError(t, err)
+				defer func() { require.NoError(t, tx.Commit(t.Context())) }()
+				env.addresses[0].pooler.crowd(within(t, c.crowdedFor), c.queryWaitTimeout)
+
+				began := time.Now()
+				_, err = p.Exec(t.Context(), insertSQL, 2)
+				if c.failsWithin == 0 {
+					require.NoError(t, err)
+					return
+				}
+				require.ErrorContains(t, err, "query_wait_timeout")
+				require.Equal(t, cluster.NotSent, cluster.OutcomeOf(err))
+				require.Less(t, time.Since(began), c.failsWithin)
+			})
+		})
+	}
 }

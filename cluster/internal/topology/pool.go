@@ -46,6 +46,8 @@ type connPool struct {
 	// sessionFailedAt is when a pooler failed to give the last new connection a session, or 0.
 	// Waiting operations then don't dial before sessionRetryAt. Both are by the topology's clock.
 	sessionFailedAt, sessionRetryAt atomic.Int64
+	// sessionRefusal is set if a pooler had no server session for the last new connection, and said so.
+	sessionRefusal atomic.Pointer[connectError]
 }
 
 // start starts the pool, which soon opens min_idle connections.
@@ -310,8 +312,9 @@ func (p *connPool) claimSessionRetry(now int64) bool {
 }
 
 // sessionTimeout is how long a new connection to a pooler may wait for a server session, while
-// operations use other connections. It is PgBouncer's default of query_wait_timeout.
-const sessionTimeout = 2 * time.Minute
+// operations use other connections. It exceeds PgBouncer's default of query_wait_timeout, so that
+// the pooler's error arrives first.
+const sessionTimeout = 2*time.Minute + 5*time.Second
 
 // awaitSession waits until a new connection to a pooler has a server session. In session mode that
 // may take until another program closes a connection. A statement must not be sent before, because
@@ -323,11 +326,7 @@ func (p *connPool) awaitSession(ctx context.Context, conn *pool.Conn[*Conn]) (bo
 	var refusal error // read only if the function has returned
 	ok, err := p.AwaitPoolerSession(ctx, conn, func(ctx context.Context, c *Conn) bool {
 		err := c.ping(ctx, sessionTimeout)
-		if err != nil && !isDenial(err) {
-			p.sessionFailedAt.Store(p.node.topology.clock.Nanos())
-		} else {
-			p.sessionFailedAt.Store(0)
-		}
+		p.recordSession(seq, err)
 		if err == nil {
 			err = p.verify(ctx, c, true)
 			refusal = err
@@ -345,6 +344,20 @@ func (p *connPool) awaitSession(ctx context.Context, conn *pool.Conn[*Conn]) (bo
 		return false, refusal
 	}
 	return ok, err
+}
+
+// recordSession records the result of a wait for a pooler's session that began after seq operations.
+func (p *connPool) recordSession(seq uint64, err error) {
+	if err != nil && !isDenial(err) {
+		p.sessionFailedAt.Store(p.node.topology.clock.Nanos())
+	} else {
+		p.sessionFailedAt.Store(0)
+	}
+	if _, pgErr := pgerr.Facts(err); pgerr.IsPoolerRefusal(pgErr) {
+		p.sessionRefusal.Store(&connectError{error: err, seq: seq})
+	} else {
+		p.sessionRefusal.Store(nil)
+	}
 }
 
 const (

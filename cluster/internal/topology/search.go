@@ -673,12 +673,22 @@ func (s *search) serverFull() bool {
 	})
 }
 
-// deadlocked reports whether every available node is full, and has released no connection for
-// serverFullTimeout. The holders of the connections may all be waiting for another one.
+// deadlocked reports whether every available node or its pooler is full, and has released no
+// connection for serverFullTimeout. The holders of the connections may all be waiting for another one.
 func (s *search) deadlocked(now int64) bool {
 	return !s.anyAvailable(func(n *Node) bool {
-		return !n.pool.limiter.ServerFull() || now-s.topology.admission.ReleasedAt(n.index) < int64(serverFullTimeout)
+		full := n.pool.limiter.ServerFull() || s.poolerRefusal(n) != nil
+		return !full || now-s.topology.admission.ReleasedAt(n.index) < int64(serverFullTimeout)
 	})
+}
+
+// poolerRefusal returns the error of a node's pooler that has no server session, or nil. Only a wait
+// that began after the operation counts, because pgx would still be waiting otherwise.
+func (s *search) poolerRefusal(n *Node) error {
+	if refusal := n.pool.sessionRefusal.Load(); refusal != nil && refusal.seq >= s.seq {
+		return refusal.error
+	}
+	return nil
 }
 
 // stalled reports whether a suitable node is silent, and has refused no connection.
@@ -788,6 +798,13 @@ func (s *search) unavailable(ctx context.Context) error {
 		causes = append(causes, errInUse)
 	}
 	e := t.unavailable(s.elapsed(), ctx.Err(), causes)
+	for _, n := range s.suitable() {
+		i := slices.IndexFunc(e.Nodes, func(r NodeReason) bool { return r.Addr == n.addr })
+		if err := s.poolerRefusal(n); err != nil && i >= 0 {
+			e.Nodes[i].Reason += "; its pooler has no server connection: " + pgerr.Text(err)
+			e.Causes = append(e.Causes, err)
+		}
+	}
 	named := &s.view.routes[nodestate.Named]
 	e.Writes = s.kind.Access != nodestate.Read && named[nodestate.Read] != named[nodestate.Write]
 	if s.kind.Scope == nodestate.Coordinator {
