@@ -72,7 +72,10 @@ type AgeLimits struct {
 // limits returns the limits while the greatest age that an open handle has proven is proven.
 func (l lifetime) limits(proven time.Duration) (limits AgeLimits) {
 	limits.Max, limits.SawExpiry = defaultMinAge, l.certain
-	if l.below != 0 && l.below <= defaultMinAge {
+	switch {
+	case l.below > defaultMinAge: // database/sql looks for expired idle handles at least once in each lifetime
+		limits.Max = min(l.below/2, defaultMinAge)
+	case l.below != 0:
 		limits.Max = max(l.atLeast, leastMinAge)
 	}
 	limits.Max = max(limits.Max, proven)

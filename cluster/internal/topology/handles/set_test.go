@@ -107,6 +107,11 @@ func TestMaxAge(t *testing.T) {
 		}, 2 * time.Second},
 		"a short lifetime lowers the bound": {func(s *script) { s.expire(500 * ms) }, 490 * ms},
 		"but not to nothing":                {func(s *script) { s.expire(20 * ms) }, 100 * ms},
+		"an idle handle may be closed a whole lifetime late": {func(s *script) {
+			h := s.idleHandle()
+			s.wait(2400 * ms)
+			s.close(h)
+		}, 1200 * ms},
 		"it rises with the proofs": {func(s *script) {
 			s.expire(500 * ms)
 			s.useAfter(600*ms, s.idleHandle())
