@@ -149,7 +149,7 @@ func mean(calls []loadCall) (sum time.Duration) {
 // maxAge returns how old the connection of a call may be, by the rule in guarantees.md.
 func maxAge(program sqlProgram, call loadCall) time.Duration {
 	age := program.lifetime
-	handlesMayNotLast := program.maxIdle < 0 || program.wrapper == hidesValidator || program.wrapper == hidesBoth
+	handlesMayNotLast := program.maxIdle < 0 || program.lacksValidator()
 	if !call.afterExpiry || handlesMayNotLast {
 		age = max(age, unprovenAge)
 	}
@@ -218,7 +218,11 @@ func (c *loadComparison) checkLogins(referee, own usage) {
 	if lifetime := c.scenario.program.lifetime; lifetime != 0 {
 		generations += int(time.Since(c.start) / lifetime)
 	}
-	if allowed := 2*referee.logins + ownConns*generations; own.logins > allowed {
+	allowed := 2*referee.logins + ownConns*generations
+	if c.scenario.program.wrapper == hidesBoth { // no handle proves an age, so a new one may replace the pool (ADR 1)
+		allowed += defaultPoolSize * referee.laterLoginPeriods(unprovenAge)
+	}
+	if own.logins > allowed {
 		c.fail("the driver logs in more than twice as often as pgx", "%d logins, and pgx %d; %d are allowed", own.logins, referee.logins, allowed)
 	}
 }
@@ -250,6 +254,20 @@ func (u usage) peak(from, to time.Time) (peak int) {
 		}
 	}
 	return peak
+}
+
+// laterLoginPeriods returns how many periods of a length it takes to cover all logins, beyond the first period.
+func (u usage) laterLoginPeriods(length time.Duration) (periods int) {
+	var began time.Time
+	for i, count := range u.counts {
+		switch {
+		case i == 0:
+			began = count.at
+		case count.sessions > u.counts[i-1].sessions && count.at.Sub(began) > length:
+			began, periods = count.at, periods+1
+		}
+	}
+	return periods
 }
 
 func (u usage) describe(began time.Time, calls []loadCall) string {

@@ -176,7 +176,7 @@ func (c *comparison) meetsLimit(r *round) bool {
 	switch {
 	case c.mentions("default_transaction_read_only is turned on") && r.waitingWritesTakeAllHandles(program.maxOpen):
 		return true
-	case c.wasFull && (program.wrapper == hidesValidator || program.wrapper == hidesBoth):
+	case c.wasFull && program.lacksValidator():
 		return true // idle handles may hold all connections
 	default:
 		return anyFailedWith(r.driver, sqlstate.ReadOnlySQLTransaction) && c.driverEnv.poolerMixesServers()

@@ -30,9 +30,9 @@ func TestWaitForCrowdedPoolerEndsAsWithPgx(t *testing.T) {
 		// failsWithin is 0 if the write must succeed.
 		failsWithin time.Duration
 	}{
-		"short timeout":                  {300 * time.Millisecond, never, 62 * time.Second},
+		"short timeout":                {300 * time.Millisecond, never, 62 * time.Second},
 		"short timeout, early room":    {300 * time.Millisecond, 40 * time.Second, 0},
-		"default timeout":                {2*time.Minute + 300*time.Millisecond, never, 122 * time.Second},
+		"default timeout":              {2*time.Minute + 300*time.Millisecond, never, 122 * time.Second},
 		"default timeout, timely room": {2 * time.Minute, 110 * time.Second, 0},
 		"no timeout, late room":        {never, 5 * time.Minute, 0},
 	} {

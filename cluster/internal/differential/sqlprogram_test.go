@@ -75,6 +75,11 @@ func simplifications() []func(*sqlProgram) {
 // closesConns reports whether the program has asked for the end of connections that work.
 func (p sqlProgram) closesConns() bool { return p.maxIdle < 0 || p.lifetime != 0 || p.idleTime != 0 }
 
+// lacksValidator reports whether the program has a wrapper without IsValid.
+func (p sqlProgram) lacksValidator() bool {
+	return p.wrapper == hidesValidator || p.wrapper == hidesBoth
+}
+
 // open opens the program's DB on either driver.
 func (p sqlProgram) open(connector driver.Connector) *sql.DB {
 	if p.wrapper != noWrapper {
