@@ -53,7 +53,7 @@ type connPool struct {
 // start starts the pool, which soon opens min_idle connections.
 func (p *connPool) start(dial DialFunc) {
 	n, t := p.node, p.node.topology
-	p.limiter = dials.New(dials.Config{MaxConcurrent: maxDials, IsTooManyConns: isSaturated, Breaker: n.breaker})
+	p.limiter = dials.New(dials.Config{MaxConcurrent: maxDials, IsTooManyConns: isSaturated, IsUnreachable: isUnreachable, Breaker: n.breaker})
 	p.sockets = socket.NewSet(dial, p.limiter, n.pulse)
 	p.handoff = reach.NewHandoff(p.sockets)
 	p.config.DialFunc = p.sockets.Dial

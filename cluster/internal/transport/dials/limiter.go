@@ -30,6 +30,8 @@ type Config struct {
 	MaxConcurrent int
 	// IsTooManyConns reports whether an error means that the server is full. It may be nil.
 	IsTooManyConns func(error) bool
+	// IsUnreachable reports whether an error means that the server is gone. It may be nil.
+	IsUnreachable func(error) bool
 	// Breaker is the node's circuit breaker. Only AllowRequest and ReportFailure need it.
 	Breaker *health.Breaker
 }
@@ -125,13 +127,14 @@ func (l *Limiter) EndBackoff() {
 // RecordConnect records the result of a login, and reports whether the server was full.
 func (l *Limiter) RecordConnect(now int64, err error) (full bool) {
 	full = err != nil && l.config.IsTooManyConns != nil && l.config.IsTooManyConns(err)
+	gone := err != nil && l.config.IsUnreachable != nil && l.config.IsUnreachable(err)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch kind := health.KindOf(err); {
+	switch {
 	case full:
 		l.backoff = min(max(2*l.backoff, minBackoff), maxBackoff)
 		l.fullErr, l.retryAt = err, now+int64(l.backoff)
-	case err == nil, kind == health.EventRefused, kind == health.EventReset: // a server that restarts is empty
+	case err == nil, gone: // a server that restarts is empty
 		l.fullErr, l.backoff = nil, 0
 	}
 	return full
