@@ -48,7 +48,7 @@ func (c *Connector) GoString() string { return c.String() }
 // Connect returns a handle. It dials nothing: handles hold no server
 // connection of their own.
 func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) {
-	opened, err := c.addHandle(ctx)
+	opened, err := c.addHandle()
 	if err != nil {
 		return nil, err
 	}
@@ -69,14 +69,14 @@ func (c *Connector) Driver() driver.Driver { return boundDriver{connector: c} }
 func (c *Connector) Cluster() (*cluster.Cluster, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.openOnce(context.Background(), cluster.Open)
+	return c.openOnce(false)
 }
 
 // addHandle returns the cluster for a new handle, whose Close must call removeHandle.
-func (c *Connector) addHandle(ctx context.Context) (*cluster.Cluster, error) {
+func (c *Connector) addHandle() (*cluster.Cluster, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	opened, err := c.openOnce(ctx, internals.OpenForHandle)
+	opened, err := c.openOnce(true)
 	if err != nil {
 		return nil, err
 	}
@@ -102,15 +102,15 @@ func (c *Connector) removeHandle() {
 	}
 }
 
-// openOnce returns the cluster, and calls open if there is none yet. The caller holds the mutex.
-func (c *Connector) openOnce(ctx context.Context, open func(context.Context, Config) (*cluster.Cluster, error)) (*cluster.Cluster, error) {
+// openOnce returns the cluster, and opens it if there is none yet. The caller holds the mutex.
+func (c *Connector) openOnce(forHandle bool) (*cluster.Cluster, error) {
 	if c.closed.Load() {
 		return nil, cluster.ErrClosed
 	}
 	if c.cluster != nil {
 		return c.cluster, nil
 	}
-	opened, err := open(ctx, c.config) // no I/O: it only starts goroutines
+	opened, err := internals.Open(c.config, forHandle) // no I/O: it only starts goroutines
 	if err != nil {
 		return nil, err
 	}
