@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -496,6 +497,35 @@ func TestWorkerFindingReplays(t *testing.T) {
 	b := outsideTransaction
 	cfg := b.config(b.wrong)
 	cfg.Replay = exploreWorker(t, cfg).Finding.Token
+	b.requireFound(t, cfg)
+}
+
+// A copy that another has overtaken in a job isn't idle, although the rows show no job left.
+func TestOvertakenWorkerIsWaitedFor(t *testing.T) {
+	t.Parallel()
+	const bill = "update invoices set billed = billed + 1, is_billed = true where id = $1"
+	var bills atomic.Int32 // since a copy has last found the job
+	b := workerBug{seed: "insert into invoices values (1)", copies: 2, kind: report.WrittenTwice}
+	cfg := b.config(func(ctx context.Context, c explore.Copy) (string, error) {
+		return connected(ctx, c, func(conn *pgx.Conn) error {
+			var id int
+			if err := conn.QueryRow(ctx, "select id from invoices where not is_billed").Scan(&id); errors.Is(err, pgx.ErrNoRows) {
+				return nil
+			} else if err != nil {
+				return err
+			}
+			bills.Store(0)
+			if _, err := conn.Prepare(ctx, bill, bill); err != nil { // waits for the copy's turn
+				return err
+			}
+			if bills.Add(1) > 1 {
+				longtest.Elapse(t, 300*time.Millisecond) // a busy machine
+			}
+			_, err := conn.Exec(ctx, bill, id)
+			return err
+		})
+	})
+	cfg.Replay = "v1.a1b1"
 	b.requireFound(t, cfg)
 }
 

@@ -40,6 +40,7 @@ type workerRound struct {
 type workerActivity struct {
 	polled   bool // since its start or its last fault
 	foundJob bool
+	hasJob   bool // its latest poll has found a job
 	struck   bool
 	// hasWaited is set after a poll. statesAtPoll is how many new states the round had at the latest one. Until
 	// the polls are known, any statement that finds nothing or listens counts as one.
@@ -105,6 +106,9 @@ func (r *workerRound) observeStatement(i int, now time.Time) {
 	if model.IsPoll(st) || !r.known.isLearned && queue.Waits(st) {
 		w.statesAtPoll, w.hasWaited = len(r.newStates), true
 	}
+	if model.IsPoll(st) {
+		w.hasJob = model.FindsJob(st)
+	}
 	if model.FindsJob(st) {
 		w.foundJob, r.claiming[st.Transaction] = true, true
 	}
@@ -146,6 +150,9 @@ func (r *workerRound) isIdle(c *copyState) bool {
 		return false
 	}
 	wait := r.idleAfter(w)
+	if r.isOvertaken(c) {
+		wait = max(wait, r.longWait)
+	}
 	for _, s := range e.sessions {
 		switch {
 		case s.copyState != c:
@@ -159,6 +166,12 @@ func (r *workerRound) isIdle(c *copyState) bool {
 		return w.last > 0 && queue.Waits(&e.run.Statements[w.last-1]) && e.isSettled(c) && time.Since(r.lastProgress) > onceWait
 	}
 	return time.Since(r.lastProgress) > wait
+}
+
+// isOvertaken reports whether a copy has a job, and another copy has made the latest state. The rows
+// then don't show whether it has finished: the other copy may have done the same job.
+func (r *workerRound) isOvertaken(c *copyState) bool {
+	return r.workers[c.number].hasJob && len(r.newStates) > 0 && r.shown[r.newStates[len(r.newStates)-1]].Copy != c.number
 }
 
 // onceWait is the usual longWait, for a run whose timeouts are off.
