@@ -123,6 +123,8 @@ type environment struct {
 	// lastDisruption is when a change has last ended connections or changed a role.
 	lastDisruption time.Time
 	lastPID        uint32
+	// refusedAsFull counts the logins that a server has refused because of maxClients.
+	refusedAsFull int
 	// statements caches the results of parse.
 	statements map[string]*fakeStatement
 	// rows counts the rows of the table by ID. It is nil while the database is dropped.
@@ -357,6 +359,19 @@ func (e *environment) poolerMixesServers() bool {
 		}
 		return len(servers) > 1
 	})
+}
+
+// fullRefusals returns how many logins the servers and poolers have refused because of maxClients.
+func (e *environment) fullRefusals() (n int) {
+	e.locked(func() { n = e.refusedAsFull })
+	for _, a := range e.addresses {
+		if p := a.pooler; p != nil {
+			p.mu.Lock()
+			n += p.refusedAsFull
+			p.mu.Unlock()
+		}
+	}
+	return n
 }
 
 // source is the kind of server that has run a statement.

@@ -30,6 +30,9 @@ const (
 
 	// untestedIdleTime is how long both pools use an idle connection without testing it.
 	untestedIdleTime = time.Second
+
+	// sleepDelay is how long after its last handle the driver closes its connections.
+	sleepDelay = 50 * time.Millisecond
 )
 
 // violation is a broken promise.
@@ -57,7 +60,9 @@ type comparison struct {
 	refereeEnv, driverEnv *environment
 	referee, driver       client
 	openedAt              time.Time
-	lastID                int64
+	// idleSince is when the driver's last operation has ended.
+	idleSince time.Time
+	lastID    int64
 	// sharedID is the latest row that both pools have written. Reads count that row,
 	// because the driver may complete writes that pgx doesn't.
 	sharedID int64
@@ -127,11 +132,16 @@ type round struct {
 	safetyDelay time.Duration
 	// pingedForbidden is set if a forbidden server has answered one of pgx's pings.
 	pingedForbidden bool
+	// handlesHeld is set if writes that wait for a writer have had all handles, or if idle handles may
+	// have had all connections of a full server.
+	handlesHeld bool
+	// mixedServers is the result of environment.poolerMixesServers.
+	mixedServers bool
 }
 
 func (c *comparison) runOps(kinds []opKind) *violation {
 	r := &round{justDisrupted: time.Since(c.driverEnv.lastDisruption) <= untestedIdleTime}
-	if cl, ok := c.driver.(sqlClient); ok && cl.db.Stats().OpenConnections == 0 {
+	if cl, ok := c.driver.(sqlClient); ok && cl.db.Stats().OpenConnections == 0 && time.Since(c.idleSince) >= sleepDelay {
 		c.openedAt = time.Now() // the first handle opens the pool, or wakes it
 	}
 	r.safetyDelay = c.safetyDelay()
@@ -149,9 +159,12 @@ func (c *comparison) runOps(kinds []opKind) *violation {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	start := time.Now()
+	start, refusalsBefore := time.Now(), c.driverEnv.fullRefusals()
 	var driver sync.WaitGroup
-	driver.Go(func() { r.driver = c.runAll(ctx, c.driver, c.driverEnv, r.ops) })
+	driver.Go(func() { // ends with the operations
+		r.driver = c.runAll(ctx, c.driver, c.driverEnv, r.ops)
+		c.idleSince = time.Now()
+	})
 	r.referee = c.runAll(ctx, c.referee, c.refereeEnv, r.ops)
 	defer time.AfterFunc(time.Until(start.Add(r.allowedTime()+waitLimit)), cancel).Stop()
 	driver.Wait()
@@ -159,7 +172,9 @@ func (c *comparison) runOps(kinds []opKind) *violation {
 	c.refereeEnv.locked(func() { r.pingedForbidden = c.refereeEnv.pingedForbidden })
 	c.log[len(c.log)-1] += fmt.Sprintf("  [pgx: %s; anywriter: %s]", summarize(r.referee), summarize(r.driver))
 	c.remember(r)
-	r.lockedOut = r.lockedOut || c.meetsLimit(r)
+	r.handlesHeld = c.mentions("default_transaction_read_only is turned on") && r.waitingWritesTakeAllHandles(c.scenario.program.maxOpen) ||
+		c.wasFull && c.scenario.program.lacksValidator() && c.driverEnv.fullRefusals() > refusalsBefore
+	r.mixedServers = c.driverEnv.poolerMixesServers()
 	if found := c.checkStandbyReads(r); found != nil {
 		return found
 	}
@@ -167,20 +182,6 @@ func (c *comparison) runOps(kinds []opKind) *violation {
 		return found
 	}
 	return r.checkCompletion()
-}
-
-// meetsLimit reports whether a round has met a limit of the comparison that only its results show.
-// docs/internals/routing.md has the reasons.
-func (c *comparison) meetsLimit(r *round) bool {
-	program := c.scenario.program
-	switch {
-	case c.mentions("default_transaction_read_only is turned on") && r.waitingWritesTakeAllHandles(program.maxOpen):
-		return true
-	case c.wasFull && program.lacksValidator():
-		return true // idle handles may hold all connections
-	default:
-		return anyFailedWith(r.driver, sqlstate.ReadOnlySQLTransaction) && c.driverEnv.poolerMixesServers()
-	}
 }
 
 func anyFailedWith(results []result, code string) bool {
@@ -306,6 +307,13 @@ func (r *round) metBrokenConn(i int) bool {
 	return r.justDisrupted && !r.ops[i].kind.isRetried() && cluster.OutcomeOf(r.driver[i].err) != cluster.NotSent
 }
 
+// meetsLimit reports whether one of the limits of the comparison in guarantees.md explains the result
+// of an operation.
+func (r *round) meetsLimit(got result) bool {
+	waited := got.took > r.allowedTime() && (got.err == nil || errors.Is(got.err, context.Canceled))
+	return r.handlesHeld && waited || r.mixedServers && pgerr.Code(got.err) == sqlstate.ReadOnlySQLTransaction
+}
+
 // checkCompletion checks the main promise. If pgx completes only a part of a burst, chance
 // decides which part, so the driver must complete as many operations of each kind.
 func (r *round) checkCompletion() *violation {
@@ -320,6 +328,8 @@ func (r *round) checkCompletion() *violation {
 			surplus[op.kind]--
 		}
 		switch {
+		case r.meetsLimit(got):
+			surplus[op.kind]++
 		case got.err != nil && !r.metBrokenConn(i):
 			misses[op.kind] = &violation{"the driver fails where pgx succeeds", op, got}
 		case got.err == nil && got.took > r.allowedTime():

@@ -39,35 +39,37 @@ type pooler struct {
 	mu sync.Mutex
 	// clients is the number of clients that are logged in.
 	clients int
+	// refusedAsFull counts the logins beyond maxClients.
+	refusedAsFull int
 	// lastPID is the process ID that the latest client was told. No server has it.
 	lastPID uint32
 	// idle holds the server connections that no client is using, in transaction mode.
 	idle []*serverConn
-	// roomCh, if not nil, keeps clients from getting a server connection until it is closed, or for
+	// serverFreeCh, if not nil, keeps clients from getting a server connection until it is closed, or for
 	// queryWaitTimeout.
-	roomCh           <-chan struct{}
+	serverFreeCh     <-chan struct{}
 	queryWaitTimeout time.Duration
 }
 
 var errQueryWaitTimeout = errors.New("query_wait_timeout")
 
-// crowd lets no further client have a server connection until ctx ends.
-func (p *pooler) crowd(ctx context.Context, queryWaitTimeout time.Duration) {
+// exhaustPool lets no further client have a server connection until ctx ends.
+func (p *pooler) exhaustPool(ctx context.Context, queryWaitTimeout time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.roomCh, p.queryWaitTimeout = ctx.Done(), queryWaitTimeout
+	p.serverFreeCh, p.queryWaitTimeout = ctx.Done(), queryWaitTimeout
 }
 
-// awaitRoom waits until a client may have a server connection.
-func (p *pooler) awaitRoom() error {
+// awaitFreeServer waits until a client may have a server connection.
+func (p *pooler) awaitFreeServer() error {
 	p.mu.Lock()
-	roomCh, timeout := p.roomCh, p.queryWaitTimeout
+	serverFreeCh, timeout := p.serverFreeCh, p.queryWaitTimeout
 	p.mu.Unlock()
-	if roomCh == nil {
+	if serverFreeCh == nil {
 		return nil
 	}
 	select {
-	case <-roomCh:
+	case <-serverFreeCh:
 		return nil
 	case <-time.After(timeout):
 		return errQueryWaitTimeout
@@ -157,6 +159,7 @@ func (p *pooler) admit() (pid uint32, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.maxClients > 0 && p.clients >= p.maxClients {
+		p.refusedAsFull++
 		return 0, false
 	}
 	p.clients++
@@ -273,7 +276,7 @@ func (c *poolerClient) server(toStandby bool) (*serverConn, error) {
 			return server, nil
 		}
 	}
-	if err := c.pooler.awaitRoom(); err != nil {
+	if err := c.pooler.awaitFreeServer(); err != nil {
 		return nil, err
 	}
 	server := c.pooler.takeIdle(toStandby)

@@ -30,11 +30,11 @@ func TestWaitForCrowdedPoolerEndsAsWithPgx(t *testing.T) {
 		// failsWithin is 0 if the write must succeed.
 		failsWithin time.Duration
 	}{
-		"short timeout":                {300 * time.Millisecond, never, 62 * time.Second},
-		"short timeout, early room":    {300 * time.Millisecond, 40 * time.Second, 0},
-		"default timeout":              {2*time.Minute + 300*time.Millisecond, never, 122 * time.Second},
-		"default timeout, timely room": {2 * time.Minute, 110 * time.Second, 0},
-		"no timeout, late room":        {never, 5 * time.Minute, 0},
+		"short timeout":                   {300 * time.Millisecond, never, 62 * time.Second},
+		"short timeout, early release":    {300 * time.Millisecond, 40 * time.Second, 0},
+		"default timeout":                 {2*time.Minute + 300*time.Millisecond, never, 122 * time.Second},
+		"default timeout, timely release": {2 * time.Minute, 110 * time.Second, 0},
+		"no timeout, late release":        {never, 5 * time.Minute, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
@@ -45,7 +45,7 @@ func TestWaitForCrowdedPoolerEndsAsWithPgx(t *testing.T) {
 				_, err = tx.Exec(t.Context(), insertSQL, 1)
 				require.NoError(t, err)
 				defer func() { require.NoError(t, tx.Commit(t.Context())) }()
-				env.addresses[0].pooler.crowd(within(t, c.crowdedFor), c.queryWaitTimeout)
+				env.addresses[0].pooler.exhaustPool(within(t, c.crowdedFor), c.queryWaitTimeout)
 
 				began := time.Now()
 				_, err = p.Exec(t.Context(), insertSQL, 2)
