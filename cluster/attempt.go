@@ -485,7 +485,7 @@ func (s *Session) newFailure(ctx context.Context, o *operation, err error) *fail
 		response.Cause = errorFacts(s.tx.err)
 	}
 
-	// SET ends with its connection. A SELECT may call another function by the name set_config.
+	// A second SET has the same effect as the first. A SELECT may call another function by the name set_config.
 	isSet := o.onlySets() && o.Info.Commands == 1 && !o.Info.DML
 	*session = decision.Session{
 		Idempotent: hintsOf(ctx).idempotent || isSet, Cached: o.Result.Cached, InputConsumed: o.InputConsumed(),

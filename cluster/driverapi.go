@@ -19,10 +19,10 @@ var _ driverAPI = friend.Of(Cluster{}.driverAccess)
 // CheckDialable returns an error if a host can be reached only through a custom DialFunc.
 func (driverAPI) CheckDialable(config Config) error { return dsn.CheckDialable(config.seeds().Nodes) }
 
-// Open opens a cluster. forHandle is set for the first connection of database/sql. pgx would log in at
+// Open opens a cluster. forOperation is set for the first connection of database/sql. pgx would log in at
 // that point, so the first operation may report the first login's denial. PgBouncer would delay a second login.
-func (driverAPI) Open(config Config, forHandle bool) (*Cluster, error) {
-	return openCluster(config, forHandle)
+func (driverAPI) Open(config Config, forOperation bool) (*Cluster, error) {
+	return openCluster(config, forOperation)
 }
 
 // KeepIdle says whether the cluster keeps connections while nothing uses it, as it does after

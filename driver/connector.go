@@ -103,14 +103,14 @@ func (c *Connector) removeHandle() {
 }
 
 // openOnce returns the cluster, and opens it if there is none yet. The caller holds the mutex.
-func (c *Connector) openOnce(forHandle bool) (*cluster.Cluster, error) {
+func (c *Connector) openOnce(forOperation bool) (*cluster.Cluster, error) {
 	if c.closed.Load() {
 		return nil, cluster.ErrClosed
 	}
 	if c.cluster != nil {
 		return c.cluster, nil
 	}
-	opened, err := internals.Open(c.config, forHandle) // no I/O: it only starts goroutines
+	opened, err := internals.Open(c.config, forOperation) // no I/O: it only starts goroutines
 	if err != nil {
 		return nil, err
 	}

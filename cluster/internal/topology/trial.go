@@ -134,7 +134,11 @@ func (n *Node) trial(hookCtx context.Context, mayDial bool) {
 		}
 	}
 	s = n.state()
-	if mayDial && (!s.TakesWrites() || s.SameAs != "") && s.Profile.HasStandbys() && !s.OneOfMany && n.redialForPrimary(ctx) {
+	mayLeadToPrimary := (!s.TakesWrites() || s.SameAs != "") && s.Profile.HasStandbys() && !s.OneOfMany
+	if !mayDial || !mayLeadToPrimary {
+		return
+	}
+	if found := n.redialForPrimary(ctx); found {
 		n.trial(hookCtx, false) // the prober may still have the node as down
 	}
 }
