@@ -191,3 +191,26 @@ func TestFormerPrimaryIsUsedAtOnceAfterItsPromotion(t *testing.T) {
 		requireNoViolation(t, env, pause(time.Second), twoFailovers, pause(wait), failback, work(slices.Repeat([]opKind{opRead}, 24)...))
 	}
 }
+
+// The only connection is older than any handle has proven, and logins have just become slow.
+func TestWaitForReplacementEndsWithinAProbeInterval(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		env := newEnvironment(t, setup{servers: 1, targets: []target{thePrimary}, front: noPooler, dialer: plainDialer})
+		env.apply(setLoginTime(0, 100*time.Millisecond).change)
+		cl, err := openDriverClient(t, env, scenario{seed: 1, databaseSQL: true})
+		require.NoError(t, err)
+		db := cl.(sqlClient).db
+		require.NoError(t, db.Ping())
+		virtualtime.Sleep(1500 * time.Millisecond)
+		oldest, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		defer oldest.Close()
+		require.NoError(t, db.Ping())
+
+		env.apply(setLoginTime(0, 15*time.Second).change)
+		virtualtime.Sleep(15 * time.Second)
+		began := time.Now()
+		require.NoError(t, db.Ping())
+		require.Less(t, time.Since(began), allowedDelay)
+	})
+}

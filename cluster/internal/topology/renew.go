@@ -65,7 +65,7 @@ func (p *connPool) renew(ctx context.Context, old *pool.Conn[*Conn], sawExpiry b
 		}
 		return nil
 	}
-	waiting, cancel := context.WithTimeout(dials.IgnoreBlock(ctx), poolWait+s.expectedLoginTime())
+	waiting, cancel := context.WithTimeout(dials.IgnoreBlock(ctx), max(poolWait, s.expectedLoginTime()))
 	defer cancel()
 	replacement, err := p.Acquire(waiting, clock.Nanos(), false)
 	switch {
