@@ -254,7 +254,9 @@ func (m *mesh) failover(t *testing.T) {
 		s.exec(t, "select pglogical.alter_subscription_disable($1, true)", subscription(i+1, 0))
 	}
 	dead.await(t, 0, "select count(*) from pg_replication_slots where active")
-	require.NoError(t, c.insert(m.on(0), t.Name(), -1, "stranded").Err)
+	direct := connect(t, m.addrs(0), "") // discovery may have left the seed out by now
+	direct.Recorder = c.Recorder
+	require.NoError(t, direct.insert(t.Context(), t.Name(), -1, "stranded").Err)
 	c.load(t, func() {
 		require.NoError(t, dead.Kill())
 		for i, s := range survivors {
