@@ -11,6 +11,8 @@ import (
 type waiter[T any] struct {
 	elem    *list.Element // elem is nil once the waiter has left the queue.
 	granted chan *Conn[T] // granted receives a connection, or nil to open one. Close closes it.
+	// backsOff is set if the caller waits because the limiter has kept it from dialing.
+	backsOff bool
 }
 
 // localReuseWindow is how long a released connection is preferred by its P. Under load the
@@ -160,7 +162,18 @@ func (p *Pool[T]) request(now int64, waitIfFull bool) (*Conn[T], *waiter[T], err
 		p.constructing++
 		return nil, nil, nil
 	}
-	return nil, p.enqueueLocked(), nil
+	w := p.enqueueLocked()
+	w.backsOff = fullErr != nil
+	return nil, w, nil
+}
+
+// resumeDialLocked lets the first waiter open a connection if a backoff has kept it from that. It is
+// called after each successful login, so a server that has been full gets one dial at a time.
+func (p *Pool[T]) resumeDialLocked() {
+	if first := p.waiters.Front(); first != nil && first.Value.(*waiter[T]).backsOff && p.total < p.config.MaxConns {
+		p.total++
+		p.freeSlotLocked()
+	}
 }
 
 func (p *Pool[T]) enqueueLocked() *waiter[T] {

@@ -95,6 +95,7 @@ func (p *Pool[T]) finishConstruct(value T, err error, acquire bool) (*Conn[T], e
 	default:
 		p.releaseLocked(c, now)
 	}
+	p.resumeDialLocked()
 	return c, nil
 }
 

@@ -3,6 +3,7 @@ package pool
 import (
 	"context"
 	"errors"
+	"sync"
 	"testing"
 	"time"
 
@@ -108,5 +109,34 @@ func TestLastConnectionOfFullServerBreaks(t *testing.T) {
 		require.NoError(t, err)
 		require.NotSame(t, a, b)
 		p.Release(b, nanos())
+	})
+}
+
+// A caller that waits behind the one dial of a backoff dials as soon as that has succeeded.
+func TestWaitersDialOnceTheServerHasRoom(t *testing.T) {
+	s := &server{delay: time.Millisecond}
+	inBubble(t, s, crowds, func(t *testing.T, p *Pool[int]) {
+		held := acquire(t, p)
+		defer func() { p.Release(held, nanos()) }()
+		s.full(true)
+		_, err := p.Acquire(t.Context(), nanos(), true)
+		require.ErrorIs(t, err, errCrowded)
+		s.full(false)
+		virtualtime.Sleep(crowdPause)
+
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		defer cancel()
+		conns, errs := make([]*Conn[int], 4), make([]error, 4)
+		var callers sync.WaitGroup
+		for i := range conns {
+			callers.Go(func() { conns[i], errs[i] = p.Acquire(ctx, nanos(), true) }) // ends with ctx
+		}
+		callers.Wait()
+		for _, c := range conns {
+			if c != nil {
+				p.Release(c, nanos())
+			}
+		}
+		require.NoError(t, errors.Join(errs...))
 	})
 }
