@@ -62,7 +62,7 @@ func refusedLogins(random *rand.Rand, s setup) []step {
 	}
 }
 
-func expiredToken(random *rand.Rand, _ setup) []step {
+func expiredToken(random *rand.Rand, s setup) []step {
 	set := func(how refusal) func(*environment) {
 		return func(e *environment) {
 			for _, a := range e.addresses {
@@ -76,6 +76,7 @@ func expiredToken(random *rand.Rand, _ setup) []step {
 			set("28P01")(e)
 			e.endUnusedSessions()
 		}, "the token expires, and the sessions that the program hasn't used end")
+		expiry.endsUsedConns = s.front != noPooler // the rotation of sessions may have left only unused ones
 	}
 	return []step{expiry, change(set(""), "the token is renewed")}
 }
