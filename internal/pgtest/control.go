@@ -111,6 +111,9 @@ func (s *Server) Close() error {
 	if s.Running() {
 		errs = append(errs, s.Thaw(), signal(s.pid, sigImmediate), s.waitExit())
 	}
+	for _, release := range s.releasePorts {
+		errs = append(errs, release())
+	}
 	errs = append(errs, s.watchdog.finish(), os.RemoveAll(s.root))
 	s.watchdog = nil
 	return errors.Join(errs...)

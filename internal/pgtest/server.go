@@ -47,14 +47,17 @@ type Options struct {
 // called from any goroutine; of the methods that change the server, one at a
 // time.
 type Server struct {
-	tmpl     *template
-	opts     Options
-	root     string
-	port     int
-	watchdog *watchdog
-	pid      int           // postmaster, or 0 before the first start
-	exited   chan struct{} // closed when the postmaster has been waited for
-	frozen   []int         // processes that Freeze stopped
+	tmpl *template
+	opts Options
+	root string
+	port int
+	// releasePorts end the reservations of the ports that were tried. Without one, another test's
+	// server could take the port while this one is down, and would have the same system identifier.
+	releasePorts []func() error
+	watchdog     *watchdog
+	pid          int           // postmaster, or 0 before the first start
+	exited       chan struct{} // closed when the postmaster has been waited for
+	frozen       []int         // processes that Freeze stopped
 }
 
 // Start starts a server and has t.Cleanup end it. It skips the test with one
@@ -170,9 +173,11 @@ func (s *Server) create(ctx context.Context, fill func(context.Context, string) 
 		return err
 	}
 	for range portAttempts {
-		if s.port, err = freePort(); err != nil {
+		var release func() error
+		if s.port, release, err = reservePort(); err != nil {
 			return err
 		}
+		s.releasePorts = append(s.releasePorts, release)
 		if err = s.launch(ctx); err == nil || !strings.Contains(s.Log(), "could not bind") {
 			break
 		}
