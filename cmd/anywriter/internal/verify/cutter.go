@@ -125,6 +125,7 @@ func (c *cutConn) Write(request []byte) (int, error) {
 		c.close(planned)
 		return len(request), nil
 	case planned.point == afterRequest:
+		c.closed.Store(true) // pgx may read the response before Write returns
 		defer c.close(planned)
 	default:
 		c.awaiting.Store(planned)

@@ -56,7 +56,7 @@ func TestOrdinaryRoleOverTLS(t *testing.T) {
 	require.Equal(t, Held, r.Result, "%v", r)
 	require.Equal(t, "0", tables)
 	require.Equal(t, "true", encrypted)
-	require.Equal(t, r.Cuts.Commits, r.Fence.Resolved)
+	require.Equal(t, r.Cuts.Commits, r.Fence.Resolved, "%v", r)
 	require.Equal(t, "shop", drivertest.Control(t, server, schemasQuery))
 	require.NotContains(t, server.Log(), "permission denied")
 
