@@ -1,6 +1,7 @@
 package define
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -20,7 +21,7 @@ var ignoredOptions = []string{
 }
 
 func (c *command) createAggregate(n *ast.CreateAggregate) error {
-	for name := range n.Options {
+	for _, name := range slices.Sorted(maps.Keys(n.Options)) {
 		if !slices.Contains([]string{"sfunc", "finalfunc", "finalfunc_extra", "initcond"}, name) && !slices.Contains(ignoredOptions, name) {
 			return sqlerr.Unsupported("the attribute " + name + " of an aggregate")
 		}

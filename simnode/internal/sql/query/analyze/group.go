@@ -36,7 +36,7 @@ func (s *scope) aggregateCall(e *ast.Func, c convert.Candidate, args []tree.Expr
 	} else if e.Within {
 		return nil, sqlerr.New("42809", "%s is not an ordered-set aggregate, so it cannot have WITHIN GROUP", e.Name).At(e.Position())
 	}
-	if err := overAggregate(e, c.Proc.AggregateKind); err != nil {
+	if err := checkOver(e, c.Proc.AggregateKind); err != nil {
 		return nil, err
 	}
 	if c.Proc.AggregateKind == 'h' {
@@ -98,8 +98,8 @@ func (s *scope) aggregateFilter(e ast.Expr) (tree.Expr, error) {
 	return s.with("FILTER", s.items).condition(e, "FILTER")
 }
 
-// overAggregate refuses what an aggregate over a window can't have.
-func overAggregate(e *ast.Func, kind byte) error {
+// checkOver rejects what no call with OVER may have. kind is the aggregate's kind, or 'n' for a window function.
+func checkOver(e *ast.Func, kind byte) error {
 	what := ""
 	switch {
 	case e.Over == nil:

@@ -16,10 +16,11 @@ func (s *scope) windowCall(e *ast.Func, c convert.Candidate, args []tree.Expr) (
 	if c.Proc.Kind != 'w' {
 		return nil, sqlerr.New("42809", "OVER specified, but %s is not a window function nor an aggregate function", e.Name).At(e.Position())
 	}
-	for what, given := range map[string]bool{"DISTINCT": e.Distinct, "FILTER": e.Filter != nil, "ORDER BY": e.OrderBy != nil} {
-		if given {
-			return nil, sqlerr.New("0A000", "%s is not implemented for non-aggregate window functions", what).At(e.Position())
-		}
+	if err := checkOver(e, 'n'); err != nil {
+		return nil, err
+	}
+	if e.Filter != nil {
+		return nil, sqlerr.New("0A000", "FILTER is not implemented for non-aggregate window functions").At(e.Position())
 	}
 	out, call, err := s.prepareArgs(c, args, e.Args)
 	if err != nil {
