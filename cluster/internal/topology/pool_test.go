@@ -1,0 +1,57 @@
+package topology
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"syscall"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
+)
+
+// A server that is gone will be empty when it is back. Other failed logins say nothing about its room.
+func TestServerThatIsGoneIsNotFull(t *testing.T) {
+	type poolDial struct{}
+	for name, c := range map[string]struct {
+		dialErr error // nil means that the server hangs up during the login
+		full    bool
+	}{
+		"closed port":      {syscall.ECONNREFUSED, false},
+		"hang-up":          {nil, false},
+		"DialFunc's error": {errors.New("no tunnel"), true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				top := open(t, "postgres://u@127.0.0.1/db?sslmode=disable&min_idle=0", func(ctx context.Context, _, _ string) (net.Conn, error) {
+					if ctx.Value(poolDial{}) == nil { // the prober would declare the node down first
+						<-ctx.Done()
+						return nil, ctx.Err()
+					}
+					if c.dialErr != nil {
+						return nil, c.dialErr
+					}
+					client, server := net.Pipe()
+					go func() { // ends when the client has sent its first message, or has closed
+						_, _ = server.Read(make([]byte, 1024))
+						_ = server.Close()
+					}()
+					return client, nil
+				})
+				defer top.Close()
+				pool := &top.Members()[0].pool
+				require.True(t, pool.limiter.RecordConnect(top.clock.Nanos(), &pgconn.PgError{Severity: "FATAL", Code: "53300"}))
+				pool.limiter.EndBackoff()
+
+				_, err := pool.Acquire(context.WithValue(t.Context(), poolDial{}, true), top.clock.Nanos(), false)
+				require.ErrorIs(t, err, cmp.Or(c.dialErr, io.ErrUnexpectedEOF))
+				require.Equal(t, c.full, pool.limiter.ServerFull())
+			})
+		})
+	}
+}
