@@ -96,16 +96,14 @@ func TestFirstAnswerFromAfar(t *testing.T) {
 	}
 }
 
-// TestOneLogin: the first answer takes one login on each node. A busy machine may be so slow
-// that the idle connections come before it.
+// TestOneLogin: the first answer takes one login on each node. Virtual time stands still while a
+// goroutine waits for a socket, so the idle connections can't come first on a busy machine.
 func TestOneLogin(t *testing.T) {
 	t.Parallel()
 	sim := drivertest.StartSim(t, simnode.Config{Nodes: 3})
 	for nodes, dsn := range map[int64]string{1: pgtest.Start(t, pgtest.Options{}).DSN(), 3: sim.DSN()} {
-		least := int64(1 << 10)
-		for range 50 {
-			config, err := driver.ParseConfig(drivertest.Patient(dsn))
-			require.NoError(t, err)
+		virtualtime.Test(t, func(t *testing.T) {
+			config := drivertest.Config(t, drivertest.Patient(dsn))
 			var dials atomic.Int64
 			config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 				dials.Add(1)
@@ -115,11 +113,8 @@ func TestOneLogin(t *testing.T) {
 			var one int
 			require.NoError(t, db.QueryRow("select 1").Scan(&one))
 			require.NoError(t, db.Close())
-			if least = min(least, dials.Load()); least == nodes {
-				break
-			}
-		}
-		require.Equal(t, nodes, least)
+			require.Equal(t, nodes, dials.Load())
+		})
 	}
 }
 
