@@ -163,7 +163,7 @@ func (driverAPI) ChangedSession(s *Session) bool { return s.lastStatement().Dirt
 // KeepSettings calls Session.keepSettings. The wrapper's Connect is still running, so the handle's
 // age begins anew.
 func (driverAPI) KeepSettings(ctx context.Context, s *Session, sql string, args [][]byte, before sessionUse) error {
-	s.handle = s.cluster.topology.Follower().Reopen(s.handle)
+	s.handle = s.cluster.topology.Follower().Reopen(s.handle, s.lease.Conn)
 	return s.keepSettings(ctx, sql, args, before)
 }
 

@@ -56,6 +56,19 @@ func TestDifferentialLoad(t *testing.T) {
 	}
 }
 
+// The connection that was opened for a wrapper's SET is older than its handle, as it is with pgx.
+func TestWrapperSettingCostsNoLogin(t *testing.T) {
+	logins := func(setsPath bool) int {
+		run := compareLoad(t, loadScenario{
+			servers: 1, program: sqlProgram{wrapper: forwardsBoth, setsPath: setsPath},
+			phases: []phase{{goroutines: 1, length: 3 * unprovenAge, statement: time.Millisecond, pause: time.Second}},
+		})
+		require.Empty(t, run.rule, run.detail)
+		return run.driver.env.primaryUsage().logins
+	}
+	require.Equal(t, logins(false), logins(true))
+}
+
 // shortenLoad removes the phases and the settings that a failure doesn't need.
 func shortenLoad(t *testing.T, failed *loadComparison) *loadComparison {
 	try := func(simplify func(*loadScenario)) {

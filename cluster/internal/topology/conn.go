@@ -42,6 +42,9 @@ type Conn struct {
 	openedAt int64
 	// ageShare is the part of a known lifetime that the connection lasts.
 	ageShare float64
+	// lastUser is the handle of the last request, or nil. users counts its changes.
+	lastUser *Handle
+	users    int64
 
 	generation int32
 	tally      *tally

@@ -66,11 +66,17 @@ func (f *Follower) start() {
 	}
 }
 
-// Reopen returns the handle that takes the place of h; see handles.Set.Reopen.
-func (f *Follower) Reopen(h *Handle) *Handle {
+// Reopen returns the handle that takes the place of h; see handles.Set.Reopen. c is the connection
+// that h holds, or nil.
+func (f *Follower) Reopen(h *Handle, c *Conn) *Handle {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.set.Reopen(h, f.topology.clock.Nanos())
+	now := f.topology.clock.Nanos()
+	if c == nil || c.users > 1 {
+		return f.set.Reopen(h, now, now)
+	}
+	c.lastUser = f.set.Reopen(h, c.openedAt, now)
+	return c.lastUser
 }
 
 // CheckOut records the beginning of a checkout other than a handle's first.
@@ -129,7 +135,7 @@ const maxAgeJitter = 0.2
 func (f *Follower) tooOld(h *Handle, c *Conn, now int64) (tooOld, sawExpiry bool) {
 	exceeds := func(limits handles.AgeLimits) bool {
 		age := time.Duration(now - c.openedAt)
-		return age > limits.Max && c.openedAt < h.OpenedAt() ||
+		return age > limits.Max && !h.AllowsConn(c.openedAt) ||
 			limits.Expected != 0 && float64(age) > float64(limits.Expected)*c.ageShare
 	}
 	if h == nil || !exceeds(handles.AgeLimits{Max: time.Duration(f.maxAge.Load()), Expected: time.Duration(f.expectedAge.Load())}) {

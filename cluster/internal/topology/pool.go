@@ -207,6 +207,9 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 			readyAt = clock.Nanos()
 		}
 		if alive {
+			if c.lastUser != r.handle {
+				c.lastUser, c.users = r.handle, c.users+1
+			}
 			return conn, readyAt, nil
 		}
 		c.Destroy()

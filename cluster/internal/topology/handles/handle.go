@@ -13,6 +13,8 @@ const longUse = time.Second
 // Handle is one connection of database/sql. Its methods need no lock.
 type Handle struct {
 	openedAt int64
+	// connsSince is openedAt, or when the connection was opened that a wrapper's Connect has used.
+	connsSince int64
 	// checkedOutAt is when the last known checkout began. It is openedAt until the second one.
 	checkedOutAt atomic.Int64
 	// returnedAt is when the last checkout ended, or 0 during a checkout.
@@ -28,9 +30,9 @@ type Handle struct {
 	rejected bool
 }
 
-// OpenedAt returns when the handle was opened. A connection that was opened later is never too old
-// for it: a driver with a socket for each handle would use an older one.
-func (h *Handle) OpenedAt() int64 { return h.openedAt }
+// AllowsConn reports whether a connection that was opened at a time can never be too old for the
+// handle, because a driver with a socket for each handle would use one that is at least as old.
+func (h *Handle) AllowsConn(openedAt int64) bool { return openedAt >= h.connsSince }
 
 // CheckOut records the beginning of a checkout.
 func (h *Handle) CheckOut(now int64) {

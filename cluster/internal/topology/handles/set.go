@@ -43,7 +43,7 @@ type Set struct {
 
 // Open adds a handle, whose first checkout begins.
 func (s *Set) Open(now int64) *Handle {
-	h := &Handle{openedAt: now}
+	h := &Handle{openedAt: now, connsSince: now}
 	h.CheckOut(now)
 	h.elem = s.open.PushBack(h)
 	s.peak = max(s.peak, s.Len())
@@ -53,9 +53,16 @@ func (s *Set) Open(now int64) *Handle {
 
 // Reopen replaces a handle that database/sql hasn't got yet with a new one. database/sql counts
 // the age from the end of a wrapper's Connect, whose statements may have waited for a connection.
-func (s *Set) Reopen(h *Handle, now int64) *Handle {
+//
+// ownConnAt is when the connection was opened that only h has used, or now if there is none. The
+// new handle allows it too, unless its age shows that h had to wait for something else.
+func (s *Set) Reopen(h *Handle, ownConnAt, now int64) *Handle {
 	s.remove(h)
-	return s.Open(now)
+	next := s.Open(now)
+	if h.AllowsConn(ownConnAt) && now-ownConnAt <= int64(leastMinAge) {
+		next.connsSince = ownConnAt
+	}
+	return next
 }
 
 func (s *Set) remove(h *Handle) {

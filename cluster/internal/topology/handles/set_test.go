@@ -221,10 +221,33 @@ func TestTimeInConnectProvesNoAge(t *testing.T) {
 	s := newScript()
 	h := s.Open(s.now)
 	s.wait(time.Minute)
-	h = s.Reopen(h, s.now)
+	h = s.Reopen(h, s.now, s.now)
 	s.put(h)
 	s.useAfter(3*time.Second, h)
 	limits, _ := s.AgeLimits()
 	require.Equal(t, AgeLimits{Max: 3 * time.Second}, limits)
 	require.Equal(t, 1, s.Len())
+}
+
+func TestReopenedHandleAllowsItsOwnConn(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		inConnect, connAge time.Duration
+		allowed            bool
+	}{
+		"opened for the handle":    {10 * ms, 5 * ms, true},
+		"opened after a long wait": {time.Minute, 5 * ms, true},
+		"opened before the handle": {10 * ms, 20 * ms, false},
+		"unused during a wait":     {time.Minute, time.Second, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScript()
+			h := s.Open(s.now)
+			s.wait(c.inConnect)
+			connAt := s.now - int64(c.connAge)
+			h = s.Reopen(h, connAt, s.now)
+			require.Equal(t, c.allowed, h.AllowsConn(connAt))
+			require.False(t, h.AllowsConn(connAt-1))
+		})
+	}
 }
