@@ -121,16 +121,18 @@ type loadCall struct {
 	id    int64
 	began time.Time
 	took  time.Duration
-	err   error
+	// work is how long the server needs for the statement.
+	work time.Duration
+	err  error
 	// afterExpiry is set if database/sql had closed a handle for its age before the call.
 	afterExpiry bool
 }
 
 // call runs the first statement of a checkout, which must pass its ID as $1.
-func (c *loadClient) call(run func(id int64) error) error {
+func (c *loadClient) call(work time.Duration, run func(id int64) error) error {
 	c.mu.Lock()
 	c.lastID++
-	call := loadCall{id: c.lastID, began: time.Now(), afterExpiry: c.expiredAfterReuse()}
+	call := loadCall{id: c.lastID, began: time.Now(), work: work, afterExpiry: c.expiredAfterReuse()}
 	c.mu.Unlock()
 	call.err = run(call.id)
 	call.took = time.Since(call.began)
@@ -179,7 +181,9 @@ func (c *loadClient) run(p phase) []loadCall {
 func (c *loadClient) repeat(ctx context.Context, p phase, random *rand.Rand) {
 	for end := time.Now().Add(p.length); ; {
 		busy, pause := random.Int64N(p.statement.Microseconds()), time.Duration(random.Int64N(int64(p.pause)+1))
-		err := c.call(func(id int64) error { return c.db.QueryRowContext(ctx, timedReadSQL, id, busy).Scan(new(int64)) })
+		err := c.call(time.Duration(busy)*time.Microsecond, func(id int64) error {
+			return c.db.QueryRowContext(ctx, timedReadSQL, id, busy).Scan(new(int64))
+		})
 		if err != nil || time.Until(end) <= pause {
 			return
 		}
@@ -189,14 +193,14 @@ func (c *loadClient) repeat(ctx context.Context, p phase, random *rand.Rand) {
 
 func (c *loadClient) nest(ctx context.Context, kind heldKind, holding *sync.WaitGroup) {
 	var release func() error
-	err := c.call(func(id int64) (err error) {
+	err := c.call(0, func(id int64) (err error) {
 		release, err = c.hold(ctx, kind, id)
 		return err
 	})
 	holding.Done()
 	holding.Wait()
 	if err == nil {
-		_ = c.call(func(id int64) error { // call records the error
+		_ = c.call(0, func(id int64) error { // call records the error
 			_, err := c.db.ExecContext(ctx, insertSQL, id)
 			return err
 		})

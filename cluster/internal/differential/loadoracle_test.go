@@ -152,11 +152,12 @@ func slowest(calls []loadCall) (longest time.Duration) {
 	return longest
 }
 
-func mean(calls []loadCall) (sum time.Duration) {
+// means returns how long calls took on average, and how long they would take without a wait.
+func means(calls []loadCall) (took, unqueued time.Duration) {
 	for _, call := range calls {
-		sum += call.took
+		took, unqueued = took+call.took, unqueued+call.work+roundTripTime
 	}
-	return sum / time.Duration(len(calls))
+	return took / time.Duration(len(calls)), unqueued / time.Duration(len(calls))
 }
 
 // maxAge returns how old the connection of a call may be, by the rule in guarantees.md.
@@ -192,18 +193,22 @@ func (c *loadComparison) checkCalls(got []loadCall) {
 }
 
 // checkDuration compares the slowest calls of a phase. While goroutines wait for a handle it compares
-// the means, because database/sql serves them in random order.
+// the means, because database/sql serves them in random order. That order also decides which
+// statements run, so pgx's mean is scaled to the length of the driver's statements.
 func (c *loadComparison) checkDuration(p phase, want, got []loadCall) {
-	measure := slowest
+	wantTook, took := slowest(want), slowest(got)
 	if limit := c.scenario.program.maxOpen; limit != 0 && p.goroutines > limit {
-		measure = mean
+		var wantWork, work time.Duration
+		wantTook, wantWork = means(want)
+		took, work = means(got)
+		wantTook = time.Duration(float64(wantTook) * float64(work) / float64(wantWork))
 	}
 	turns := (p.goroutines + defaultPoolSize - 1) / defaultPoolSize // the goroutines share the connections
-	allowed := time.Duration(turns)*measure(want) + allowedDelay
+	allowed := time.Duration(turns)*wantTook + allowedDelay
 	if p.holds != "" && 2*p.goroutines > defaultPoolSize {
 		allowed += growthDelay
 	}
-	if took := measure(got); took > allowed {
+	if took > allowed {
 		c.fail("the driver is much later than pgx", "calls took %v, and may take %v", took, allowed)
 	}
 }
