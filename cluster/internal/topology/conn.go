@@ -42,7 +42,8 @@ type Conn struct {
 	openedAt int64
 	// ageShare is the part of a known lifetime that the connection lasts.
 	ageShare float64
-	// lastUser is the handle of the last request, or nil. users counts its changes.
+	// lastUser is the handle of the last request, or nil. users is 1 while that handle is the first
+	// to use the connection, and no other request has followed it.
 	lastUser *Handle
 	users    int64
 

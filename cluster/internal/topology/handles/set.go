@@ -54,7 +54,7 @@ func (s *Set) Open(now int64) *Handle {
 // Reopen replaces a handle that database/sql hasn't got yet with a new one. database/sql counts
 // the age from the end of a wrapper's Connect, whose statements may have waited for a connection.
 //
-// ownConnAt is when the connection was opened that only h has used, or now if there is none. The
+// ownConnAt is when the connection was opened that no other handle has used, or now if there is none. The
 // new handle allows it too, unless its age shows that h had to wait for something else.
 func (s *Set) Reopen(h *Handle, ownConnAt, now int64) *Handle {
 	s.remove(h)
