@@ -52,6 +52,10 @@ func drawWrite(r *rand.Rand, s setup) write {
 	if !oneIn(r, 3) {
 		w.shape = pick(r, shapes...)
 	}
+	if w.shape.sendsRaw && s.poolMode == "transaction" && s.execMode == "describe_exec" {
+		// pgx documents that it then may execute the unnamed statement of another server session.
+		w.shape = shapes[0]
+	}
 	count := 1
 	if w.shape.scope != autocommit {
 		count, w.withCommit = pick(r, 1, 1, 2, 3), oneIn(r, 3)
