@@ -5,7 +5,6 @@ import (
 	"os"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -95,27 +94,28 @@ func TestRestart(t *testing.T) {
 	requireOutcome(t, cluster.DefinitelyAborted, <-aborted)
 }
 
-// The test isn't parallel: the fence decides only if a probe was answered shortly before the commit.
+// Each commit takes longer than a crash recovery could, so only later receipts prove that the
+// primary has outlived the replicated one. They count even if the server was examined in between.
 func TestPromotion(t *testing.T) {
 	longtest.Skip(t)
 	primary := startPostgres(t)
 	queryValue(t, primary, "create role app login; grant all on t to app")
+	queryValue(t, primary, "create function slow() returns trigger language plpgsql as 'begin perform pg_sleep(0.06); return null; end'; "+
+		"create constraint trigger slow after insert on t initially deferred for each row execute function slow()")
 	standby := primary.Standby(t)
 	r := open(t, "&user=app", primary, standby)
 	require.NoError(t, r.Ping(t.Context()))
 	release := r.holdResolver()
 	unfinished := r.abandon(t, r.begin(t, insert))
-	began := time.Now()
-	s := r.begin(t, insert)
-	took := time.Since(began)
-	replicated := r.commit(t.Context(), t, s, faultproxy.DropReply)
+	replicated := r.commit(t.Context(), t, r.begin(t, insert), faultproxy.DropReply)
 	waitUntil(t, standby, "count(*) = 1 from t")
-	// The driver dates the loss too early by the time that the receipt has travelled.
-	queryValue(t, primary, "select pg_sleep("+strconv.FormatFloat(took.Seconds(), 'f', 6, 64)+")")
+	nodes, err := r.CheckFence(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, nodes[0].Err)
 
 	require.NoError(t, standby.Set("primary_conninfo", ""))
 	waitUntil(t, primary, "count(*) = 0 from pg_stat_replication")
-	s = r.begin(t, insert)
+	s := r.begin(t, insert)
 	id := queryValue(t, primary, "select max(backend_xid::text::int8)"+ofWriter)
 	reused := r.commit(t.Context(), t, s, faultproxy.DropReply)
 	waitUntil(t, primary, "count(*) = 2 from t")

@@ -100,6 +100,14 @@ func Examine(ctx context.Context, conn *pgconn.PgConn) (*Server, error) {
 	return s, nil
 }
 
+// Equal reports whether two examinations have seen the same run, and have had the same results.
+func (s *Server) Equal(other *Server) bool {
+	if s == nil || other == nil {
+		return s == other
+	}
+	return s.run == other.run && s.history == other.history && s.ReceiptQuery == other.ReceiptQuery && s.Complete == other.Complete
+}
+
 // executable returns an SQL condition: the role may call all built-in functions with the name.
 func executable(role, name string) string {
 	return "(select pg_catalog.bool_and(pg_catalog.has_function_privilege(" + role + ", p.oid, 'execute')) " +
