@@ -368,6 +368,18 @@ func TestSessionClass(t *testing.T) {
 	}
 }
 
+func TestClusterSettingIsAWrite(t *testing.T) {
+	for sql, want := range map[string]Class{
+		"set cluster setting a.b = 1": Write,
+		"RESET CLUSTER SETTING a.b":   Write,
+		"show cluster setting a.b":    Read,
+		"set cluster.setting = 1":     Session,
+		"set cluster = setting":       Session,
+	} {
+		assert.Equal(t, want, Classify(sql).Class, sql)
+	}
+}
+
 func TestNames(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
 		{Unknown.String(), "Unknown"},

@@ -4,6 +4,9 @@ package stmtclass
 // means.
 func (c *classifier) judge() (Class, Control) {
 	cmd := &c.cmd
+	if c.changesClusterSetting() {
+		return Write, ControlNone
+	}
 	switch cmd.verb {
 	case kwSelect, kwValues, kwTable, kwWith, kwShow:
 		if !cmd.spoiled && c.depth == 0 {
@@ -38,6 +41,16 @@ func (c *classifier) judge() (Class, Control) {
 	default:
 		return cmd.judgeControl()
 	}
+}
+
+// changesClusterSetting reports whether the command that just ended is CockroachDB's SET or RESET
+// CLUSTER SETTING, which commits a change to all nodes.
+func (c *classifier) changesClusterSetting() bool {
+	if c.cmd.verb != kwSet && c.cmd.verb != kwReset {
+		return false
+	}
+	l := lexer{text: c.lex.text[c.cmd.first.end:]}
+	return l.isOne(l.next(), "cluster") && l.isOne(l.next(), "setting")
 }
 
 // session records why the session is changed by a session command.

@@ -24,10 +24,7 @@ func IsSetting(command string) bool {
 	}
 	l := lexer{text: command}
 	verb := l.next()
-	if l.isOne(verb, "set", "reset") { // CockroachDB's SET CLUSTER SETTING is a write
-		return !l.isOne(l.next(), "cluster") || !l.isOne(l.next(), "setting")
-	}
-	return l.isOne(verb, "select") && l.onlyCallsSetConfig()
+	return l.isOne(verb, "set", "reset") || l.isOne(verb, "select") && l.onlyCallsSetConfig()
 }
 
 // OnlySets reports whether all commands of a text are settings, and at least one isn't RESET.
