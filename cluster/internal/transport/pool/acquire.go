@@ -167,12 +167,18 @@ func (p *Pool[T]) request(now int64, waitIfFull bool) (*Conn[T], *waiter[T], err
 	return nil, w, nil
 }
 
-// resumeDialLocked lets the first waiter open a connection if a backoff has kept it from that. It is
-// called after each successful login, so a server that has been full gets one dial at a time.
+// resumeDialLocked gives the queue a slot for a new connection if a backoff has kept any waiter from
+// dialing. It is called after each successful login, so the waiters dial one at a time.
 func (p *Pool[T]) resumeDialLocked() {
-	if first := p.waiters.Front(); first != nil && first.Value.(*waiter[T]).backsOff && p.total < p.config.MaxConns {
-		p.total++
-		p.freeSlotLocked()
+	if p.total >= p.config.MaxConns {
+		return
+	}
+	for elem := p.waiters.Front(); elem != nil; elem = elem.Next() {
+		if elem.Value.(*waiter[T]).backsOff {
+			p.total++
+			p.freeSlotLocked()
+			return
+		}
 	}
 }
 

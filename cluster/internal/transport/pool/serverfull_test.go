@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -114,6 +115,11 @@ func TestLastConnectionOfFullServerBreaks(t *testing.T) {
 
 // A caller that waits behind the one dial of a backoff dials as soon as that has succeeded.
 func TestWaitersDialOnceTheServerHasRoom(t *testing.T) {
+	t.Run("first in the queue", func(t *testing.T) { testWaitersDial(t, false) })
+	t.Run("behind a caller that never dials", func(t *testing.T) { testWaitersDial(t, true) })
+}
+
+func testWaitersDial(t *testing.T, behindAcquireOpen bool) {
 	s := &server{delay: time.Millisecond}
 	inBubble(t, s, crowds, func(t *testing.T, p *Pool[int]) {
 		held := acquire(t, p)
@@ -128,6 +134,10 @@ func TestWaitersDialOnceTheServerHasRoom(t *testing.T) {
 		defer cancel()
 		conns, errs := make([]*Conn[int], 4), make([]error, 4)
 		var callers sync.WaitGroup
+		if behindAcquireOpen {
+			callers.Go(func() { p.AcquireOpen(ctx, nanos()) }) // ends with ctx
+			synctest.Wait()
+		}
 		for i := range conns {
 			callers.Go(func() { conns[i], errs[i] = p.Acquire(ctx, nanos(), true) }) // ends with ctx
 		}
