@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"testing/synctest"
 	"time"
 )
 
@@ -76,7 +77,7 @@ func expiredToken(random *rand.Rand, s setup) []step {
 			set("28P01")(e)
 			e.endUnusedSessions()
 		}, "the token expires, and the sessions that the program hasn't used end")
-		expiry.endsUsedConns = s.front != noPooler // the rotation of sessions may have left only unused ones
+		expiry.needsUsedConn = s.front != noPooler // the rotation of sessions may have left only unused ones
 	}
 	return []step{expiry, change(set(""), "the token is renewed")}
 }
@@ -92,6 +93,20 @@ func (e *environment) endUnusedSessions() {
 		}
 	}
 	e.lastDisruption = time.Now()
+}
+
+// hasUsedConnToPrimary reports whether a connection that the program has used leads to the primary.
+func (e *environment) hasUsedConnToPrimary() (found bool) {
+	synctest.Wait() // the pool closes a retired connection in the background
+	e.locked(func() {
+		for _, a := range e.addresses {
+			for _, conn := range a.conns {
+				open, used := conn.state()
+				found = found || open && used && e.resolve(a.target) == e.resolve(thePrimary)
+			}
+		}
+	})
+	return found
 }
 
 func failingHook(*rand.Rand, setup) []step {

@@ -100,7 +100,7 @@ func (c *comparison) runStep(t *testing.T, s step) *violation {
 	if s.change != nil {
 		c.refereeEnv.apply(s.change)
 		c.driverEnv.apply(s.change)
-		c.warm = c.warm && !s.endsUsedConns
+		c.warm = c.warm && !s.endsUsedConns && (!s.needsUsedConn || c.driverEnv.hasUsedConnToPrimary())
 		return nil
 	}
 	if c.driver == nil { // the program starts after the first changes

@@ -41,6 +41,8 @@ type step struct {
 	change func(*environment)
 	// endsUsedConns is set if the change may end connections that the program has used.
 	endsUsedConns bool
+	// needsUsedConn is set if the driver may have no connection after the change, unless a used one is open.
+	needsUsedConn bool
 	pause         time.Duration
 	ops           []opKind
 }

@@ -81,7 +81,7 @@ type Pool[T any] struct {
 	queued         atomic.Int32 // queued counts callers that wait or are about to, and changes only under mu.
 	closed         atomic.Bool  // closed changes only under mu.
 	rotateInterval atomic.Int64 // rotateInterval is the time between two rotations, or 0 without a pooler.
-	nextRotation   atomic.Int64 // nextRotation is the time after which the next released pooler session is closed.
+	nextRotation   atomic.Int64 // nextRotation is the time after which the next release closes a pooler session.
 	lastContended  atomic.Int64 // lastContended is when a connection last waited for a pooler session, or 0.
 	_              [64]byte     // The fast path's fields don't share a cache line with mu.
 
@@ -120,7 +120,7 @@ func (c *Conn[T]) expired(now int64) bool { return now >= c.expires.Load() }
 
 // Release returns a reusable connection. now may be the time of its last response.
 func (p *Pool[T]) Release(c *Conn[T], now int64) {
-	retire := c.expired(now) || c.poolerSession && p.claimRotation(now) && p.mayGiveUpSession(c, now)
+	retire := c.expired(now) || c.poolerSession && p.claimRotation(now) && p.rotate(c, now)
 	if retire {
 		p.Destroy(c)
 		return

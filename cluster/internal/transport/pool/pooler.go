@@ -104,14 +104,26 @@ func (p *Pool[T]) claimRotation(now int64) bool {
 	return interval > 0 && now >= next && p.nextRotation.CompareAndSwap(next, now+interval)
 }
 
-func (p *Pool[T]) mayGiveUpSession(c *Conn[T], now int64) bool {
+// rotate closes an idle session, which unlike the released one isn't known to be alive. If there is
+// none, it reports whether the caller should close the released one.
+func (p *Pool[T]) rotate(released *Conn[T], now int64) (closeReleased bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.mayGiveUpSessionLocked(c, now)
+	for _, c := range p.conns {
+		claimed := c.poolerSession && c.claim(c.idleSince.Load())
+		if claimed {
+			p.destroyLocked(c)
+			return false
+		}
+	}
+	return p.mayGiveUpSessionLocked(released, now)
 }
 
 // mayGiveUpSessionLocked reports whether a connection may be closed for the sake of other clients.
-// The last session is kept unless they wait, because the next login may fail.
+// Unless they wait, the session that has answered last is kept, because the next login may fail.
 func (p *Pool[T]) mayGiveUpSessionLocked(c *Conn[T], now int64) bool {
-	return p.PoolerContended(now) || slices.ContainsFunc(p.conns, func(o *Conn[T]) bool { return o != c && o.poolerSession })
+	return p.PoolerContended(now) || slices.ContainsFunc(p.conns, func(o *Conn[T]) bool {
+		since := o.idleSince.Load()
+		return o != c && o.poolerSession && (since == 0 || since >= c.idleSince.Load())
+	})
 }

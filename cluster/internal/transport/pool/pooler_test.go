@@ -201,3 +201,30 @@ func TestOneWaits(t *testing.T) {
 		require.Equal(t, 1, s.logins())
 	})
 }
+
+// The pooler may have ended the sessions that have been idle for longer, and the next login may fail.
+func TestPoolKeepsThePoolerSessionThatHasAnsweredLast(t *testing.T) {
+	for name, c := range map[string]struct{ inUse, idle time.Duration }{
+		"rotation":    {inUse: uncontendedRotation},
+		"maintenance": {inUse: time.Second, idle: time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				s := &pooler{sessions: make(chan struct{}, 2), given: make(map[int]bool)}
+				p := s.open(16)
+				defer p.Close()
+				last, earlier := acquire(t, p), acquire(t, p)
+				for _, conn := range []*Conn[int]{last, earlier} {
+					_, err := p.AwaitPoolerSession(t.Context(), conn, s.ask)
+					require.NoError(t, err)
+				}
+				p.Release(earlier, nanos())
+				virtualtime.Sleep(c.inUse)
+				p.Release(last, nanos())
+				virtualtime.Sleep(c.idle)
+				synctest.Wait()
+				require.Equal(t, map[int]bool{last.Value: true}, s.given)
+			})
+		})
+	}
+}
