@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -54,6 +55,9 @@ func TestPoolTransactions(t *testing.T) {
 		})
 	}
 	t.Run("no round trip of its own", func(t *testing.T) {
+		// Without log records no receipt becomes stale, however slow the machine is. See TestStale.
+		pg := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"wal_level": "logical"}})
+		queryValue(t, pg, "create table t (id int)")
 		r := open(t, "", pg)
 		demands := r.at("txid_current()", faultproxy.Observe, -1)
 		require.NoError(t, r.begin(t, "delete from t where false", insert, insert).Commit(ctx))
