@@ -41,9 +41,7 @@ func (f *Fence) Examine(ctx context.Context, n *topology.Node, conn *pgconn.PgCo
 	if idsErr != nil && (f.mode == dsn.FenceByXID || Interrupted(ctx, conn, idsErr)) {
 		return idsErr
 	}
-	if previous := f.Methods(n).IDs; previous.Equal(ids) {
-		ids = previous // its receipts need the later ones as evidence of how long the run has lasted
-	}
+	ids.ShareEvidence(f.Methods(n).IDs)
 	m := Methods{IDs: ids}
 	if f.mode == dsn.FenceAuto {
 		tableErr := f.examineTable(ctx, n, conn)

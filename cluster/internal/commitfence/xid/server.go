@@ -42,8 +42,8 @@ type Server struct {
 	run     run
 	history history
 
-	// aliveMicros is the server's time in a recent receipt of that run.
-	aliveMicros atomic.Int64
+	// aliveMicros is the server's time in a recent receipt of that run; see ShareEvidence.
+	aliveMicros *atomic.Int64
 	// minRoundTripNanos is the duration of the fastest statement, as an estimate of a round
 	// trip.
 	minRoundTripNanos atomic.Int64
@@ -66,7 +66,7 @@ func Supports(p *engine.Profile) error {
 // Examine tests the functions that the receipt queries call on a writable server, so that none
 // of them fails inside a transaction of the application.
 func Examine(ctx context.Context, conn *pgconn.PgConn) (*Server, error) {
-	s := &Server{Formats: []int16{1}}
+	s := &Server{Formats: []int16{1}, aliveMicros: new(atomic.Int64)}
 	if system, ok := simulated(conn); ok {
 		s.Simulated, s.history.system = true, system
 		s.ReceiptQuery, s.AssignQuery = "select "+assignedID, "select "+anyID
@@ -100,12 +100,12 @@ func Examine(ctx context.Context, conn *pgconn.PgConn) (*Server, error) {
 	return s, nil
 }
 
-// Equal reports whether two examinations have seen the same run, and have had the same results.
-func (s *Server) Equal(other *Server) bool {
-	if s == nil || other == nil {
-		return s == other
+// ShareEvidence lets the receipts of s prove to those of an earlier examination how long their run has
+// lasted, if both have seen the same run. Either may be nil. It must be called before s is used.
+func (s *Server) ShareEvidence(earlier *Server) {
+	if s != nil && earlier != nil && s.run == earlier.run && s.history == earlier.history {
+		s.aliveMicros = earlier.aliveMicros
 	}
-	return s.run == other.run && s.history == other.history && s.ReceiptQuery == other.ReceiptQuery && s.Complete == other.Complete
 }
 
 // executable returns an SQL condition: the role may call all built-in functions with the name.
