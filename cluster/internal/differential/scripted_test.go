@@ -193,7 +193,7 @@ func TestFormerPrimaryIsUsedAtOnceAfterItsPromotion(t *testing.T) {
 }
 
 // The only connection is older than any handle has proven, and logins have just become slow.
-func TestWaitForReplacementEndsWithinAProbeInterval(t *testing.T) {
+func TestWaitForReplacementEndsAfterTwoLoginTimes(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		env := newEnvironment(t, setup{servers: 1, targets: []target{thePrimary}, front: noPooler, dialer: plainDialer})
 		env.apply(setLoginTime(0, 100*time.Millisecond).change)
