@@ -70,6 +70,8 @@ func (r *cutResult) judge() {
 		r.fate, r.word = fateMaybe, "pgx's"
 	case fromDatabaseSQL(r.err) && r.work.kind == cutRideAlong && !errors.As(r.err, &early):
 		r.fate, r.word = fateMaybe, "database/sql's, late" // of Commit: COMMIT had gone out with the statement before
+	case errors.Is(r.err, errRowsClosed):
+		r.fate, r.word = fateMaybe, "database/sql's, late"
 	case fromDatabaseSQL(r.err):
 		r.fate, r.word = fateNever, "database/sql's" // which says so before it asks the driver
 	default:

@@ -32,6 +32,19 @@ type errBeforeCommit struct{ error }
 
 func (e errBeforeCommit) Unwrap() error { return e.error }
 
+// errRowsClosed means that database/sql has closed the rows of a query, because the context ended
+// after the driver had returned them. The driver has no part in that error.
+var errRowsClosed = errors.New("the context ended before Scan")
+
+// scanReturned reads the row of an INSERT with RETURNING.
+func scanReturned(row *sql.Row) error {
+	err := row.Scan(new(int))
+	if row.Err() == nil && fromDatabaseSQL(err) {
+		return fmt.Errorf("%w: %w", errRowsClosed, err)
+	}
+	return err
+}
+
 // statements are the texts, with their arguments if they have any.
 func (w cutWork) statements(args bool) (texts []string, values [][]any) {
 	for part, letter := range w.writes {
@@ -62,8 +75,7 @@ func (w cutWork) run(ctx context.Context, db *sql.DB) error {
 		_, err := db.ExecContext(ctx, texts[0], values[0]...)
 		return err
 	case cutReturning:
-		var part int
-		return db.QueryRowContext(ctx, texts[0], values[0]...).Scan(&part)
+		return scanReturned(db.QueryRowContext(ctx, texts[0], values[0]...))
 	case cutPrepared:
 		return w.prepared(ctx, db, texts[0], values[0])
 	case cutOnConn:

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // TestCutOracle gives the matrix's oracle verdicts beside truths that fit them
@@ -48,6 +49,9 @@ func TestCutOracle(t *testing.T) {
 		{kind: cutTx, err: sql.ErrTxDone, rows: all, want: "denied and written"},
 		{kind: cutRideAlong, err: sql.ErrTxDone, rows: all},
 		{kind: cutRideAlong, err: errBeforeCommit{sql.ErrTxDone}, rows: all, want: "denied and written"},
+		{kind: cutReturning, err: context.Canceled, rows: all, want: "denied and written"},
+		{kind: cutReturning, err: errRowsClosed, rows: all},
+		{kind: cutReturning, err: errRowsClosed, rows: twice, want: "written twice"},
 		{kind: cutTx, took: 2 * longestCut, rows: all, want: "stuck"},
 		{kind: cutCopy, err: errors.New("x"), rows: all},
 		{kind: cutCopy, err: &pgconn.PgError{Severity: "ERROR"}, rows: all, want: "denied and written"},
@@ -75,6 +79,24 @@ func TestCutCounters(t *testing.T) {
 		truth := &cutTruth{rows: map[int]map[int]int{4: {0: 1}}, counters: map[int]int{3: n}}
 		require.Equal(t, right, len(truth.checkCounters(results)) == 0, n)
 	}
+}
+
+func TestContextEndsBeforeScan(t *testing.T) {
+	servers, dsn := drivertest.Servers(t, 1)
+	drivertest.Control(t, servers[0], "create table t (id int)")
+	db := drivertest.OpenDSN(t, drivertest.Patient(dsn))
+	const insert = "insert into t values (1) returning id"
+	ctx, cancel := context.WithCancel(t.Context())
+	row := db.QueryRowContext(ctx, insert)
+	cancel()
+	require.Eventually(t, func() bool { return db.Stats().InUse == 0 }, time.Minute, time.Millisecond)
+
+	err := scanReturned(row)
+	require.ErrorIs(t, err, errRowsClosed)
+	require.Equal(t, driver.Unknown, driver.OutcomeOf(err))
+	require.False(t, driver.IsRetryable(err))
+	require.Equal(t, context.Canceled, scanReturned(db.QueryRowContext(ctx, insert)), "the driver wasn't called")
+	require.Equal(t, "1", drivertest.Control(t, servers[0], "select count(*) from t"))
 }
 
 // TestCutPlansFollowFromTheSeed holds what a replay relies on.
