@@ -20,10 +20,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -294,6 +296,35 @@ func TestConcurrentStatementsCountTheirOwnLostRuns(t *testing.T) {
 	})
 }
 
+const crashingRead = "select * from report"
+
+// crashBarrier is a connection that reports its loss only after the postmaster has ended the other
+// sessions too. Until then they answer a ping, so one crash could cost the work two runs.
+type crashBarrier struct {
+	net.Conn
+	ctx    context.Context // ctx bounds the wait.
+	server *pgtest.Server
+}
+
+func (c crashBarrier) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if err != nil && !os.IsTimeout(err) && !errors.Is(err, net.ErrClosed) {
+		c.awaitPostmaster()
+	}
+	return n, err
+}
+
+// awaitPostmaster waits until the server is restarting or has restarted. A killed backend stays in
+// pg_stat_activity until then.
+func (c crashBarrier) awaitPostmaster() {
+	for c.ctx.Err() == nil {
+		killed, err := drivertest.TryControl(c.server, "select count(*) from pg_stat_activity where query = '"+crashingRead+"'")
+		if killed == "0" || pgerr.Code(err) == sqlstate.CannotConnectNow {
+			return
+		}
+	}
+}
+
 // When a backend dies by a signal, as it does for its memory, PostgreSQL ends all sessions.
 func TestReadThatCrashesTheServerRunsThreeTimes(t *testing.T) {
 	longtest.Skip(t)
@@ -304,9 +335,10 @@ func TestReadThatCrashesTheServerRunsThreeTimes(t *testing.T) {
 		as $$ begin copy (select) to program 'echo >> `+tally+`; kill -9 $PPID'; return 1; end $$`)
 	drivertest.Control(t, primary, "create view report as select crash()")
 	standby := primary.Standby(t)
+	servers := map[string]*pgtest.Server{primary.Addr(): primary, standby.Addr(): standby}
 
 	read := func(ctx context.Context, db *sql.DB) error {
-		return db.QueryRowContext(ctx, "select * from report").Scan(new(int))
+		return db.QueryRowContext(ctx, crashingRead).Scan(new(int))
 	}
 	for name, c := range map[string]struct {
 		dsn string
@@ -316,14 +348,23 @@ func TestReadThatCrashesTheServerRunsThreeTimes(t *testing.T) {
 		"prefer-standby": {drivertest.Listed([]*pgtest.Server{primary, standby}, "target_session_attrs=prefer-standby"), read},
 		"RunTx": {primary.DSN(), func(ctx context.Context, db *sql.DB) error {
 			return driver.RunTx(ctx, db, nil, func(ctx context.Context, tx *sql.Tx) error {
-				return tx.QueryRowContext(ctx, "select * from report").Scan(new(int))
+				return tx.QueryRowContext(ctx, crashingRead).Scan(new(int))
 			})
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 			defer cancel()
-			err := c.do(ctx, drivertest.OpenDSN(t, c.dsn))
+			db := drivertest.OpenWith(t, c.dsn, func(config *driver.Config) {
+				config.DialFunc = func(dialCtx context.Context, network, address string) (net.Conn, error) {
+					conn, err := new(net.Dialer).DialContext(dialCtx, network, address)
+					if err != nil {
+						return nil, err
+					}
+					return crashBarrier{conn, ctx, servers[address]}, nil
+				}
+			})
+			err := c.do(ctx, db)
 			crashes, _ := os.ReadFile(tally)
 			require.NoError(t, os.RemoveAll(tally))
 			require.Equal(t, 3, len(crashes), "%v", err)
