@@ -214,7 +214,7 @@ const standbyMoves = 2
 // leaveStandby directs the next attempt of work that standbys have cancelled to another node.
 func (r *route) leaveStandby(ctx context.Context, t *topology.Topology, standby *topology.Node, times int) {
 	r.avoid, r.renew = r.avoid.With(standby.Index()), topology.Renewal{}
-	if times >= standbyMoves && !r.pinned(ctx) && t.Writable() {
+	if times >= standbyMoves && !r.pinned(ctx) && t.HasHealthyWriter() {
 		r.needsWriter = true
 	}
 }

@@ -437,8 +437,7 @@ func (k statementCheck) run(ctx context.Context) (result error) {
 		ctx, c = s.cluster.beginCall(ctx, o)
 		defer func() { c.finish(result, nil) }()
 	}
-	writable := s.cluster.topology.Writable
-	if !writable() {
+	if !s.cluster.topology.HasHealthyWriter() {
 		ctx = WithReadOnly(ctx) // any server can check a write
 	}
 	s.cluster.retrier.budget.Deposit()
@@ -449,7 +448,7 @@ func (k statementCheck) run(ctx context.Context) (result error) {
 		case err == nil:
 			return nil
 		case s.prepareRetry(ctx, o, err, &tries):
-		case k.replicaMayLag(ctx) && writable():
+		case k.replicaMayLag(ctx) && s.cluster.topology.Writable():
 			s.releaseLease(false)
 			s.route.needsWriter = true
 		default:

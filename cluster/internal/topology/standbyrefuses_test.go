@@ -3,6 +3,8 @@ package topology_test
 import (
 	"context"
 	"database/sql"
+	"net"
+	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -10,8 +12,11 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
 )
 
 func TestWhatAStandbyRefuses(t *testing.T) {
@@ -21,7 +26,8 @@ func TestWhatAStandbyRefuses(t *testing.T) {
 	drivertest.Control(t, primary, "create unlogged table scratch (v int)")
 	standby := primary.Standby(t)
 	open := func(t *testing.T, params ...string) *sql.DB {
-		db := drivertest.OpenDSN(t, drivertest.Listed([]*pgtest.Server{primary, standby}, append(params, "read_from=prefer_replicas")...))
+		params = append(params, "read_from=prefer_replicas", "probe_interval=1m") // a late probe would keep reads from the standby
+		db := drivertest.OpenDSN(t, drivertest.Listed([]*pgtest.Server{primary, standby}, params...))
 		drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly)
 		return db
 	}
@@ -72,4 +78,56 @@ func TestWhatAStandbyRefuses(t *testing.T) {
 			require.NoError(t, db.Close())
 		}
 	})
+}
+
+// busyConn holds back the queries that are sent while busy is set, until done is closed. A liveness
+// check still gets its response at once.
+type busyConn struct {
+	net.Conn
+	busy *atomic.Bool
+	done <-chan struct{}
+}
+
+func (c busyConn) Write(p []byte) (int, error) {
+	if isStartup := p[0] == 0; c.busy.Load() && !isStartup {
+		<-c.done
+	}
+	return c.Conn.Write(p)
+}
+
+// A primary whose probe is late still gets the writes, so it also gets the reads that need it.
+func TestBusyPrimaryGetsWhatAStandbyRefuses(t *testing.T) {
+	for name, read := range map[string]func(context.Context, *sql.DB) error{
+		"SERIALIZABLE": func(ctx context.Context, db *sql.DB) error {
+			opts := &driver.TxOptions{TxOptions: sql.TxOptions{ReadOnly: true, Isolation: sql.LevelSerializable}}
+			return driver.RunTx(ctx, db, opts, func(ctx context.Context, tx *sql.Tx) error {
+				return tx.QueryRowContext(ctx, "select 1").Scan(new(int))
+			})
+		},
+		"WAL function": func(ctx context.Context, db *sql.DB) error {
+			return db.QueryRowContext(ctx, "select pg_current_wal_lsn()").Scan(new(string))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				sim := drivertest.StartSim(t, simnode.Config{SingleWriter: true, InMemory: true, Seed: 1})
+				var busy atomic.Bool
+				db := drivertest.OpenWith(t, drivertest.WithParams(sim.DSN(), "read_from=prefer_replicas"), func(config *driver.Config) {
+					config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+						conn, err := sim.Dial(ctx, network, address)
+						if err == nil && address == sim.Nodes()[0].Addr() {
+							conn = busyConn{conn, &busy, t.Context().Done()}
+						}
+						return conn, err
+					}
+				})
+				drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleReadOnly)
+				busy.Store(true)
+				drivertest.WaitState(t, db, 0, health.Suspect)
+				busy.Store(false) // the probe stays late
+				require.NoError(t, read(t.Context(), db))
+				require.Equal(t, health.Suspect, drivertest.ClusterOf(t, db).Stats().Nodes[0].State)
+			})
+		})
+	}
 }

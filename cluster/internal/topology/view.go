@@ -170,8 +170,12 @@ func (t *Topology) NodeByAddr(addr string) *Node {
 	return t.findNode(func(n *Node) bool { return n.addr == addr && n.state().Membership.Active() })
 }
 
-// Writable reports whether a healthy node takes writes, or a trial has found one.
-func (t *Topology) Writable() bool {
+// Writable reports whether a node can be picked for a write, if only in panic mode.
+func (t *Topology) Writable() bool { return t.view.Load().writeRoute().firstGroup() != nil }
+
+// HasHealthyWriter reports whether a healthy node takes writes, or a trial has found one. One late
+// probe can make it false, so work that fails without a writer must ask Writable instead.
+func (t *Topology) HasHealthyWriter() bool {
 	return slices.ContainsFunc(t.view.Load().writeRoute().groups, func(g *routeGroup) bool { return g.picks.Eligible() > 0 })
 }
 
@@ -209,7 +213,7 @@ func (t *Topology) writerJustMissed() bool {
 }
 
 // writerMissing reports whether no node takes writes on new connections.
-func (t *Topology) writerMissing() bool { return !t.Writable() || t.writerJustMissed() }
+func (t *Topology) writerMissing() bool { return !t.HasHealthyWriter() || t.writerJustMissed() }
 
 // reportOf returns the monitor's report on a node. It is empty until the node is watched.
 func reportOf(reports *health.View, n *Node) health.Report {
