@@ -78,6 +78,7 @@ func testCutModes(t *testing.T, sim *simnode.Sim, dial pgconn.DialFunc) {
 		conn, err := pgconn.ConnectConfig(t.Context(), config)
 		require.NoError(t, err)
 		require.NoError(t, conn.Exec(t.Context(), setup).Close())
+		require.NoError(t, conn.SyncConn(t.Context())) // after a slow write, pgx may still be reading
 		raw, err := conn.Hijack()
 		require.NoError(t, err)
 		defer raw.Conn.Close()

@@ -584,6 +584,7 @@ func seamServe(t *testing.T, b *seamBed) {
 	require.Equal(t, "copy 2", s.Client)
 	require.EqualValues(t, s.PID, simbed.Ask(t, conn, "select pg_backend_pid()"))
 	simbed.Exec(t, conn, "begin")
+	require.NoError(t, conn.PgConn().SyncConn(b.ctx)) // or a background read of pgx could take the reset
 	log := b.watch(s.PID, false)
 	cancel()
 	b.await(served)
