@@ -118,7 +118,8 @@ var holders = map[string]func(*testing.T, *sql.DB) func() error{
 	},
 }
 
-// holdConns keeps n server connections in use until release is called or the test ends.
+// holdConns keeps n server connections in use until release is called or the test ends. They are
+// released in the order in which they were taken.
 func holdConns(t *testing.T, db *sql.DB, n int, kind string) (release func()) {
 	var ends []func() error
 	release = sync.OnceFunc(func() {
@@ -328,7 +329,11 @@ func TestPoolShrinksAfterABurst(t *testing.T) {
 					}
 				}
 				lightUse(time.Second)
-				inParallel(16, func() { execOK(t, db.DB, "select pg_sleep(0.1)") })
+				// The oldest handle returns first, and so stays open. Its close would look like the end
+				// of a lifetime, for which the pool retires the oldest connection (ADR 1).
+				release := holdConns(t, db.DB, 16, "transaction")
+				time.Sleep(100 * time.Millisecond)
+				release()
 				require.EqualValues(t, 16+1, db.sockets.open.Load())
 				lightUse(5 * time.Second)
 				require.Equal(t, c.want+1, db.sockets.open.Load())
