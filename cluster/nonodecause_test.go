@@ -13,13 +13,11 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
 func TestNoNodeUnwrapsToTheFailureToConnect(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, listener.Close())
-	db, err := sql.Open("anywriter", "postgres://u@"+listener.Addr().String()+"/db?sslmode=disable&acquire_timeout=100ms")
+	db, err := sql.Open("anywriter", "postgres://u@"+pgtest.ReserveAddr(t)+"/db?sslmode=disable&acquire_timeout=100ms")
 	require.NoError(t, err)
 	defer db.Close()
 	check := func(err error) {

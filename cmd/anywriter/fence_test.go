@@ -2,7 +2,6 @@ package main
 
 import (
 	"io"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -79,13 +78,10 @@ func TestFenceTakesDSNAsArgument(t *testing.T) {
 	}
 }
 
-// TestFenceCommandWithoutServer reads what is printed where nothing listens any more: the
+// TestFenceCommandWithoutServer reads what is printed where nothing listens: the
 // module's name stands before it once.
 func TestFenceCommandWithoutServer(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, listener.Close())
-	t.Setenv(dsnVariable, "postgres://u@"+listener.Addr().String()+"/d?sslmode=disable&acquire_timeout=100ms")
+	t.Setenv(dsnVariable, "postgres://u@"+pgtest.ReserveAddr(t)+"/d?sslmode=disable&acquire_timeout=100ms")
 	_, _, stderr := command(t, "fence", "install")
 	require.Contains(t, stderr, "no node available after")
 	require.Equal(t, 1, strings.Count(stderr, "anywriter: "), stderr)

@@ -37,6 +37,8 @@ type Bouncer struct {
 	port int
 	cmd  *exec.Cmd // the shell that ends PgBouncer when pipe is closed
 	pipe *os.File
+
+	releasePort func() error
 }
 
 // Bouncer starts a PgBouncer in front of the server and has t.Cleanup end it. It
@@ -85,10 +87,12 @@ func (s *Server) tryBouncer(program string, opts BouncerOptions) (*Bouncer, erro
 	if err != nil {
 		return nil, err
 	}
-	b := &Bouncer{root: root}
-	if b.port, err = freePort(); err == nil {
-		err = s.configure(b, opts)
+	port, release, err := reservePort()
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(root))
 	}
+	b := &Bouncer{root: root, port: port, releasePort: release}
+	err = s.configure(b, opts)
 	if err == nil {
 		err = b.launch(program, s.tmpl.owner)
 	}
@@ -239,5 +243,7 @@ func (b *Bouncer) finish() error {
 	return err
 }
 
-// Close ends PgBouncer and removes its folder.
-func (b *Bouncer) Close() error { return errors.Join(b.finish(), os.RemoveAll(b.root)) }
+// Close ends PgBouncer, releases its port and removes its folder.
+func (b *Bouncer) Close() error {
+	return errors.Join(b.finish(), b.releasePort(), os.RemoveAll(b.root))
+}

@@ -3,6 +3,7 @@ package pgtest
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"syscall"
 )
 
@@ -13,7 +14,7 @@ func reservePort() (port int, release func() error, err error) {
 	if err != nil {
 		return 0, nil, fmt.Errorf("reserve a port: %w", err)
 	}
-	release = func() error { return syscall.Close(fd) }
+	release = sync.OnceValue(func() error { return syscall.Close(fd) })
 	var addr syscall.Sockaddr
 	err = syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}})
 	if err == nil {

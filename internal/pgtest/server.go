@@ -317,12 +317,3 @@ func (s *Server) waitReady(ctx context.Context) error {
 		}
 	}
 }
-
-func freePort() (int, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return 0, err
-	}
-	port := l.Addr().(*net.TCPAddr).Port
-	return port, l.Close()
-}

@@ -45,10 +45,7 @@ func TestSoftStopOfHAProxy(t *testing.T) {
 	}
 	server := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, server, "create table rows (id int primary key)")
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	addr, file := l.Addr().String(), filepath.Join(t.TempDir(), "haproxy.cfg")
-	require.NoError(t, l.Close())
+	addr, file := pgtest.ReserveAddr(t), filepath.Join(t.TempDir(), "haproxy.cfg")
 	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, "global\n maxconn 100\nlisten pg\n mode tcp\n bind %s\n server pg %s\n", addr, server.Addr()), 0o600))
 	proxy := exec.CommandContext(t.Context(), program, "-db", "-f", file)
 	require.NoError(t, proxy.Start())
