@@ -55,7 +55,7 @@ func TestPoolTransactions(t *testing.T) {
 		})
 	}
 	t.Run("no round trip of its own", func(t *testing.T) {
-		// Without log records no receipt becomes stale, however slow the machine is. See TestStale.
+		// Without log records no receipt becomes stale, however slow the machine is. See renewal_test.go.
 		pg := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"wal_level": "logical"}})
 		queryValue(t, pg, "create table t (id int)")
 		r := open(t, "", pg)
