@@ -315,7 +315,8 @@ func (r *round) meetsLimit(got result) bool {
 }
 
 // checkCompletion checks the main promise. If pgx completes only a part of a burst, chance
-// decides which part, so the driver must complete as many operations of each kind.
+// decides which part, so the driver must complete as many operations of each kind. Chance
+// also decides which operations meet a limit, so each of those counts as completed.
 func (r *round) checkCompletion() *violation {
 	surplus := map[opKind]int{}
 	misses := map[opKind]*violation{}

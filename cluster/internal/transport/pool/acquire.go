@@ -109,14 +109,15 @@ func (p *Pool[T]) Acquire(ctx context.Context, now int64, waitIfFull bool) (*Con
 }
 
 // AcquireOpen is like Acquire, but never opens a connection. It returns nil if the pool has
-// no connection, or if none is released before ctx ends.
+// no connection, or if none is released before ctx ends. It also returns nil if the pool offers
+// it the slot for a new connection, after one was closed or a backoff has ended.
 func (p *Pool[T]) AcquireOpen(ctx context.Context, now int64) *Conn[T] {
 	c, w := p.requestOpen(now)
 	if w == nil {
 		return c
 	}
 	c, err := p.wait(ctx, w)
-	if c == nil && err == nil { // The slot of a closed connection goes to the next waiter.
+	if c == nil && err == nil { // The slot goes to the next waiter.
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.constructing--

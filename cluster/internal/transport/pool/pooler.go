@@ -120,7 +120,8 @@ func (p *Pool[T]) rotate(released *Conn[T], now int64) (closeReleased bool) {
 }
 
 // mayGiveUpSessionLocked reports whether a connection may be closed for the sake of other clients.
-// Unless they wait, the session that has answered last is kept, because the next login may fail.
+// Unless they wait, the session that has answered last is kept, because the next login may fail. A
+// session in use counts as answering, even while its caller is still testing it.
 func (p *Pool[T]) mayGiveUpSessionLocked(c *Conn[T], now int64) bool {
 	return p.PoolerContended(now) || slices.ContainsFunc(p.conns, func(o *Conn[T]) bool {
 		since := o.idleSince.Load()
