@@ -108,7 +108,7 @@ var rules = []struct {
 		{"two-phase commit", "two-phase", "0A000", "unsupported transaction statement: <name>", inferred, "Use COMMIT, with an outbox table for other systems."},
 		{"other isolation levels", "isolation", "0A000", "Unsupported isolation level: <name>", recorded, useRepeatable},
 		{"`SET TRANSACTION`, `SET SESSION CHARACTERISTICS`", "set-transaction", "0A000", `setting configuration parameter "<name>" not supported`, recorded, "Give the mode to BEGIN, as in BEGIN READ ONLY."},
-		{"other parameters than [these](#what-is-accepted)", "parameter", "0A000", `setting configuration parameter "<name>" not supported`, recorded, "Leave it out. Enforce timeouts in the client."},
+		{"other parameters than [these](#what-is-accepted)", "parameter", "0A000", `setting configuration parameter "<name>" not supported`, recorded, "Leave it out. If it is a timeout, enforce that in the client."},
 		{"`SET ROLE`, `RESET ROLE`", "role", "0A000", `setting configuration parameter "<name>" not supported`, documented, "Use SET LOCAL ROLE in a transaction, or log in as the role."},
 	}},
 	{"Queries", []rule{
