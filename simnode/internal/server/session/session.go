@@ -17,7 +17,8 @@ import (
 // Session is one client's session. One goroutine uses it at a time.
 //
 // Its methods carry out messages and commands, and its parts own the state. No part refers to the
-// Session; only programs call back into it, through the functions and hosts of their Env.
+// Session; only programs call back into it, through the functions and hosts of their Env and
+// the host of its sequences.
 type Session struct {
 	cfg   *Config
 	start Startup
