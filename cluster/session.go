@@ -330,7 +330,7 @@ func (s *Session) scopeOf(o *operation) scope {
 // recordFailure saves the final error of a statement for Explain, and returns the error.
 func (s *Session) recordFailure(o *operation, err error) error {
 	if o.Result.Started == 0 {
-		o.scope = s.scopeOf(o)
+		err, o.scope = s.tx.unsentError(s.Node(), err), s.scopeOf(o)
 		s.last.record(o, nil, s.contention.Waited(), s.cluster.clock.Nanos(), err)
 	}
 	s.last.err, s.last.stop = err, o.stop
@@ -344,7 +344,7 @@ func (s *Session) checkReady() error {
 	case s.openOp != nil:
 		return errBusy
 	case s.lost != nil:
-		return s.lostError()
+		return s.tx.unsentError(s.Node(), s.lostError())
 	case s.tx.state == txLost:
 		return s.tx.abortedError(nil)
 	case s.tx.state == txEnded:

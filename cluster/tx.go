@@ -584,6 +584,15 @@ func (t *transaction) endedError(node string, cause, err error) error {
 	return endedError(scope, cause, OpError{Node: node, Err: err})
 }
 
+// unsentError reports a statement that has failed with err before any attempt. If a part of the
+// transaction may be committed, the work isn't safe to repeat, although this statement did nothing.
+func (t *transaction) unsentError(node string, err error) error {
+	if t.active() && t.mayBePartlyCommitted() && OutcomeOf(err).SafeToRepeat() {
+		return t.endedError(node, err, err)
+	}
+	return err
+}
+
 // abortedError is endedError after the transaction's first error, or else the loss of its connection.
 func (t *transaction) abortedError(lost error) error {
 	cause := either(t.err, lost)

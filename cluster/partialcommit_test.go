@@ -1,0 +1,90 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+type failingRewriter struct{ err error }
+
+func (r failingRewriter) RewriteQuery(context.Context, *pgx.Conn, string, []any) (string, []any, error) {
+	return "", nil, r.err
+}
+
+// A statement that is never sent doesn't make its transaction safe to repeat, if an earlier
+// statement has committed a part of it.
+func TestUnsentStatementAfterPartialCommit(t *testing.T) {
+	t.Parallel()
+	const (
+		write  = "insert into fenced values (1)"
+		commit = write + "; commit"
+	)
+	errRewrite := errors.New("rewriter has failed")
+	exec := func(t *testing.T, s *cluster.Session, text string, args ...any) error {
+		return errorOnly(s.Exec(t.Context(), text, args))
+	}
+	loseResponse := func(t *testing.T, node *simnode.Node, s *cluster.Session) {
+		require.NoError(t, errorOnly(node.DropCommitReply(simnode.AfterCommit, 1)))
+		require.NoError(t, exec(t, s, write), "the fence confirms the commit")
+	}
+	loseIdleConn := func(t *testing.T, node *simnode.Node, s *cluster.Session) error {
+		node.Reset()
+		virtualtime.Sleep(5 * time.Second)
+		return exec(t, s, commit)
+	}
+	failRewrite := func(t *testing.T, _ *simnode.Node, s *cluster.Session) error {
+		return exec(t, s, write, failingRewriter{errRewrite})
+	}
+	for name, c := range map[string]struct {
+		first string
+		fail  func(*testing.T, *simnode.Node, *cluster.Session) error
+		cause error
+		want  cluster.Outcome
+	}{
+		"statement after a lost response": {commit, func(t *testing.T, node *simnode.Node, s *cluster.Session) error {
+			loseResponse(t, node, s)
+			return exec(t, s, write)
+		}, cluster.ErrSessionLost, cluster.CommitSent},
+		"raw connection after a lost response": {commit, func(t *testing.T, node *simnode.Node, s *cluster.Session) error {
+			loseResponse(t, node, s)
+			return errorOnly(s.Conn(t.Context()))
+		}, cluster.ErrSessionLost, cluster.CommitSent},
+		"idle connection is lost":                    {commit, loseIdleConn, cluster.ErrSessionLost, cluster.CommitSent},
+		"idle connection is lost, nothing committed": {write, loseIdleConn, cluster.ErrSessionLost, cluster.NotSent},
+		"rewriter fails":                             {commit, failRewrite, errRewrite, cluster.CommitSent},
+		"rewriter fails, nothing committed":          {write, failRewrite, errRewrite, cluster.NotSent},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
+				db := openFenced(t, sim, true, 1, cluster.EventListener{})
+				defer func() { require.NoError(t, db.Close()) }()
+				require.NoError(t, errorOnly(db.Exec("create table fenced (id int)")))
+				node, s := sim.Node(1), drivertest.ClusterOf(t, db).NewSession()
+				defer s.Release()
+				require.NoError(t, s.Begin(cluster.WithNode(t.Context(), node.Addr()), cluster.TxOptions{}))
+				require.NoError(t, exec(t, s, c.first))
+
+				err := c.fail(t, node, s)
+				require.ErrorIs(t, err, c.cause)
+				assert.Equal(t, c.want, cluster.OutcomeOf(err), "%v", err)
+				if c.want == cluster.CommitSent {
+					assert.False(t, cluster.IsRetryable(err), "IsRetryable")
+					assert.False(t, pgconn.SafeToRetry(err), "SafeToRetry")
+				}
+			})
+		})
+	}
+}
