@@ -61,6 +61,22 @@ func TestUnsentStatementAfterPartialCommit(t *testing.T) {
 			loseResponse(t, node, s)
 			return errorOnly(s.Conn(t.Context()))
 		}, cluster.ErrSessionLost, cluster.CommitSent},
+		"TxError after a lost response": {commit, func(t *testing.T, node *simnode.Node, s *cluster.Session) error {
+			loseResponse(t, node, s)
+			return s.TxError()
+		}, cluster.ErrSessionLost, cluster.CommitSent},
+		"statement after WithCommit and a lost response": {write, func(t *testing.T, node *simnode.Node, s *cluster.Session) error {
+			require.NoError(t, errorOnly(node.DropCommitReply(simnode.AfterCommit, 1)))
+			require.NoError(t, errorOnly(s.Exec(cluster.WithCommit(t.Context()), write, nil)))
+			return exec(t, s, write)
+		}, nil, cluster.Unknown},
+		"Prepare after a COMMIT on the raw connection": {write, func(t *testing.T, node *simnode.Node, s *cluster.Session) error {
+			raw, err := s.Conn(t.Context())
+			require.NoError(t, err)
+			require.NoError(t, errorOnly(raw.Exec(t.Context(), "commit; begin")))
+			node.Reset()
+			return s.Prepare(t.Context(), "select id from fenced")
+		}, nil, cluster.CommitSent},
 		"idle connection is lost":                    {commit, loseIdleConn, cluster.ErrSessionLost, cluster.CommitSent},
 		"idle connection is lost, nothing committed": {write, loseIdleConn, cluster.ErrSessionLost, cluster.NotSent},
 		"rewriter fails":                             {commit, failRewrite, errRewrite, cluster.CommitSent},
@@ -78,9 +94,11 @@ func TestUnsentStatementAfterPartialCommit(t *testing.T) {
 				require.NoError(t, exec(t, s, c.first))
 
 				err := c.fail(t, node, s)
-				require.ErrorIs(t, err, c.cause)
+				if c.cause != nil {
+					require.ErrorIs(t, err, c.cause)
+				}
 				assert.Equal(t, c.want, cluster.OutcomeOf(err), "%v", err)
-				if c.want == cluster.CommitSent {
+				if c.want != cluster.NotSent {
 					assert.False(t, cluster.IsRetryable(err), "IsRetryable")
 					assert.False(t, pgconn.SafeToRetry(err), "SafeToRetry")
 				}

@@ -180,6 +180,7 @@ func (s *Session) Prepare(ctx context.Context, sql string) error {
 	if s.cluster.settings.Prepare == dsn.PrepareLazy || s.checkReady() != nil || s.cluster.checked.Has(sql) {
 		return nil
 	}
+	s.observeRawTxEnd()
 	o := &operation{purpose: toPrepare}
 	o.SQL, o.Mode = sql, s.cluster.execMode
 	if o.Class().CopyIn {
@@ -222,16 +223,11 @@ func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
 	if err := s.checkReady(); err != nil {
 		return nil, err
 	}
-	if err := s.ensureLease(ctx, nil); err != nil {
-		return nil, err
+	s.observeRawTxEnd()
+	if err := s.prepareForRawUse(ctx); err != nil {
+		return nil, s.tx.unsentError(s.Node(), err)
 	}
 	conn := s.conn
-	if err := conn.CheckExposable(); err != nil && !s.tx.pending() {
-		return nil, asNotSent(s.Node(), err)
-	}
-	if err := s.setUpForRawUse(ctx); err != nil {
-		return nil, err
-	}
 	s.expose()
 	if !s.tx.pending() {
 		return conn.Pgx, nil
@@ -243,6 +239,17 @@ func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
 	}
 	s.tx.beginSent()
 	return conn.Pgx, nil
+}
+
+// prepareForRawUse gets a server connection that the application may use directly.
+func (s *Session) prepareForRawUse(ctx context.Context) error {
+	if err := s.ensureLease(ctx, nil); err != nil {
+		return err
+	}
+	if err := s.conn.CheckExposable(); err != nil && !s.tx.pending() {
+		return asNotSent(s.Node(), err)
+	}
+	return s.setUpForRawUse(ctx)
 }
 
 // expose notes that the application gets the server connection, and may do anything with it.
@@ -343,12 +350,12 @@ func (s *Session) checkReady() error {
 	switch {
 	case s.openOp != nil:
 		return errBusy
+	case s.tx.state == txEnded:
+		return errTxOver
 	case s.lost != nil:
 		return s.tx.unsentError(s.Node(), s.lostError())
 	case s.tx.state == txLost:
 		return s.tx.abortedError(nil)
-	case s.tx.state == txEnded:
-		return errTxOver
 	case s.refusedByClose():
 		return ErrClosed
 	default:
