@@ -179,3 +179,46 @@ func setting(t *testing.T, conn *sql.Conn, name string) (value string) {
 	assert.NoError(t, conn.QueryRowContext(t.Context(), "show "+name).Scan(&value))
 	return value
 }
+
+// TestLostTransactionBehindWrappers goes on with a transaction that has lost its connection. None of
+// its statements may be committed by itself, and its handle must serve later transactions.
+func TestLostTransactionBehindWrappers(t *testing.T) {
+	for _, f := range []forwards{forwardsAll, forwardsAll &^ forwardsValid, forwardsAll &^ (forwardsValid | forwardsReset)} {
+		for _, failures := range []int{1, 2, 4} {
+			t.Run(fmt.Sprintf("%v, %d failures", f, failures), func(t *testing.T) {
+				virtualtime.Test(t, func(t *testing.T) {
+					sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
+					cfg := drivertest.Config(t, sim.DSN())
+					cfg.DialFunc = sim.Dial
+					db := sql.OpenDB(wrap(driver.NewConnector(cfg), f))
+					defer func() { require.NoError(t, db.Close()) }()
+					db.SetMaxOpenConns(1)
+					tx, err := db.Begin()
+					require.NoError(t, err)
+					_, err = tx.Exec("select 1")
+					require.NoError(t, err)
+					sim.Node(1).Reset()
+					virtualtime.Sleep(5 * time.Second)
+
+					for range failures {
+						_, err = tx.Exec("create table if not exists leaked (id int)")
+						assert.Error(t, err)
+					}
+					assert.NoError(t, tx.Rollback())
+
+					tx, err = db.Begin()
+					if failures == 1 && f&(forwardsValid|forwardsReset) == 0 {
+						// This could be a sql.Conn, which hasn't been told of the loss yet.
+						require.ErrorIs(t, err, driver.ErrSessionLost)
+						tx, err = db.Begin()
+					}
+					require.NoError(t, err)
+					var leaked bool
+					require.NoError(t, tx.QueryRow("select to_regclass('leaked') is not null").Scan(&leaked))
+					assert.False(t, leaked)
+					require.NoError(t, tx.Commit())
+				})
+			})
+		}
+	}
+}

@@ -222,6 +222,9 @@ func (c *conn) BeginTx(ctx context.Context, opts driver.TxOptions) (_ driver.Tx,
 	if err != nil {
 		return nil, err
 	}
+	if c.wrapper.lacksValidator {
+		defer c.yieldConn(&err)
+	}
 	if err := c.session.Begin(ctx, cluster.TxOptions{Isolation: level, ReadOnly: opts.ReadOnly}); err != nil {
 		return nil, err
 	}

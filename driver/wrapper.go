@@ -24,6 +24,8 @@ type wrapperState struct {
 	yielder        yielder
 	// connChanged is true if the session has yielded the connection on which it wrote.
 	connChanged bool
+	// lossReported is true if a call has returned ErrSessionLost, and the session isn't released yet.
+	lossReported bool
 }
 
 // yielder lets other handles use the server connection of an idle session.
@@ -69,7 +71,7 @@ func (w *wrapperState) sawIsValid() {
 // endPreviousCheckout releases the session of a checkout that ended without IsValid.
 func (c *conn) endPreviousCheckout() {
 	c.wrapper.forwarded.resetSession.Store(true)
-	c.wrapper.connChanged = false
+	c.wrapper.connChanged, c.wrapper.lossReported = false, false
 	c.session.Release()
 }
 
@@ -101,7 +103,13 @@ func (c *conn) yieldConn(err *error) {
 		return // a wrapper may close rows after the end of the checkout
 	}
 	if !c.wrapper.forwarded.resetSession.Load() && errors.Is(*err, ErrSessionLost) {
-		c.session.Release() // the error was reported; the next checkout must begin afresh
+		c.wrapper.lossReported = true
+	}
+	// The next checkout must begin afresh. An open transaction keeps its lost session, or else its
+	// later statements would each be committed on a new connection.
+	if c.wrapper.lossReported && !c.session.InTx() {
+		c.wrapper.lossReported = false
+		c.session.Release()
 		return
 	}
 	if c.wrapper.yielder.Yield(c.session) {
