@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/anywriter/anywriter v0.0.0-20261229140139-ef5187f30d40
-	github.com/jackc/pgx/v5 v5.13.0
+	github.com/jackc/pgx/v5 v5.14.1
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/otel v1.44.0
 	go.opentelemetry.io/otel/metric v1.44.0
