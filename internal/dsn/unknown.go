@@ -9,7 +9,7 @@ import (
 	"github.com/anywriter/anywriter/internal/spelling"
 )
 
-// pgxKeys are the keys that pgx itself understands (version 5.13).
+// pgxKeys are the keys that pgx itself understands (version 5.14).
 func pgxKeys() []string {
 	return []string{
 		"host", "port", "database", "dbname", "user", "password", "passfile", "connect_timeout",

@@ -8,7 +8,7 @@ import (
 )
 
 // testedVersion is the version of pgx in go.mod.
-const testedVersion = "v5.13.0"
+const testedVersion = "v5.14.1"
 
 var errBatchTx = errors.New("Batch.BeginTx is not supported with this version of pgx: " +
 	"send the batch in a transaction from Begin or RunTx, upgrade anywriter, or use github.com/jackc/pgx/v5 " + testedVersion)
