@@ -35,8 +35,6 @@ var (
 	errBreakerOpen      = errors.New("its breaker is open after repeated failures")
 	// errSessionEnded says that a server or a pooler has accepted a login and then ended the session.
 	errSessionEnded = fmt.Errorf("the session on a new connection has ended before it was used: %w", net.ErrClosed)
-	// errPoolerHasNoServer says that an operation hasn't dialed, because another one has just got errSessionEnded.
-	errPoolerHasNoServer = errors.New("its pooler has ended the last new session before it was used")
 	// errInUse is among the causes of an *UnavailableError if nodes were available, but busy.
 	errInUse = errors.New("all connections are in use")
 	// errNoSpare ends the search for a Request with Spare. It doesn't count as an operation

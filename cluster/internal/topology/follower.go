@@ -156,7 +156,7 @@ func (f *Follower) tooOldForProber(n *Node, connectedAt time.Time) bool {
 		return false
 	}
 	openedAt := f.topology.clock.At(connectedAt)
-	if n.state().Diverted.Found() && openedAt < n.pool.renewal.emptiedAt.Load() {
+	if n.state().Diverted.Found() && openedAt < n.pool.emptiedAt.Load() {
 		return true // it alone keeps the node from following its address to another cluster
 	}
 	limits, lastCheckout := f.ageLimits()

@@ -23,6 +23,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/topology/seeded"
+	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/dsn"
@@ -106,6 +107,9 @@ func newNode(t *Topology, index int, from dsn.Node, facts nodestate.Facts) *Node
 
 // state returns the node's latest state, which must not be changed.
 func (n *Node) state() *nodestate.State { return n.current.Load() }
+
+// logins returns how the node's logins go. The result must not be changed.
+func (n *Node) logins() *logins.State { return n.pool.limiter.Logins() }
 
 // Addr returns the node's address as the DSN names it.
 func (n *Node) Addr() string { return n.addr }
@@ -191,7 +195,7 @@ func (n *Node) loginPending() bool {
 	switch err := s.LastError; {
 	case s.Unresponsive || s.FenceRefusal != nil:
 		return false
-	case n.prober.loginSince.Load() != 0 && n.prober.sockets.Len() > 0:
+	case n.logins().ProberLoggingIn() && n.prober.sockets.Len() > 0:
 		return true
 	case s.Available():
 		return false
@@ -451,7 +455,7 @@ func (n *Node) intact() bool { return n.pool.sockets.Len() > 0 && !n.prober.peer
 
 // cut closes the sockets of a failed node, except for sessions that may still complete their work.
 func (n *Node) cut(health.Reason) {
-	n.applyAndCut(nodestate.Cut{Intact: n.intact(), DuringLogin: n.prober.loginSince.Load() != 0})
+	n.applyAndCut(nodestate.Cut{Intact: n.intact(), DuringLogin: n.logins().ProberLoggingIn()})
 	n.prober.sockets.AbortAll()
 }
 
@@ -521,10 +525,10 @@ func (n *Node) describe() string {
 		add(!accepted, "no connection to it is open yet")
 	}
 	add(n.pool.config.SSLNegotiation == "direct" && !s.Identified && r.Reason == health.ReasonReset, "sslnegotiation=direct needs PostgreSQL 17 or newer")
-	if err := n.pool.limiter.WaitTimeoutErr(t.clock.Nanos()); err != nil {
+	if err := n.logins().WaitTimeoutErr(t.clock.Nanos()); err != nil {
 		add(true, err.Error())
 	}
-	if failure := n.pool.lastFailure.Load(); failure != nil && n.pool.limiter.ServerFull() && r.State.Serving() {
+	if failure := n.logins().LastFailure().Err; failure != nil && n.pool.limiter.ServerFull() && r.State.Serving() {
 		add(true, "it accepts no further connection: "+pgerr.Text(failure))
 	} else {
 		limit := n.slots()

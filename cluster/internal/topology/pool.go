@@ -20,6 +20,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
+	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
 	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
@@ -34,26 +35,23 @@ type connPool struct {
 	resolver  addresses.Resolver
 	// sockets has the sockets of the connections and of their cancel requests.
 	sockets *socket.Set
+	// limiter records how the node's logins go, the prober's too.
 	limiter *dials.Limiter
 	// handoff offers the prober's first connection to the first operation.
 	handoff *reach.Handoff
-	// lastFailure is nil after a successful login. A login often fails after its operation has
-	// stopped waiting for it.
-	lastFailure atomic.Pointer[connectError]
 	// brokeAt is when a connection to the node last broke, by the topology's clock.
 	brokeAt atomic.Int64
-	renewal renewalState
-	// sessionFailedAt is when a pooler failed to give the last new connection a session, or 0.
-	// Waiting operations then don't dial before sessionRetryAt. Both are by the topology's clock.
-	sessionFailedAt, sessionRetryAt atomic.Int64
-	// sessionRefusal is set if a pooler had no server session for the last new connection, and said so.
-	sessionRefusal atomic.Pointer[connectError]
+	// emptiedAt is when a renewal last retired the only connection, by the topology's clock, or 0.
+	emptiedAt atomic.Int64
 }
 
 // start starts the pool, which soon opens min_idle connections.
 func (p *connPool) start(dial DialFunc) {
 	n, t := p.node, p.node.topology
-	p.limiter = dials.New(dials.Config{MaxConcurrent: maxDials, IsTooManyConns: isSaturated, IsUnreachable: isUnreachable, Breaker: n.breaker})
+	p.limiter = dials.New(dials.Config{
+		MaxConcurrent: maxDials, IsTooManyConns: isSaturated, IsUnreachable: isUnreachable, Breaker: n.breaker, Now: t.clock.Nanos,
+	})
+	p.connector.Limiter = p.limiter
 	p.sockets = socket.NewSet(dial, p.limiter, n.pulse)
 	p.handoff = reach.NewHandoff(p.sockets)
 	p.config.DialFunc = p.sockets.Dial
@@ -62,7 +60,7 @@ func (p *connPool) start(dial DialFunc) {
 		Constructor: p.connect, Destructor: (*Conn).close, Limiter: p.limiter, Now: t.clock.Nanos, ShouldShrink: t.wantsNoIdleConns,
 		MaxConns: t.settings.MaxConnsPerNode, MinIdleConns: min(t.settings.MinIdle, t.settings.MaxConnsPerNode), WarmupDelay: warmupDelay,
 		MaxConnLifetime: lifetime, MaxConnLifetimeJitter: jitter, MaxConnIdleTime: cmp.Or(t.settings.MaxConnIdleTime, defaultConnIdleTime),
-		WantedConns: t.wantedConns, OpenTime: p.renewal.expectedLoginTime,
+		WantedConns: t.wantedConns, OpenTime: func() time.Duration { return n.logins().ExpectedDuration() },
 	})
 	p.Start()
 }
@@ -82,7 +80,9 @@ func (p *connPool) warmUp() {
 			return dead
 		})
 		for range t.settings.MinIdle {
-			if s := p.node.state(); s.Refusal() == nil && !s.Mismatch.Found() {
+			s := p.node.state()
+			refill := logins.Request{Caller: logins.Refill, Refused: s.Refusal() != nil || s.Mismatch.Found()}
+			if p.limiter.NextDial(refill).Allowed() {
 				t.tasks.start(func() { _ = p.CreateIdle(t.Context()) }) // ends with the dial, or with the topology
 			}
 		}
@@ -140,16 +140,15 @@ type connRequest struct {
 	handle *Handle
 	// notBefore excludes the connections that were opened earlier.
 	notBefore time.Time
-	// waitForBusy makes the caller wait for a connection in use if the server accepts no new one.
-	waitForBusy bool
+	// caller is Operation, WaitingOperation or Trial. The last two wait for a connection in use if
+	// the server accepts no new one.
+	caller logins.Caller
 	// mustPing is set if the connection must have answered since beganAt.
 	mustPing bool
 	// idleOnly forbids a dial. waitBriefly lets such a request wait for retryInterval.
 	idleOnly, waitBriefly bool
 	// mustDial asks for a new connection, in place of one that has just been closed.
 	mustDial bool
-	// trial is set for a trial's request.
-	trial bool
 	// setup is Request.Setup.
 	setup string
 	// onlyProbes is set if the caller runs nothing but a probe.
@@ -249,30 +248,35 @@ func (p *connPool) await(ctx context.Context, r connRequest) (*pool.Conn[*Conn],
 		wait = seededPoolWait
 	}
 	limit := min(wait, t.settings.AcquireTimeout/4)
-	wait, err := p.dialWait(r, limit)
-	if err != nil && r.waitForBusy || p.node.prober.sharing.Load() {
+	verdict := p.limiter.NextDial(logins.Request{
+		Caller: r.caller, MaxWait: limit, BeganAt: r.beganAt, PoolFull: p.Stat().Total >= p.node.slots(),
+	})
+	lastResort := r.caller.LastResort()
+	needsOpenConn := lastResort && !verdict.Allowed()
+	if needsOpenConn || p.node.prober.sharing.Load() {
 		if conn := p.awaitOpen(ctx, r, limit); conn != nil {
 			return conn, nil
 		}
 	}
-	if err != nil {
-		return nil, err
+	if !verdict.Allowed() {
+		return nil, verdict.Err
 	}
-	if r.waitForBusy && p.handoff.HasOffer() && p.openConns() == 0 {
-		p.limiter.EndBackoff() // after a refusal, the pool takes the prober's connection
+	if lastResort && p.handoff.HasOffer() && p.openConns() == 0 {
+		p.limiter.Record(logins.ConnOffered{})
 	}
 	deadline, _ := ctx.Deadline()
-	waiting := context.WithValue(ctx, waiterKey{}, waiter{deadline: deadline, lastResort: r.waitForBusy, trial: r.trial})
-	waiting, cancel := context.WithTimeout(dials.IgnoreBlock(waiting), wait)
+	waiting := context.WithValue(ctx, waiterKey{}, waiter{deadline: deadline, caller: r.caller})
+	waiting, cancel := context.WithTimeout(dials.IgnoreBlock(waiting), verdict.Wait)
 	defer cancel()
 	var conn *pool.Conn[*Conn]
+	var err error
 	if r.mustDial {
 		conn, err = p.AcquireNew(waiting)
 	} else {
-		conn, err = p.Acquire(waiting, r.beganAt, r.waitForBusy)
+		conn, err = p.Acquire(waiting, r.beganAt, lastResort)
 	}
 	if err != nil && ctx.Err() == nil && dialEvent(err) == health.EventProbeTimeout {
-		p.limiter.RecordWaitTimeout(t.clock.Nanos())
+		p.limiter.RecordWaitTimeout()
 	}
 	return conn, err
 }
@@ -282,36 +286,6 @@ func (p *connPool) awaitOpen(ctx context.Context, r connRequest, limit time.Dura
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return p.AcquireOpen(ctx, r.beganAt)
-}
-
-// dialWait returns how long a caller may wait for a new connection, at most limit. It returns an
-// error if the caller must not dial now.
-func (p *connPool) dialWait(r connRequest, limit time.Duration) (time.Duration, error) {
-	t := p.node.topology
-	if r.waitForBusy && !r.trial && !p.claimSessionRetry(t.clock.Nanos()) {
-		return 0, errPoolerHasNoServer
-	}
-	full := func() bool { return p.Stat().Total >= p.node.slots() }
-	return p.limiter.WaitTimeout(r.beganAt, limit, r.waitForBusy, full)
-}
-
-const (
-	// sessionRetryInterval is the least time between two dials of waiting operations, while a pooler
-	// accepts logins and then ends the sessions. It equals the first pause after a full server's refusal.
-	sessionRetryInterval = 50 * time.Millisecond
-	// sessionFailureWindow is how long that limit outlasts the last failure. If no dial fails for
-	// so long, logins have become slow, which is no reason for an operation to give up.
-	sessionFailureWindow = 4 * sessionRetryInterval
-)
-
-// claimSessionRetry reports whether a waiting operation may dial. While a pooler gives new
-// connections no session, it reports true to one caller in each sessionRetryInterval.
-func (p *connPool) claimSessionRetry(now int64) bool {
-	if failedAt := p.sessionFailedAt.Load(); failedAt == 0 || now-failedAt > int64(sessionFailureWindow) {
-		return true
-	}
-	at := p.sessionRetryAt.Load()
-	return now >= at && p.sessionRetryAt.CompareAndSwap(at, now+int64(sessionRetryInterval))
 }
 
 // sessionTimeout is how long a new connection to a pooler may wait for a server session, while
@@ -351,16 +325,12 @@ func (p *connPool) awaitSession(ctx context.Context, conn *pool.Conn[*Conn]) (bo
 
 // recordSession records the result of a wait for a pooler's session that began after seq operations.
 func (p *connPool) recordSession(seq uint64, err error) {
-	if err != nil && !isDenial(err) {
-		p.sessionFailedAt.Store(p.node.topology.clock.Nanos())
-	} else {
-		p.sessionFailedAt.Store(0)
-	}
-	if _, pgErr := pgerr.Facts(err); pgerr.IsPoolerRefusal(pgErr) {
-		p.sessionRefusal.Store(&connectError{error: err, seq: seq})
-	} else {
-		p.sessionRefusal.Store(nil)
-	}
+	_, pgErr := pgerr.Facts(err)
+	p.limiter.Record(logins.SessionAwaited{
+		Failure:  logins.Failure{Err: err, Seq: seq},
+		Denied:   err != nil && isDenial(err),
+		NoServer: pgerr.IsPoolerRefusal(pgErr),
+	})
 }
 
 const (
@@ -408,8 +378,7 @@ type waiterKey struct{}
 type waiter struct {
 	// deadline is zero if the wait has no limit.
 	deadline time.Time
-	// lastResort is set if the waiter has no other node, and trial if it is a trial.
-	lastResort, trial bool
+	caller   logins.Caller
 	// redial is set if the connection is wanted only if it moves the node to a writer.
 	redial bool
 }
@@ -423,9 +392,10 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 	// an operation without another node if its login is refused, or if it has no connection to wait
 	// for while logins are slow or fail.
 	w, _ := ctx.Value(waiterKey{}).(waiter)
-	starved := func() bool { return w.lastResort && p.openConns() == 0 }
+	starved := func() bool { return w.caller.LastResort() && p.openConns() == 0 }
 	if !w.redial {
-		if c, err := p.takeFromProber(ctx, n.prober.slowLogin.Load() && starved()); c != nil || err != nil {
+		loginsAreSlow := n.logins().ProberDuration() > poolWait
+		if c, err := p.takeFromProber(ctx, loginsAreSlow && starved()); c != nil || err != nil {
 			return c, err
 		}
 	}
@@ -439,9 +409,9 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 	if p.connector.ShouldRefreshCredential(err) {
 		conn, err = p.dial(ctx)
 	}
-	p.renewal.recordLogin(time.Since(began), err, n.topology.clock.Nanos())
+	p.limiter.Record(logins.LoginTimed{Took: time.Since(began), Failed: err != nil})
 	refused := err != nil && (pgerr.Code(err) != "" || isDenial(err))
-	if w.lastResort && refused || err != nil && health.KindOf(err) != health.EventProbeTimeout && starved() {
+	if w.caller.LastResort() && refused || err != nil && health.KindOf(err) != health.EventProbeTimeout && starved() {
 		if c, err := p.takeFromProber(ctx, true); c != nil || err != nil {
 			return c, err
 		}
@@ -484,7 +454,7 @@ func (p *connPool) takeFromProber(ctx context.Context, lastResort bool) (*Conn, 
 func (p *connPool) recordLogin(ctx context.Context, seq uint64, err error, hasConns bool) error {
 	n := p.node
 	if err == nil {
-		p.lastFailure.Store(nil)
+		p.limiter.Record(logins.LoginChecked{})
 		n.apply(nodestate.Dialed{})
 		return nil
 	}
@@ -493,7 +463,7 @@ func (p *connPool) recordLogin(ctx context.Context, seq uint64, err error, hasCo
 	if errors.As(err, new(*pgconn.ConnectError)) && !errors.Is(err, errNodeDown) && ctx.Err() == nil || denied {
 		event := nodestate.Dialed{Err: err, Unreachable: isUnreachable(err)}
 		// A hook's error may be due to one operation's context.
-		if w, _ := ctx.Value(waiterKey{}).(waiter); denied && !hasConns && (byServer || w.trial || n.state().LoginRefusal != nil) {
+		if w, _ := ctx.Value(waiterKey{}).(waiter); denied && !hasConns && (byServer || w.caller == logins.Trial || n.state().LoginRefusal != nil) {
 			event.Refusal = &nodestate.Refusal{Err: err, Seq: seq}
 		}
 		mayBeConnected := hasConns || othersDial || n.prober.connected.Load()
@@ -502,7 +472,7 @@ func (p *connPool) recordLogin(ctx context.Context, seq uint64, err error, hasCo
 	}
 	saturated := othersDial || hasConns && (denied || byServer || isUnreachable(err) && n.state().AnswersWithoutDials())
 	failure := &connectError{error: err, seq: seq, saturated: saturated}
-	p.lastFailure.Store(failure)
+	p.limiter.Record(logins.LoginChecked{Failure: logins.Failure{Err: failure, Seq: seq}})
 	return failure
 }
 
@@ -529,7 +499,7 @@ func (p *connPool) dial(ctx context.Context) (conn *pgx.Conn, err error) {
 		return nil, err
 	}
 	config.DialFunc = socket.Detachable(config.DialFunc)
-	ctx, end := p.limiter.StartDial(ctx, p.node.topology.clock.Nanos())
+	ctx, end := p.limiter.StartDial(ctx)
 	unanswered := errDialGoexit
 	defer func() { end(unanswered) }()
 	conn, err = pgx.ConnectConfig(ctx, config)

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
@@ -46,7 +47,7 @@ func TestServerThatIsGoneIsNotFull(t *testing.T) {
 				defer top.Close()
 				pool := &top.Members()[0].pool
 				require.True(t, pool.limiter.RecordConnect(top.clock.Nanos(), &pgconn.PgError{Severity: "FATAL", Code: "53300"}))
-				pool.limiter.EndBackoff()
+				pool.limiter.Record(logins.ConnOffered{})
 
 				_, err := pool.Acquire(context.WithValue(t.Context(), poolDial{}, true), top.clock.Nanos(), false)
 				require.ErrorIs(t, err, cmp.Or(c.dialErr, io.ErrUnexpectedEOF))

@@ -1,7 +1,6 @@
 package topology
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -16,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
+	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
 )
@@ -30,7 +30,6 @@ type prober struct {
 	conn        *pgconn.PgConn
 	connectedAt time.Time
 	generation  atomic.Int32
-	backoff     loginBackoff
 	// lastProbeAt is when the last probe ended, by the topology's clock, or 0 after a start.
 	lastProbeAt int64
 	// lastTrialAt is when the prober last asked for a trial.
@@ -38,15 +37,13 @@ type prober struct {
 	// stopLock holds one element while stop runs.
 	stopLock chan struct{}
 
-	// connected is set while conn isn't nil, and slowLogin if opening it took longer than poolWait.
-	connected, slowLogin atomic.Bool
+	// connected is set while conn isn't nil.
+	connected atomic.Bool
 	// sharing is set while a probe uses the only connection of the pool, which an operation then waits for.
 	sharing atomic.Bool
 	// loginWanted is set by a trial, and ends the backoff at the next probe.
 	loginWanted atomic.Bool
-	// loginSince is when the running login began, by the topology's clock, or 0.
-	loginSince atomic.Int64
-	hookWait   hook.WaitTracker
+	hookWait    hook.WaitTracker
 	// peerReset is set if the peer has reset a probe's connection since the last answer. A host
 	// that has taken over the address does that, and sends nothing on idle connections.
 	peerReset atomic.Bool
@@ -54,7 +51,7 @@ type prober struct {
 
 func (p *prober) init(n *Node, dial DialFunc) {
 	_, timeout := n.loginTimeouts() // other logins begin beside a silent one
-	p.privateDialer.init(n.pool.config, dial, n.pulse, timeout)
+	p.privateDialer.init(n.pool.config, dial, n.pulse, &n.topology.clock, timeout)
 	p.node, p.stopLock = n, make(chan struct{}, 1)
 	n.pulse.CheckBy(p.checkAlive)
 }
@@ -79,7 +76,7 @@ func (p *prober) probe(monitorCtx context.Context) error {
 	defer cancel()
 	p.withdrawOffer()
 	if p.loginWanted.Swap(false) {
-		p.backoff.next = time.Time{}
+		n.pool.limiter.Record(logins.ProberWanted{})
 	}
 	result := nodestate.ProbeEnded{Err: reach.ErrGoexit, SentAt: time.Now()}
 	defer func() {
@@ -114,7 +111,7 @@ func (p *prober) runSteps(ctx context.Context, onOpenConn *bool) (err error) {
 		p.updateFacts(&f, s)
 		step, maxBackoff := nodestate.NextProbe(s, f)
 		if maxBackoff > 0 {
-			p.backoff.extend(maxBackoff)
+			p.node.pool.limiter.Record(logins.ProberPaused{Limit: maxBackoff})
 		}
 		*onOpenConn = step == nodestate.ProbeOnOwnConn || step == nodestate.Report && *onOpenConn
 		switch step {
@@ -157,8 +154,17 @@ func (p *prober) updateFacts(f *nodestate.ProbeFacts, s *nodestate.State) {
 	case nodestate.ConnProbed: // the usual end of a probe, which needs no further fact
 	default:
 		f.MultipleServers, f.PoolHasConns = n.pool.resolver.HasMultipleServers(), n.pool.openConns() > 0
-		f.Backoff, f.Unreachable = p.backoff.cause(), isUnreachable(s.LastError)
+		f.Backoff = p.backoffCause()
+		f.Unreachable = isUnreachable(s.LastError)
 	}
+}
+
+// backoffCause returns the result of the last login, or NoLogin if another login is due.
+func (p *prober) backoffCause() logins.Result {
+	if p.node.pool.limiter.NextDial(logins.Request{Caller: logins.Prober}).Allowed() {
+		return logins.NoLogin
+	}
+	return p.node.logins().ProberResult()
 }
 
 // connAfter returns what a probe with the result err has left of the prober's connection.
@@ -240,50 +246,51 @@ func (p *prober) claimFromLogin() (role.Claim, bool) {
 }
 
 // probeNewConn logs in and probes, and records the result of the login.
-func (p *prober) probeNewConn(ctx context.Context) (nodestate.LoginResult, error) {
-	n, b := p.node, &p.backoff
+func (p *prober) probeNewConn(ctx context.Context) (logins.Result, error) {
+	n := p.node
 	seq, first := n.topology.sequence.Load(), p.lastProbeAt == 0
 	err := p.login(ctx)
 	loggedIn := err == nil
 	if loggedIn {
 		err = p.probeOwnConn(ctx)
 	}
+	var result logins.Result
+	var dialed nodestate.Dialed
 	switch {
 	case p.conn != nil:
-		*b = loginBackoff{}
-		n.apply(nodestate.Dialed{})
-		return nodestate.LoginSucceeded, err
+		result = logins.Succeeded
 	case errors.Is(err, errPoolHasPrimary):
-		b.last = nodestate.LoginMissedPrimary
-		n.apply(nodestate.Dialed{})
-		return b.last, err
+		result = logins.MissedPrimary
 	case ctx.Err() != nil, loggedIn && pgerr.Code(err) == "", n.isNotOnline(err):
-		return nodestate.LoginAbandoned, err
-	case first:
-		seq = n.topology.begunOperations() // this login stands in for those of the first operations
+		return logins.Abandoned, err
+	default:
+		result = loginFailure(err)
+		dialed = nodestate.Dialed{Err: err, Unreachable: isUnreachable(err)}
 	}
-	b.last, b.since = loginFailure(err), cmp.Or(b.since, n.topology.clock.Nanos())
-	event := nodestate.Dialed{Err: err, Unreachable: isUnreachable(err)}
-	if b.last == nodestate.LoginDenied {
-		event.Refusal = &nodestate.Refusal{Err: err, Seq: seq}
+	if result == logins.Denied {
+		if first {
+			seq = n.topology.begunOperations() // this login stands in for those of the first operations
+		}
+		dialed.Refusal = &nodestate.Refusal{Err: err, Seq: seq}
 	}
-	n.apply(event)
-	return b.last, err
+	n.pool.limiter.Record(logins.ProberLoginChecked{Result: result})
+	n.apply(dialed)
+	return result, err
 }
 
 // loginFailure classifies the error of a login.
-func loginFailure(err error) nodestate.LoginResult {
+func loginFailure(err error) logins.Result {
 	switch {
 	case isDenial(err):
-		return nodestate.LoginDenied
+		return logins.Denied
 	case isShuttingDown(err):
-		return nodestate.LoginShuttingDown
+		return logins.ShuttingDown
 	case dialEvent(err) == health.EventFull:
-		return nodestate.LoginFull
+		return logins.Full
 	case pgerr.Code(err) != "":
-		return nodestate.LoginRefused
+		return logins.Refused
 	default:
-		return nodestate.LoginUnanswered
+		return logins.Unanswered
 	}
 }
 
@@ -298,19 +305,20 @@ func (p *prober) poolAnswers(ctx context.Context, shares bool) bool {
 		return err == nil
 	}
 	lastRead := n.topology.clock.At(n.pulse.Base()) + int64(n.pool.sockets.LastRead())
-	return n.state().Identified && n.pool.Stat().Acquired > 0 && lastRead > max(p.lastProbeAt, p.backoff.since)
+	heardSince := lastRead > max(p.lastProbeAt, n.logins().ProberFailingSince())
+	return n.state().Identified && n.pool.Stat().Acquired > 0 && heardSince
 }
 
 // login opens the prober's connection. While that takes long, idle connections of the pool are
 // probed, so that the monitor doesn't close working connections for the node's silence.
 func (p *prober) login(ctx context.Context) error {
 	n, t := p.node, p.node.topology
-	p.loginSince.Store(t.clock.Nanos())
+	n.pool.limiter.Record(logins.ProberLoginBegan{})
 	ended, done := n.pulse.Login(), make(chan struct{})
 	defer func() {
 		close(done)
 		ended(p.conn != nil)
-		p.loginSince.Store(0)
+		n.pool.limiter.Record(logins.ProberLoginEnded{Connected: p.conn != nil})
 	}()
 	if n.pool.openConns() > 0 {
 		t.tasks.start(func() { p.keepProbingPool(done) }) // ends with the login and one probe
@@ -319,9 +327,6 @@ func (p *prober) login(ctx context.Context) error {
 	if err == nil {
 		p.conn, p.connectedAt = conn, time.Now()
 		p.connected.Store(true)
-		took := t.clock.Since(p.loginSince.Load())
-		p.slowLogin.Store(took > poolWait)
-		n.pool.renewal.recordLogin(took, nil, t.clock.Nanos())
 		n.detectPooler(conn)
 	}
 	return err
@@ -341,27 +346,33 @@ func (p *prober) keepProbingPool(done <-chan struct{}) {
 
 // afterAnswer is called after each successful probe.
 func (p *prober) afterAnswer() {
-	n, t, s := p.node, p.node.topology, p.node.state()
+	n, t := p.node, p.node.topology
 	p.peerReset.Store(false)
 	if p.conn == nil {
 		return
 	}
-	due, interval := nodestate.RedialDue(s, nodestate.RedialFacts{
-		SinceDial: min(time.Since(p.connectedAt), time.Since(p.lastTrialAt)), LoginPause: p.backoff.pause,
-		WriterMissing: t.writerMissing(), WriterJustMissed: t.writerJustMissed(), HadWriter: t.hadWriter.Load(),
-	})
-	if due {
+	if p.trialDue() {
 		p.lastTrialAt = time.Now()
 		n.requestTrial()
-		if s.LoginRefusal != nil {
-			p.backoff.pause = min(2*interval, nodestate.MaxDeniedBackoff)
-		}
 	}
 	if n.behindPooler() && n.pool.PoolerContended(t.clock.Nanos()) {
 		p.disconnect() // operations wait for the server session that it holds
 	} else {
 		n.pool.handoff.Offer(p.conn) // see connPool.connect
 	}
+}
+
+// trialDue reports whether only a new connection can show that the node can do more, and it is
+// time for one.
+func (p *prober) trialDue() bool {
+	n, t, s := p.node, p.node.topology, p.node.state()
+	sinceDial := min(time.Since(p.connectedAt), time.Since(p.lastTrialAt))
+	if s.LoginRefusal != nil {
+		return n.pool.limiter.NextDial(logins.Request{Caller: logins.RefusalCheck, SinceDial: sinceDial}).Allowed()
+	}
+	return nodestate.RedialDue(s, nodestate.RedialFacts{
+		SinceDial: sinceDial, WriterMissing: t.writerMissing(), WriterJustMissed: t.writerJustMissed(), HadWriter: t.hadWriter.Load(),
+	})
 }
 
 // withdrawOffer takes the connection back that was offered to the pool, unless the pool has it.
@@ -386,7 +397,8 @@ func (p *prober) stop() {
 	defer func() { <-p.stopLock }()
 	p.withdrawOffer()
 	p.disconnect()
-	p.backoff, p.lastProbeAt = loginBackoff{}, 0
+	p.node.pool.limiter.Record(logins.ProberLoginChecked{Result: logins.NoLogin})
+	p.lastProbeAt = 0
 }
 
 // privateDialer opens connections outside a pool. Cutting a node off doesn't block its dials.
@@ -396,8 +408,8 @@ type privateDialer struct {
 	limiter *dials.Limiter
 }
 
-func (d *privateDialer) init(config *pgx.ConnConfig, dial DialFunc, pulse *health.Pulse, timeout time.Duration) {
-	d.limiter = dials.New(dials.Config{MaxConcurrent: maxDials})
+func (d *privateDialer) init(config *pgx.ConnConfig, dial DialFunc, pulse *health.Pulse, clock *Clock, timeout time.Duration) {
+	d.limiter = dials.New(dials.Config{MaxConcurrent: maxDials, Now: clock.Nanos})
 	d.sockets = socket.NewSet(dial, d.limiter, pulse)
 	d.config = config.Copy()
 	d.config.DialFunc, d.config.ConnectTimeout = d.sockets.Dial, timeout
@@ -413,27 +425,4 @@ func (d *privateDialer) close(conn *pgconn.PgConn) {
 	defer d.limiter.Unblock()
 	d.sockets.AbortAll()
 	closeAndWait(conn, time.Second)
-}
-
-// loginBackoff spaces the prober's logins while a server refuses them. Its zero value allows one.
-type loginBackoff struct {
-	// last is the result of the last login, and no login is due before next.
-	last  nodestate.LoginResult
-	next  time.Time
-	pause time.Duration
-	// since is when the first of the failed logins ended, by the topology's clock.
-	since int64
-}
-
-func (b *loginBackoff) extend(limit time.Duration) {
-	b.pause = min(max(2*b.pause, nodestate.MinLoginBackoff), limit)
-	b.next = time.Now().Add(b.pause)
-}
-
-// cause returns the result of the last login, or NoLogin if another login is due.
-func (b *loginBackoff) cause() nodestate.LoginResult {
-	if time.Now().Before(b.next) {
-		return b.last
-	}
-	return nodestate.NoLogin
 }

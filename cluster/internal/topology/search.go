@@ -14,7 +14,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology/admission"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
-	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
+	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
 	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
 	"github.com/anywriter/anywriter/health"
 )
@@ -105,8 +105,11 @@ func (s *search) leaseFrom(ctx context.Context, n *Node) error {
 	if !ok {
 		return errBreakerOpen
 	}
-	r := connRequest{beganAt: s.pickedAt, waitForBusy: s.waiter != nil, mustPing: lastResort || s.MustPing, handle: s.Handle, setup: s.Setup}
+	r := connRequest{beganAt: s.pickedAt, mustPing: lastResort || s.MustPing, handle: s.Handle, setup: s.Setup}
 	r.onlyProbes = s.isPing()
+	if s.waiter != nil {
+		r.caller = logins.WaitingOperation
+	}
 	if n == s.Renew.Node {
 		r.notBefore = s.Renew.Since
 	}
@@ -661,7 +664,7 @@ func (s *search) loginTimeout(hasDeadline bool) (timeout time.Duration) {
 func (s *search) hasWorkingNode(now int64) bool {
 	return s.anyAvailable(func(n *Node) bool {
 		_, timeout := n.loginTimeouts()
-		return !s.broken.Has(n.index) && n.pool.limiter.UnresponsiveFor(now) < max(timeout, s.topology.settings.DialTimeout)
+		return !s.broken.Has(n.index) && n.logins().UnresponsiveFor(now) < max(timeout, s.topology.settings.DialTimeout)
 	})
 }
 
@@ -685,10 +688,7 @@ func (s *search) deadlocked(now int64) bool {
 // poolerRefusal returns the error of a node's pooler that has no server session, or nil. Only a wait
 // that began after the operation counts, because pgx would still be waiting otherwise.
 func (s *search) poolerRefusal(n *Node) error {
-	if refusal := n.pool.sessionRefusal.Load(); refusal != nil && refusal.seq >= s.seq {
-		return refusal.error
-	}
-	return nil
+	return n.logins().PoolerRefusal().For(s.seq)
 }
 
 // stalled reports whether a suitable node is silent, and has refused no connection.
@@ -708,13 +708,13 @@ func (s *search) reconfiguration() (longest time.Duration) {
 
 // recordFailure records why a node gave no connection.
 func (s *search) recordFailure(n *Node, err error) {
-	if last := n.pool.lastFailure.Load(); errors.Is(err, context.DeadlineExceeded) && last != nil && last.seq >= s.seq && isDenial(last) {
+	if last := n.logins().LastFailure().For(s.seq); errors.Is(err, context.DeadlineExceeded) && last != nil && isDenial(last) {
 		err = last // the login takes longer than one node is waited for, and will fail as the last one did
 	}
 	s.failed, s.errs = s.failed.With(n.index), append(s.errs, nodeError{n, err})
 	var broken balancer.Set
 	for _, o := range s.view.nodes {
-		if o != n && s.broken.Has(o.index) || o == n && !isSaturated(err) && !dials.IsStalled(err) && !errors.Is(err, context.DeadlineExceeded) {
+		if o != n && s.broken.Has(o.index) || o == n && !isSaturated(err) && !errors.Is(err, logins.ErrStalled) && !errors.Is(err, context.DeadlineExceeded) {
 			broken = broken.With(o.index)
 		}
 	}

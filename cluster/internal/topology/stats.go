@@ -101,7 +101,7 @@ func (n *Node) stats(r health.Report) NodeStats {
 // note returns what is special about a node, or "".
 func (n *Node) note(state *nodestate.State, s *NodeStats) string {
 	t := n.topology
-	switch stalled := n.pool.limiter.StallErr(t.clock.Nanos()); {
+	switch stalled := n.logins().StallErr(t.clock.Nanos()); {
 	case state.Membership == nodestate.Joining:
 		return "is being added"
 	case state.Membership == nodestate.Leaving:

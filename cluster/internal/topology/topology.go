@@ -320,7 +320,8 @@ func (t *Topology) Visit(ctx context.Context, server dsn.Node, redial bool, f fu
 	config := server.Conn.Copy()
 	timeout, _ := loginTimeouts(config, &t.settings)
 	dial := t.prepareDials(config, &connector)
-	dialer.init(config, dial, health.NewPulse(), timeout)
+	dialer.init(config, dial, health.NewPulse(), &t.clock, timeout)
+	connector.Limiter = dialer.limiter
 	defer func() {
 		dialer.limiter.Block(ErrClosed)
 		dialer.sockets.AbortAll()

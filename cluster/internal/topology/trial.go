@@ -12,6 +12,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
+	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
 	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
@@ -27,12 +28,10 @@ type trialState struct {
 	hookCtx  context.Context
 	// requested asks for one trial even if no operation waits.
 	requested bool
-	// running is set while the goroutine exists. The remaining fields belong to it.
+	// running is set while the goroutine exists.
 	running bool
-	// next is the earliest time for the next trial.
+	// next is the earliest time for the next trial. It belongs to the goroutine.
 	next time.Time
-	// dialedAt is when a trial was last allowed to dial, by the topology's clock.
-	dialedAt int64
 }
 
 // awaitTrials keeps the node's trials going until done is called. The application's hooks get the
@@ -88,10 +87,7 @@ func (n *Node) runTrials() {
 			return
 		}
 		s.next = time.Now().Add(t.trialInterval())
-		mayDial := !n.loginRunningSince(newestAt - int64(t.trialInterval()))
-		if mayDial {
-			s.dialedAt = t.clock.Nanos()
-		}
+		mayDial := n.trialMayDial(newestAt)
 		needed := n.state().NeedsTrial()
 		n.trial(hookCtx, mayDial)
 		if needed && !n.state().NeedsTrial() {
@@ -100,11 +96,15 @@ func (n *Node) runTrials() {
 	}
 }
 
-// loginRunningSince reports whether a login of the prober or of a trial is running that began at or
-// after a time. Another dial would then tell the waiting operations nothing new.
-func (n *Node) loginRunningSince(since int64) bool {
-	stat, login := n.pool.Stat(), n.prober.loginSince.Load()
-	return login != 0 && login >= since || stat.Total > stat.Idle+stat.Acquired && n.trials.dialedAt >= since
+// trialMayDial reports whether the next trial may dial. newestAt is when the newest of the waiting
+// operations began.
+func (n *Node) trialMayDial(newestAt int64) bool {
+	stat := n.pool.Stat()
+	return n.pool.limiter.NextDial(logins.Request{
+		Caller:     logins.TrialStart,
+		Opening:    stat.Total > stat.Idle+stat.Acquired,
+		FreshSince: newestAt - int64(n.topology.trialInterval()),
+	}).Allowed()
 }
 
 // trial tries the node once. If that shows no writer, it finds out where the address leads now.
@@ -123,7 +123,7 @@ func (n *Node) trial(hookCtx context.Context, mayDial bool) {
 		return
 	}
 	if (s.SameAs == "" || !s.Available()) && s.Role.Role != role.Superseded {
-		connectedAt, err := n.probeOnPool(ctx, connRequest{idleOnly: !mayDial, trial: true, waitForBusy: true}, inTrial)
+		connectedAt, err := n.probeOnPool(ctx, connRequest{idleOnly: !mayDial, caller: logins.Trial}, inTrial)
 		if err == nil {
 			n.apply(nodestate.TrialPassed{})
 		} else if isUnreachable(err) && s.Available() { // The prober doesn't know yet.

@@ -1,13 +1,12 @@
 package nodestate
 
-import "time"
+import (
+	"time"
+
+	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
+)
 
 const (
-	// MinLoginBackoff is the prober's first pause after a refused login. It doubles each time.
-	MinLoginBackoff = 500 * time.Millisecond
-	// MaxDeniedBackoff bounds the pause after a denial, which may lock the role out. Operations
-	// don't wait for it: they have trials.
-	MaxDeniedBackoff = 30 * time.Second
 	// maxFullBackoff bounds the pause while the node gives no further connection: the server is
 	// full, or the address has moved away from the primary.
 	maxFullBackoff = time.Second
@@ -59,32 +58,6 @@ const (
 	ConnBroken
 )
 
-// LoginResult is how a login of the prober has ended.
-type LoginResult uint8
-
-const (
-	// NoLogin means that there was none.
-	NoLogin LoginResult = iota
-	// LoginSucceeded has left the prober with a connection.
-	LoginSucceeded
-	// LoginAbandoned has ended without a refusal: the probe was given up, the new session broke, or
-	// the server isn't online.
-	LoginAbandoned
-	// LoginMissedPrimary has led to a standby or an old primary, while the pool's connections still
-	// lead to the primary.
-	LoginMissedPrimary
-	// LoginDenied has failed for a reason that waiting doesn't fix.
-	LoginDenied
-	// LoginShuttingDown was refused by a server that is starting or stopping.
-	LoginShuttingDown
-	// LoginFull was refused by a server that has no room.
-	LoginFull
-	// LoginRefused was refused by a server or a pooler for another reason.
-	LoginRefused
-	// LoginUnanswered has got no response from a server.
-	LoginUnanswered
-)
-
 // PoolAnswer is the result of ProbeOnPool.
 type PoolAnswer uint8
 
@@ -109,11 +82,11 @@ type ProbeFacts struct {
 	MultipleServers bool
 
 	// Backoff is the result of an earlier probe's login, for as long as no login is due after it.
-	Backoff LoginResult
+	Backoff logins.Result
 	// Unreachable is set if State.LastError says that the address accepts no connection.
 	Unreachable bool
 	// Login is the result of this probe's login.
-	Login LoginResult
+	Login logins.Result
 
 	Pool PoolAnswer
 	// PoolHasConns is set if the pool has connections, idle or in use.
@@ -130,7 +103,7 @@ type ProbeFacts struct {
 func NextProbe(s *State, f ProbeFacts) (step ProbeStep, maxBackoff time.Duration) {
 	shares := f.OneSession && !s.NeedsTrial()
 	switch {
-	case f.Login != NoLogin:
+	case f.Login != logins.NoLogin:
 		return afterLogin(f)
 	case shares && f.Conn == ConnOpen:
 		return Disconnect, 0
@@ -147,7 +120,7 @@ func NextProbe(s *State, f ProbeFacts) (step ProbeStep, maxBackoff time.Duration
 	// The end of an idle session, or of one of a name's servers, says nothing about the node.
 	case f.Conn == ConnProbed, f.Conn == ConnBroken && !f.MultipleServers:
 		return Report, 0
-	case f.Backoff != NoLogin:
+	case f.Backoff != logins.NoLogin:
 		return duringBackoff(s, f), 0
 	default:
 		return LogIn, 0
@@ -172,7 +145,7 @@ func duringBackoff(s *State, f ProbeFacts) ProbeStep {
 		return Pass
 	case f.PoolHasConns: // they are all busy
 		return CheckAlive
-	case s.LoginRefusal != nil, f.Backoff == LoginFull && !f.Unreachable: // the pool's dial may be newer
+	case s.LoginRefusal != nil, f.Backoff == logins.Full && !f.Unreachable: // the pool's dial may be newer
 		return Skip
 	default:
 		return LogIn
@@ -181,21 +154,21 @@ func duringBackoff(s *State, f ProbeFacts) ProbeStep {
 
 // afterLogin judges the node by the prober's login, and by the pool's connections if that has failed.
 func afterLogin(f ProbeFacts) (ProbeStep, time.Duration) {
-	refused := f.Login == LoginFull || f.Login == LoginRefused
+	refused := f.Login == logins.Full || f.Login == logins.Refused
 	switch {
-	case f.Login == LoginSucceeded, f.Login == LoginAbandoned:
+	case f.Login == logins.Succeeded, f.Login == logins.Abandoned:
 		return Report, 0
-	case f.Login == LoginMissedPrimary:
+	case f.Login == logins.MissedPrimary:
 		return Pass, maxFullBackoff
-	case f.Login == LoginDenied: // the server is healthy
-		return Pass, MaxDeniedBackoff
+	case f.Login == logins.Denied: // the server is healthy
+		return Pass, logins.MaxDeniedBackoff
 	case f.Pool == PoolNotAsked:
 		return ProbeOnPool, 0
-	case f.Login == LoginShuttingDown: // other nodes are better
+	case f.Login == logins.ShuttingDown: // other nodes are better
 		return Report, 0
 	case f.Pool == PoolAnswered, refused && f.PoolHasConns:
 		return Pass, maxFullBackoff
-	case f.Login == LoginFull:
+	case f.Login == logins.Full:
 		return Report, maxFullBackoff
 	default:
 		return Report, 0
@@ -206,8 +179,6 @@ func afterLogin(f ProbeFacts) (ProbeStep, time.Duration) {
 type RedialFacts struct {
 	// SinceDial is the time since the prober last connected, or asked for a trial.
 	SinceDial time.Duration
-	// LoginPause is the present pause between refused logins.
-	LoginPause time.Duration
 	// WriterMissing is set if no node takes writes on new connections, and WriterJustMissed if a
 	// writer's new connection has just led to a standby.
 	WriterMissing, WriterJustMissed bool
@@ -216,20 +187,18 @@ type RedialFacts struct {
 }
 
 // RedialDue reports whether the prober must ask for a trial, because only a new connection can show
-// that the node can do more. interval is the time that had to pass since the last one.
-func RedialDue(s *State, f RedialFacts) (due bool, interval time.Duration) {
+// that the node can do more. For a node that refuses logins, logins.RefusalCheck decides that.
+func RedialDue(s *State, f RedialFacts) bool {
 	switch {
-	case s.LoginRefusal != nil: // the pool's login was refused, and only a login shows when that ends
-		interval = max(f.LoginPause, MinLoginBackoff)
 	case !s.NeedsTrial() || !s.Available() || !f.WriterMissing:
-		return false, 0
+		return false
 	case f.WriterJustMissed:
+		return true
 	case f.HadWriter:
-		interval = redialInterval
+		return f.SinceDial >= redialInterval
 	default:
-		interval = readersRedialInterval
+		return f.SinceDial >= readersRedialInterval
 	}
-	return f.SinceDial >= interval, interval
 }
 
 // NeedsTrial reports whether a trial may show that the node can do more than the prober has found.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
 )
 
 // stateAfter returns the state of a healthy primary after some events.
@@ -47,26 +48,26 @@ func TestNextProbe(t *testing.T) {
 		{"a second session is given up", nil, ProbeFacts{OneSession: true, Conn: ConnOpen, ConnLifetime: time.Hour}, Disconnect, 0},
 		{"a standby's prober keeps its own", []Event{standby}, ProbeFacts{OneSession: true}, LogIn, 0},
 
-		{"a denied node rests", []Event{denied}, ProbeFacts{Backoff: LoginDenied, PoolHasConns: true}, Skip, 0},
-		{"unless operations use it", []Event{denied, TrialPassed{}}, ProbeFacts{Backoff: LoginDenied}, ProbeOnPool, 0},
-		{"no login follows a denial early", []Event{denied, TrialPassed{}}, ProbeFacts{Backoff: LoginDenied, Pool: PoolSilent}, Skip, 0},
-		{"the pool answers for the prober", nil, ProbeFacts{Backoff: LoginFull, Pool: PoolAnswered}, Pass, 0},
-		{"busy connections need a liveness check", nil, ProbeFacts{Backoff: LoginFull, Pool: PoolSilent, PoolHasConns: true}, CheckAlive, 0},
-		{"a full server rests", nil, ProbeFacts{Backoff: LoginFull, Pool: PoolSilent}, Skip, 0},
-		{"unless it has gone since", nil, ProbeFacts{Backoff: LoginFull, Pool: PoolSilent, Unreachable: true}, LogIn, 0},
-		{"the pool's last connection ends other pauses", nil, ProbeFacts{Backoff: LoginMissedPrimary, Pool: PoolSilent}, LogIn, 0},
+		{"a denied node rests", []Event{denied}, ProbeFacts{Backoff: logins.Denied, PoolHasConns: true}, Skip, 0},
+		{"unless operations use it", []Event{denied, TrialPassed{}}, ProbeFacts{Backoff: logins.Denied}, ProbeOnPool, 0},
+		{"no login follows a denial early", []Event{denied, TrialPassed{}}, ProbeFacts{Backoff: logins.Denied, Pool: PoolSilent}, Skip, 0},
+		{"the pool answers for the prober", nil, ProbeFacts{Backoff: logins.Full, Pool: PoolAnswered}, Pass, 0},
+		{"busy connections need a liveness check", nil, ProbeFacts{Backoff: logins.Full, Pool: PoolSilent, PoolHasConns: true}, CheckAlive, 0},
+		{"a full server rests", nil, ProbeFacts{Backoff: logins.Full, Pool: PoolSilent}, Skip, 0},
+		{"unless it has gone since", nil, ProbeFacts{Backoff: logins.Full, Pool: PoolSilent, Unreachable: true}, LogIn, 0},
+		{"the pool's last connection ends other pauses", nil, ProbeFacts{Backoff: logins.MissedPrimary, Pool: PoolSilent}, LogIn, 0},
 
-		{"a login is the result", nil, ProbeFacts{Conn: ConnEndedIdle, Login: LoginSucceeded}, Report, 0},
-		{"an abandoned login needs no pause", nil, ProbeFacts{Login: LoginAbandoned}, Report, 0},
-		{"the pool keeps the primary", nil, ProbeFacts{Login: LoginMissedPrimary}, Pass, maxFullBackoff},
-		{"a server that denies is healthy", nil, ProbeFacts{Login: LoginDenied}, Pass, MaxDeniedBackoff},
-		{"the pool is asked after a failure", nil, ProbeFacts{Login: LoginUnanswered}, ProbeOnPool, 0},
-		{"its answer outweighs a closed port", nil, ProbeFacts{Login: LoginUnanswered, Pool: PoolAnswered}, Pass, maxFullBackoff},
-		{"but not a shutdown", nil, ProbeFacts{Login: LoginShuttingDown, Pool: PoolAnswered}, Report, 0},
-		{"a refusal shows that busy connections are alive", nil, ProbeFacts{Login: LoginRefused, Pool: PoolSilent, PoolHasConns: true}, Pass, maxFullBackoff},
-		{"a closed port doesn't", nil, ProbeFacts{Login: LoginUnanswered, Pool: PoolSilent, PoolHasConns: true}, Report, 0},
-		{"a full server without connections fails", nil, ProbeFacts{Login: LoginFull, Pool: PoolSilent}, Report, maxFullBackoff},
-		{"so does one that refuses", nil, ProbeFacts{Login: LoginRefused, Pool: PoolSilent}, Report, 0},
+		{"a login is the result", nil, ProbeFacts{Conn: ConnEndedIdle, Login: logins.Succeeded}, Report, 0},
+		{"an abandoned login needs no pause", nil, ProbeFacts{Login: logins.Abandoned}, Report, 0},
+		{"the pool keeps the primary", nil, ProbeFacts{Login: logins.MissedPrimary}, Pass, maxFullBackoff},
+		{"a server that denies is healthy", nil, ProbeFacts{Login: logins.Denied}, Pass, logins.MaxDeniedBackoff},
+		{"the pool is asked after a failure", nil, ProbeFacts{Login: logins.Unanswered}, ProbeOnPool, 0},
+		{"its answer outweighs a closed port", nil, ProbeFacts{Login: logins.Unanswered, Pool: PoolAnswered}, Pass, maxFullBackoff},
+		{"but not a shutdown", nil, ProbeFacts{Login: logins.ShuttingDown, Pool: PoolAnswered}, Report, 0},
+		{"a refusal shows that busy connections are alive", nil, ProbeFacts{Login: logins.Refused, Pool: PoolSilent, PoolHasConns: true}, Pass, maxFullBackoff},
+		{"a closed port doesn't", nil, ProbeFacts{Login: logins.Unanswered, Pool: PoolSilent, PoolHasConns: true}, Report, 0},
+		{"a full server without connections fails", nil, ProbeFacts{Login: logins.Full, Pool: PoolSilent}, Report, maxFullBackoff},
+		{"so does one that refuses", nil, ProbeFacts{Login: logins.Refused, Pool: PoolSilent}, Report, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			step, maxBackoff := NextProbe(stateAfter(t, c.events), c.facts)
@@ -91,12 +92,10 @@ func TestRedialDue(t *testing.T) {
 		{"unless it has just been missed", standby, RedialFacts{WriterMissing: true, WriterJustMissed: true}, true},
 		{"a list of standbys is left alone", standby, RedialFacts{SinceDial: time.Second, WriterMissing: true}, false},
 		{"for half a minute", standby, RedialFacts{SinceDial: readersRedialInterval, WriterMissing: true}, true},
-		{"a denied login is tried after its pause", []Event{denied}, RedialFacts{SinceDial: 4 * time.Second, LoginPause: 4 * time.Second}, true},
-		{"not before", []Event{denied}, RedialFacts{SinceDial: time.Second, LoginPause: 4 * time.Second}, false},
+		{"a denied node has a rule of its own", []Event{denied}, RedialFacts{SinceDial: time.Hour, WriterMissing: true}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			due, _ := RedialDue(stateAfter(t, c.events), c.facts)
-			require.Equal(t, c.due, due)
+			require.Equal(t, c.due, RedialDue(stateAfter(t, c.events), c.facts))
 		})
 	}
 }

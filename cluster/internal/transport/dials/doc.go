@@ -1,6 +1,6 @@
-// Package dials decides whether a node may be dialed now. It never dials.
+// Package dials limits the dials to one node. It never dials.
 //
-// A Limiter holds every reason to refuse or delay a dial: the node is blocked, too many
-// dials are in progress, a rate limit applies (ratelimit.go), the server is full, dials
-// are stalled (stall.go), or the circuit breaker is open. Open limiter.go first.
+// A Limiter keeps the node's logins.State, whose rules are in package logins. It adds what needs a
+// clock or a lock: the node is blocked, too many dials are in progress, a rate limit applies
+// (ratelimit.go), or the circuit breaker is open. Open limiter.go first.
 package dials

@@ -2,27 +2,19 @@ package dials
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
 	"github.com/anywriter/anywriter/health"
 )
 
-const (
-	// successesAfterFailure is how many successes the breaker is told of after each failure.
-	// Otherwise it is skipped, because it costs a mutex and two allocations per operation.
-	// With ten, a failure rate of one in eleven or less never opens it.
-	successesAfterFailure = 10
-	// A full server is dialed by one caller at a time, with exponential backoff between
-	// these bounds. Otherwise each operation without an idle connection would be refused.
-	// The upper bound is below the interval of a node's trials, so that it skips none of them.
-	minBackoff = 50 * time.Millisecond
-	maxBackoff = 150 * time.Millisecond
-	// retryWait is how long an operation waits for a retry of stalled dials. It is enough on
-	// a local network. A connection that opens later serves the next operation.
-	retryWait = 5 * time.Millisecond
-)
+// successesAfterFailure is how many successes the breaker is told of after each failure.
+// Otherwise it is skipped, because it costs a mutex and two allocations per operation.
+// With ten, a failure rate of one in eleven or less never opens it.
+const successesAfterFailure = 10
 
 // Config configures a Limiter.
 type Config struct {
@@ -34,16 +26,17 @@ type Config struct {
 	IsUnreachable func(error) bool
 	// Breaker is the node's circuit breaker. Only AllowRequest and ReportFailure need it.
 	Breaker *health.Breaker
+	// Now is the clock of the logins.State. Only the methods that record a login or ask about one
+	// need it, unless they take the time as a parameter.
+	Now func() int64
 }
 
 // Limiter limits the dials to one node. It is safe for concurrent use.
 //
 // Callers consult it at each step towards a new connection: AllowRequest before the node
-// is used, WaitTimeout before an operation waits for the pool, BackoffErr before the pool
-// opens a connection, and Acquire before each socket, including those of cancel requests.
+// is used, NextDial before a login, and Acquire before each socket, including those of
+// cancel requests.
 type Limiter struct {
-	StallDetector
-
 	config     Config
 	reportsDue atomic.Int32 // reportsDue is positive while the breaker is consulted.
 	blockErr   atomic.Pointer[error]
@@ -51,14 +44,22 @@ type Limiter struct {
 	rate       rateLimiter
 
 	mu      sync.Mutex
-	fullErr error         // fullErr is the server's refusal, until a login succeeds or finds the server gone.
-	backoff time.Duration // backoff is zero exactly if fullErr is nil.
-	retryAt int64         // retryAt is the earliest time to dial a full server.
+	state   atomic.Pointer[logins.State] // state is never nil, and changes only under mu.
+	running []*dial                      // running has the pool's dials, the oldest first.
+}
+
+// dial is a dial in progress.
+type dial struct {
+	began    int64
+	cancel   context.CancelFunc
+	canceled bool // canceled is set if a retry of stalled dials has canceled it.
 }
 
 // New returns a Limiter that allows dials.
 func New(config Config) *Limiter {
-	return &Limiter{config: config, slots: make(chan struct{}, config.MaxConcurrent)}
+	l := &Limiter{config: config, slots: make(chan struct{}, config.MaxConcurrent)}
+	l.state.Store(&logins.State{})
+	return l
 }
 
 // AllowRequest asks the circuit breaker to admit one operation. If done isn't nil, the
@@ -92,60 +93,84 @@ func (l *Limiter) ReportFailure() {
 	}
 }
 
-// WaitTimeout returns how long an operation may wait for a new connection, at most limit.
-// It returns an error if dials are stalled and no retry is due. onlyNode means that the
-// operation has no other node; poolFull reports whether the pool is at its maximum size.
-func (l *Limiter) WaitTimeout(now int64, limit time.Duration, onlyNode bool, poolFull func() bool) (time.Duration, error) {
-	switch err := l.StallErr(now); {
-	case err == nil:
-		return limit, nil
-	case l.AllowRetry(now, onlyNode, poolFull()):
-		return min(limit, retryWait), nil
-	default:
-		return 0, err
+// Logins returns how the node's logins go. It takes no lock, and the result must not be changed.
+func (l *Limiter) Logins() *logins.State { return l.state.Load() }
+
+// Record moves the state of the logins on an event.
+func (l *Limiter) Record(e logins.Event) { l.recordAt(e, l.config.Now()) }
+
+func (l *Limiter) recordAt(e logins.Event, now int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.recordLocked(e, now)
+}
+
+func (l *Limiter) recordLocked(e logins.Event, now int64) {
+	next := logins.Step(*l.Logins(), e, now)
+	l.state.Store(&next)
+}
+
+// NextDial returns the verdict of logins.NextDial, and cancels the dials that the verdict gives up.
+func (l *Limiter) NextDial(r logins.Request) logins.Verdict { return l.nextDialAt(r, l.config.Now()) }
+
+func (l *Limiter) nextDialAt(r logins.Request, now int64) logins.Verdict {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	next, verdict := logins.NextDial(*l.Logins(), r, now)
+	l.state.Store(&next)
+	for i, d := range l.running {
+		if verdict.Cancels(i, time.Duration(r.BeganAt-d.began)) {
+			d.canceled = true
+			d.cancel()
+		}
+	}
+	return verdict
+}
+
+// StartDial registers a dial of the pool, which must use the returned context. The caller must call
+// end once: with nil if the server has responded, even with a refusal, or else with the error.
+func (l *Limiter) StartDial(ctx context.Context) (dialCtx context.Context, end func(error)) {
+	dialCtx, cancel := context.WithCancel(ctx)
+	d := &dial{began: l.config.Now(), cancel: cancel}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.running = append(l.running, d)
+	return dialCtx, func(err error) {
+		cancel()
+		now := l.config.Now()
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.running = slices.DeleteFunc(l.running, func(other *dial) bool { return other == d })
+		if err == nil || !d.canceled {
+			l.recordLocked(logins.DialEnded{Err: err}, now)
+		}
 	}
 }
 
-// BackoffErr returns the refusal of a full server that must not be dialed yet, or nil.
-// opening is the number of connections that are being opened.
+// RecordWaitTimeout records that a caller has timed out waiting for a connection.
+func (l *Limiter) RecordWaitTimeout() {
+	now := l.config.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.recordLocked(logins.WaitTimedOut{Dialing: len(l.running) > 0}, now)
+}
+
+// BackoffErr is NextDial for a pool that is opening a number of connections. It returns the
+// refusal of a full server that must not be dialed yet, or nil.
 func (l *Limiter) BackoffErr(now int64, opening int) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now < l.retryAt || opening > 0 {
-		return l.fullErr
-	}
-	return nil
+	return l.nextDialAt(logins.Request{Caller: logins.Pool, Opening: opening > 0}, now).Err
 }
 
-// EndBackoff lets the next caller dial a full server at once.
-func (l *Limiter) EndBackoff() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.retryAt = 0
-}
-
-// RecordConnect records the result of a login, and reports whether the server was full.
+// RecordConnect records whether a pool has got a connection, and reports whether the server was full.
 func (l *Limiter) RecordConnect(now int64, err error) (full bool) {
-	full = err != nil && l.config.IsTooManyConns != nil && l.config.IsTooManyConns(err)
-	gone := err != nil && l.config.IsUnreachable != nil && l.config.IsUnreachable(err)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch {
-	case full:
-		l.backoff = min(max(2*l.backoff, minBackoff), maxBackoff)
-		l.fullErr, l.retryAt = err, now+int64(l.backoff)
-	case err == nil, gone: // a server that restarts is empty
-		l.fullErr, l.backoff = nil, 0
-	}
-	return full
+	matches := func(is func(error) bool) bool { return err != nil && is != nil && is(err) }
+	event := logins.ConnectEnded{Err: err, Full: matches(l.config.IsTooManyConns), Gone: matches(l.config.IsUnreachable)}
+	l.recordAt(event, now)
+	return event.Full
 }
 
-// ServerFull reports whether the server has been full since a login last succeeded or found it gone.
-func (l *Limiter) ServerFull() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.fullErr != nil
-}
+// ServerFull is logins.State.ServerFull.
+func (l *Limiter) ServerFull() bool { return l.Logins().ServerFull() }
 
 // Acquire waits until a socket may be dialed, or returns the context's error. After a
 // success the caller must call Release.

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
 	"github.com/anywriter/anywriter/cluster/internal/wire/syncrep"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
@@ -26,10 +27,12 @@ type Connector struct {
 	Reload func(*pgx.ConnConfig)
 	// Configure, if set, completes the configuration of each login after Before.
 	Configure func(*pgconn.Config)
+	// Limiter, if set, makes all logins wait after the server has refused one for coming too soon.
+	// Without it such a refusal is an error like any other.
+	Limiter Limiter
 
 	// authFailure is nil after a successful login.
 	authFailure atomic.Pointer[failure]
-	throttle    throttle
 	detected    atomic.Pointer[engine.Profile]
 }
 
@@ -47,7 +50,7 @@ type failure struct {
 // of one login, except for its address and dial function. The caller must pass the result
 // of the login through ended.
 func (c *Connector) Prepare(ctx context.Context, config *pgx.ConnConfig) (ended func(error) error, err error) {
-	if err := c.throttle.wait(ctx); err != nil {
+	if err := awaitTurn(ctx, c.nextLogin()); err != nil {
 		return nil, err
 	}
 	refused := c.authFailure.Load()
@@ -73,6 +76,19 @@ func (c *Connector) Prepare(ctx context.Context, config *pgx.ConnConfig) (ended 
 	return func(err error) error { return c.recordLogin(err, refused == nil) }, err
 }
 
+// nextLogin says whether a login may begin now.
+func (c *Connector) nextLogin() logins.Verdict {
+	if c.Limiter == nil {
+		return logins.Verdict{}
+	}
+	return c.Limiter.NextDial(logins.Request{Caller: logins.Login})
+}
+
+// waitsAfter reports whether the error of a login makes the next logins wait.
+func (c *Connector) waitsAfter(err error) bool {
+	return c.Limiter != nil && codeOf(err) == codeLoginRateExceeded
+}
+
 // recordLogin records the result of a login, and returns the error to report.
 func (c *Connector) recordLogin(err error, refreshable bool) error {
 	if profile := cmp.Or(c.Engine, c.detected.Load()); err != nil && profile != nil {
@@ -81,8 +97,8 @@ func (c *Connector) recordLogin(err error, refreshable bool) error {
 	switch {
 	case err == nil:
 		c.authFailure.Store(nil)
-	case codeOf(err) == codeLoginRateExceeded:
-		c.throttle.record(err)
+	case c.waitsAfter(err):
+		c.Limiter.Record(rateLimited(err))
 	case isAuthError(err):
 		c.authFailure.Store(&failure{err: err, refreshable: refreshable})
 	}
@@ -117,7 +133,7 @@ func (c *Connector) ConnectWith(ctx context.Context, from *pgx.ConnConfig, waits
 		switch {
 		case err == nil || ctx.Err() != nil:
 			return conn, err
-		case codeOf(err) == codeLoginRateExceeded:
+		case c.waitsAfter(err):
 		case !refreshed && c.ShouldRefreshCredential(err):
 			refreshed = true
 		default:
@@ -127,7 +143,7 @@ func (c *Connector) ConnectWith(ctx context.Context, from *pgx.ConnConfig, waits
 }
 
 func (c *Connector) connectOnce(ctx context.Context, config *pgx.ConnConfig, waits *WaitTracker, connect ConnectFunc) (*pgconn.PgConn, error) {
-	if c.Before == nil && c.throttle.active() == nil {
+	if c.Before == nil && c.nextLogin().Allowed() {
 		waits = nil // there is nothing to wait for
 	}
 	ended, err := func() (func(error) error, error) {

@@ -3,9 +3,9 @@ package hook
 import (
 	"context"
 	"math/rand/v2"
-	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -16,40 +16,26 @@ const codeLoginRateExceeded = sqlstate.ConfigurationLimitExceeded
 // allows 100 logins a second, so half a second covers all concurrent dials of a pool.
 const throttleDelay = 250 * time.Millisecond
 
-// throttle delays all logins to a server until the same time. The zero value delays none.
-type throttle struct{ last atomic.Pointer[throttled] }
-
-// throttled is a refusal and the end of its delay.
-type throttled struct {
-	err   error
-	until time.Time
+// Limiter keeps the logins.State of a node. A dials.Limiter is one.
+type Limiter interface {
+	Record(logins.Event)
+	NextDial(logins.Request) logins.Verdict
 }
 
-// record starts a delay, unless one is in force.
-func (t *throttle) record(err error) {
-	if t.active() == nil {
-		t.last.Store(&throttled{err: err, until: time.Now().Add(throttleDelay + rand.N(throttleDelay))})
-	}
+// rateLimited returns the event for a refusal with codeLoginRateExceeded.
+func rateLimited(err error) logins.RateLimited {
+	return logins.RateLimited{Err: err, Pause: throttleDelay + rand.N(throttleDelay)}
 }
 
-// active returns the delay that is in force, or nil.
-func (t *throttle) active() *throttled {
-	if last := t.last.Load(); last != nil && time.Now().Before(last.until) {
-		return last
-	}
-	return nil
-}
-
-// wait waits until the delay is over. If ctx ends first, it returns the server's refusal.
-func (t *throttle) wait(ctx context.Context) error {
-	delay := t.active()
-	if delay == nil {
+// awaitTurn waits until a verdict allows a login. If ctx ends first, it returns the server's refusal.
+func awaitTurn(ctx context.Context, v logins.Verdict) error {
+	if v.Allowed() {
 		return nil
 	}
 	select {
-	case <-time.After(time.Until(delay.until)):
+	case <-time.After(v.RetryAfter):
 		return nil
 	case <-ctx.Done():
-		return delay.err
+		return v.Err
 	}
 }

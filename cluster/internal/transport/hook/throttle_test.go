@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
@@ -64,7 +65,8 @@ func TestLoginRateLimit(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		server := &loginServer{letIn: map[string]bool{}, code: codeLoginRateExceeded}
 		before := func(context.Context, *pgx.ConnConfig) error { return nil }
-		d := &Connector{Hooks: Hooks{Before: before}}
+		limiter := dials.New(dials.Config{Now: func() int64 { return time.Now().UnixNano() }})
+		d := &Connector{Hooks: Hooks{Before: before}, Limiter: limiter}
 		config := server.at(t, "door")
 		began := time.Now()
 		brief, cancel := context.WithTimeout(t.Context(), throttleDelay/2)

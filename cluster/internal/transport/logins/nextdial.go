@@ -9,10 +9,10 @@ const (
 	// stallRetryWait is how long an operation waits for a retry of stalled dials. It is enough on a
 	// local network. A connection that opens later serves the next operation.
 	stallRetryWait = 5 * time.Millisecond
-	// MaxStallAge is the age at which a retry cancels a stalled dial. A login with TLS and a password
+	// maxStallAge is the age at which a retry cancels a stalled dial. A login with TLS and a password
 	// takes as long at 250 ms a round trip. It is less than maxStallBackoff, so each retry can replace
 	// the previous one.
-	MaxStallAge = 2 * time.Second
+	maxStallAge = 2 * time.Second
 	// keptDials of the oldest dials are never canceled, so they can reach a node that is only slow.
 	// If the pool is full, only one is kept.
 	keptDials = 5
@@ -46,8 +46,8 @@ const (
 	Refill
 	// Prober has no connection of its own.
 	Prober
-	// RefusalCheck is a prober with a connection, which asks for a trial because only a login shows
-	// when a refusal has ended.
+	// RefusalCheck is the connected prober of a node that refuses this client. It would ask for a
+	// trial, because only a login shows when the refusal has ended.
 	RefusalCheck
 	// Pool is about to open a connection, for a caller or in the background.
 	Pool
@@ -72,7 +72,7 @@ type Request struct {
 	// FreshSince is set by TrialStart. A running login that began at that time or later will tell the
 	// waiting operations all that another one could.
 	FreshSince int64
-	// Refused is set by Refill and RefusalCheck if the node refuses this client.
+	// Refused is set by Refill if the node refuses this client.
 	Refused bool
 	// SinceDial is set by RefusalCheck: the time since the prober last connected, or asked for a trial.
 	SinceDial time.Duration
@@ -86,13 +86,18 @@ type Verdict struct {
 	Wait time.Duration
 	// RetryAfter is when a Login that must not dial now may do so.
 	RetryAfter time.Duration
-	// KeepDials, if not 0, makes room for a retry of stalled dials. The dials that have run for
-	// MaxStallAge must be canceled, except for so many of the oldest.
-	KeepDials int
+	// keepDials, if not 0, is how many of the oldest dials a retry of stalled dials spares.
+	keepDials int
 }
 
 // Allowed reports whether the caller may dial now.
 func (v Verdict) Allowed() bool { return v.Err == nil }
+
+// Cancels reports whether a running dial must make room for a retry of stalled dials. older is the
+// number of running dials that began before it, and age is its age at Request.BeganAt.
+func (v Verdict) Cancels(older int, age time.Duration) bool {
+	return v.keepDials > 0 && older >= v.keepDials && age >= maxStallAge
+}
 
 var (
 	errNoSession     = errors.New("its pooler has ended the last new session before it was used")
@@ -151,9 +156,9 @@ func (s *State) unlessStalled(r Request) Verdict {
 		return Verdict{Err: err}
 	}
 	retry.extend(r.BeganAt, minStallBackoff, maxStallBackoff)
-	v := Verdict{Wait: min(r.MaxWait, stallRetryWait), KeepDials: keptDials}
+	v := Verdict{Wait: min(r.MaxWait, stallRetryWait), keepDials: keptDials}
 	if r.PoolFull {
-		v.KeepDials = 1
+		v.keepDials = 1
 	}
 	return v
 }
@@ -197,7 +202,7 @@ func (s *State) unlessHardToReplace(r Request, now int64) Verdict {
 // afterRefusalPause spaces the checks of a refusal as if they were the prober's own logins.
 func (s *State) afterRefusalPause(r Request) Verdict {
 	pause := max(s.prober.retry.pause, minProberBackoff)
-	if !r.Refused || r.SinceDial < pause {
+	if r.SinceDial < pause {
 		return Verdict{Err: errNotDue}
 	}
 	s.prober.retry.pause = min(2*pause, MaxDeniedBackoff)

@@ -46,7 +46,7 @@ func ask(s State, r Request, after time.Duration) (State, Verdict) {
 }
 
 func TestNextDial(t *testing.T) {
-	retry := Verdict{Wait: stallRetryWait, KeepDials: keptDials}
+	retry := Verdict{Wait: stallRetryWait, keepDials: keptDials}
 	for _, c := range []struct {
 		name    string
 		events  []Event
@@ -60,7 +60,7 @@ func TestNextDial(t *testing.T) {
 		{"nor does a waiting one", stalled, 249 * ms, Request{Caller: WaitingOperation}, Verdict{Err: ErrStalled}},
 		{"nor a trial", stalled, 249 * ms, Request{Caller: Trial}, Verdict{Err: ErrStalled}},
 		{"a retry waits briefly", stalled, 250 * ms, Request{}, retry},
-		{"and makes room in a full pool", stalled, 250 * ms, Request{PoolFull: true}, Verdict{Wait: stallRetryWait, KeepDials: 1}},
+		{"and makes room in a full pool", stalled, 250 * ms, Request{PoolFull: true}, Verdict{Wait: stallRetryWait, keepDials: 1}},
 		{"a response ends the stall", append(stalled, DialEnded{}), 0, Request{}, Verdict{Wait: wait}},
 		{"a failed dial doesn't", append(stalled, DialEnded{Err: io.EOF}), 0, Request{}, Verdict{Err: ErrStalled}},
 		{"waits for busy connections are no stall", slices.Repeat([]Event{WaitTimedOut{}}, 9), 0, Request{}, Verdict{Wait: wait}},
@@ -100,9 +100,8 @@ func TestNextDial(t *testing.T) {
 		{"a waiting operation ends it", []Event{denied, paused, ProberWanted{}}, 0, Request{Caller: Prober}, Verdict{}},
 		{"so does a stop", []Event{denied, paused, ProberLoginChecked{}}, 0, Request{Caller: Prober}, Verdict{}},
 
-		{"a denied login is tried after its pause", []Event{paused, paused, paused, paused}, 0, Request{Caller: RefusalCheck, Refused: true, SinceDial: 4 * time.Second}, Verdict{}},
-		{"not before", []Event{paused, paused, paused, paused}, 0, Request{Caller: RefusalCheck, Refused: true, SinceDial: time.Second}, Verdict{Err: errNotDue}},
-		{"nor without a refusal", nil, 0, Request{Caller: RefusalCheck, SinceDial: time.Hour}, Verdict{Err: errNotDue}},
+		{"a denied login is tried after its pause", []Event{paused, paused, paused, paused}, 0, Request{Caller: RefusalCheck, SinceDial: 4 * time.Second}, Verdict{}},
+		{"not before", []Event{paused, paused, paused, paused}, 0, Request{Caller: RefusalCheck, SinceDial: time.Second}, Verdict{Err: errNotDue}},
 
 		{"a login waits for the rate limit", []Event{rateLimited}, 100 * ms, Request{Caller: Login}, Verdict{Err: errTooSoon, RetryAfter: 200 * ms}},
 		{"which no second refusal prolongs", []Event{rateLimited, RateLimited{Err: io.EOF, Pause: time.Hour}}, 300 * ms, Request{Caller: Login}, Verdict{}},
@@ -164,7 +163,7 @@ func TestRefusalChecksBecomeRare(t *testing.T) {
 	var pauses []time.Duration
 	for since := time.Duration(0); len(pauses) < 8; since += 100 * ms {
 		var v Verdict
-		s, v = ask(s, Request{Caller: RefusalCheck, Refused: true, SinceDial: since}, 0)
+		s, v = ask(s, Request{Caller: RefusalCheck, SinceDial: since}, 0)
 		if v.Allowed() {
 			pauses, since = append(pauses, since/ms), 0
 		}
@@ -207,7 +206,7 @@ func TestInvariants(t *testing.T) {
 
 			later := now + int64(troubleWindow)
 			for _, caller := range []Caller{Operation, WaitingOperation, TrialStart, Trial, Refill, Prober, RefusalCheck, Pool, Login} {
-				r := Request{Caller: caller, BeganAt: later, FreshSince: later, Refused: caller == RefusalCheck, SinceDial: MaxDeniedBackoff}
+				r := Request{Caller: caller, BeganAt: later, FreshSince: later, SinceDial: MaxDeniedBackoff}
 				_, v = NextDial(s, r, later)
 				require.NoError(t, v.Err, "seed %d: caller %d waits for ever", seed, caller)
 			}
