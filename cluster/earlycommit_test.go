@@ -95,6 +95,7 @@ func TestReleaseOfOtherSavepoints(t *testing.T) {
 		"another engine":        {"&engine=postgres", "select 2", "cockroach_restart", 2},
 		"forced by the DSN":     {"&options=-c%20force_savepoint_restart%3Don", "select 2", "s", 1},
 		"forced by SET":         {"", "SET FORCE_SAVEPOINT_RESTART = true", "s", 1},
+		"named in a comment":    {"", "set work_mem = '8MB' /* not force_savepoint_restart */", "s", 2},
 	} {
 		server := &drivertest.Splitter{Fail: func(sql string, times int) string {
 			if strings.HasPrefix(sql, "release") && times == 1 {

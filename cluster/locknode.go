@@ -32,16 +32,14 @@ const (
 // lockUse classifies the work.
 func (w *workload) lockUse() lockUse {
 	o := w.op
-	if w.tx.pending() && hasWords(w.tx.beginSQL, "serializable") {
+	if w.tx.pending() && w.tx.beginModes().Serializable {
 		return locks
 	}
 	if o == nil {
 		return prefersLockNode
 	}
 	switch info := o.Class(); {
-	case info.LocksRows, info.ServerLocal && !onlyUnlocks(o.SQL):
-		return locks
-	case (info.ControlsTx || info.Configures) && hasWords(o.SQL, "serializable"):
+	case info.LocksRows, info.LocksOrNotifies, info.Serializable: // an unlock must run where the session holds the lock
 		return locks
 	case info.Utility, info.Dirt&stmtclass.DirtUnknownCall != 0:
 		return mayLock
@@ -50,12 +48,6 @@ func (w *workload) lockUse() lockUse {
 	default:
 		return noLocks
 	}
-}
-
-// onlyUnlocks reports whether a text releases an advisory lock, which must happen where the
-// session holds it, and takes none.
-func onlyUnlocks(sql string) bool {
-	return hasWords(sql, "pg_advisory_unlock") && !hasWords(sql, "_advisory_lock") && !hasWords(sql, "_advisory_xact_lock")
 }
 
 // NeedsLockNode implements [topology.Work].

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -239,26 +238,21 @@ func (w *workload) Access() nodestate.Access {
 		return nodestate.Read
 	case w.route.needsWriter:
 		return nodestate.Write
-	case w.route.reserving, w.tx.active() && hasWords(w.tx.beginSQL, "read write"):
+	case w.route.reserving, w.tx.active() && w.tx.beginModes().SetsReadOnly:
 		return nodestate.ReadWrite // after Acquire, the first statement may still move the session
 	case o == nil:
 		return nodestate.MayWrite
 	}
 	switch info := o.Class(); {
-	case info.SetsReadOnly, !info.DML && hasWords(o.SQL, "read write"):
+	case info.SetsReadOnly:
 		return nodestate.ReadWrite
-	case info.DML && info.Changes, info.Commands == 1 && (info.CopyIn || info.Schema && !hasWords(o.SQL, "alter system")):
+	case info.DML && info.Changes, info.Commands == 1 && (info.CopyIn || info.Schema && !info.AltersSystem):
 		return nodestate.Write
 	case w.tx.active(), info.ControlsTx:
 		return nodestate.MayWrite
 	default:
 		return nodestate.ReadWrite // if the server refuses it, the next attempt waits for a writer
 	}
-}
-
-// hasWords reports whether a text has some lower-case words, whatever its case and spacing.
-func hasWords(sql, words string) bool {
-	return strings.Contains(strings.Join(strings.Fields(strings.ToLower(sql)), " "), words)
 }
 
 // MayRead reports whether a statement may run on a node that takes no writes.
@@ -325,7 +319,7 @@ func (w *workload) Scope() nodestate.Scope {
 		return nodestate.Coordinator
 	case info.Dirt&stmtclass.DirtUnknownCall != 0:
 		return nodestate.Coordinator // the function may take a lock
-	case !info.DML, info.Dirt != 0, readsCatalog(o.SQL):
+	case !info.DML, info.Dirt != 0, stmtclass.ReadsCatalog(o.SQL):
 		return nodestate.PreferCoordinator
 	default:
 		return nodestate.Default
@@ -336,12 +330,7 @@ func (w *workload) Scope() nodestate.Scope {
 // server only.
 func wrongOnWorker(o *operation) bool {
 	info := o.Class()
-	return info.Schema || info.ServerLocal || info.Procedural && strings.Contains(strings.ToLower(o.SQL), "_advisory_")
-}
-
-func readsCatalog(sql string) bool {
-	sql = strings.ToLower(sql)
-	return strings.Contains(sql, "pg_") || strings.Contains(sql, "to_reg") || strings.Contains(sql, "information_schema")
+	return info.Schema || info.ServerLocal
 }
 
 // errOnWorker refuses a statement in a session that can't move to the coordinator.

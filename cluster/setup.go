@@ -24,7 +24,7 @@ type handleSetup struct {
 }
 
 func (h *handleSetup) add(command exchange.Setting) {
-	h.commands = h.commands.With(command, hasWords(command.Text(), "only"))
+	h.commands = h.commands.With(command)
 }
 
 // sessionUse is what ties a session to its connection at some time.

@@ -457,6 +457,14 @@ func (t *transaction) active() bool { return t.state != txNone }
 // readOnly reports whether the transaction was begun as read-only.
 func (t *transaction) readOnly() bool { return t.access == pgx.ReadOnly }
 
+// beginModes returns an Info with the modes that the transaction's BEGIN sets.
+func (t *transaction) beginModes() stmtclass.Info {
+	if t.beginSQL == "begin" { // the usual case, which sets no mode
+		return stmtclass.Info{}
+	}
+	return stmtclass.Classify(t.beginSQL)
+}
+
 // pending reports whether BEGIN is still to be sent.
 func (t *transaction) pending() bool { return t.state == txPending }
 

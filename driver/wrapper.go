@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // wrapperState adapts a handle to a wrapper between database/sql and this driver.
@@ -77,7 +78,8 @@ func (c *conn) endPreviousCheckout() {
 
 // beforeStatement prepares the session for a statement that may be the first one of a checkout.
 func (c *conn) beforeStatement(query string) error {
-	if c.wrapper.connChanged && usesSequenceState(query) {
+	// In another server session, currval and lastval could return a wrong value instead of an error.
+	if c.wrapper.connChanged && stmtclass.Classify(query).UsesSequenceState {
 		return fmt.Errorf("%w: %w", ErrSessionLost, errConnChanged)
 	}
 	if !c.wrapper.forwarded.resetSession.Load() {
@@ -88,13 +90,6 @@ func (c *conn) beforeStatement(query string) error {
 
 var errConnChanged = errors.New("something between database/sql and this driver doesn't forward driver.Validator, so that " +
 	"the connection on which currval and lastval would have an answer had to be left to others; use RETURNING")
-
-// usesSequenceState reports whether a statement may use currval or lastval. In another
-// server session these could return a wrong value instead of an error.
-func usesSequenceState(query string) bool {
-	query = strings.ToLower(query)
-	return strings.Contains(query, "currval") || strings.Contains(query, "lastval")
-}
 
 // yieldConn lets other handles use the server connection after a call that may have been the
 // last of its checkout. err points to the call's error.

@@ -103,7 +103,10 @@ func (c *classifier) call() {
 			c.cmd.dirt |= DirtUnknownCall
 		}
 	case volatile:
-		c.info.ServerLocal = c.info.ServerLocal || serverLocalFunction(name)
+		c.info.UsesSequenceState = c.info.UsesSequenceState || sequenceStateFunction(name)
+		if serverLocalFunction(name) {
+			c.noteServerLocal(name)
+		}
 	}
 	c.cmd.spoil(WhyCall, c.last[0].token)
 	if c.last[0].kind == tokenQuoted && c.lex.text[c.last[0].start] != '"' {
@@ -118,6 +121,12 @@ func (c *classifier) call() {
 		"pg_try_advisory_lock", "pg_try_advisory_lock_shared":
 		c.cmd.dirt |= DirtAdvisory
 	}
+}
+
+// noteServerLocal records the call of a serverLocalFunction.
+func (c *classifier) noteServerLocal(name []byte) {
+	c.info.ServerLocal = true
+	c.info.LocksOrNotifies = c.info.LocksOrNotifies || !bytes.HasPrefix(name, []byte("pg_advisory_unlock"))
 }
 
 // beginSetConfig handles the parenthesis behind set_config. Its last argument decides
@@ -221,7 +230,15 @@ func serverLocalFunction(name []byte) bool {
 	case "loread", "lowrite", "pg_notify":
 		return true
 	}
-	return bytes.HasPrefix(name, []byte("lo_")) || bytes.Contains(name, []byte("_advisory_"))
+	return bytes.HasPrefix(name, []byte("lo_")) || advisoryFunction(name)
+}
+
+// advisoryFunction reports whether a built-in function works on advisory locks.
+func advisoryFunction(name []byte) bool { return bytes.Contains(name, []byte("_advisory_")) }
+
+// sequenceStateFunction reports whether a built-in function returns what nextval has left in the session.
+func sequenceStateFunction(name []byte) bool {
+	return string(name) == "currval" || string(name) == "lastval"
 }
 
 // unsafeStable lists built-in functions that PostgreSQL calls stable though they

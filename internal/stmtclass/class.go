@@ -180,9 +180,12 @@ type Info struct {
 	InSteps bool
 	// SetsReadOnly is true if the text may make a transaction read-only, or take
 	// that back, so that only the server knows whether it is: SET TRANSACTION READ
-	// ONLY, and everything that has the name of such a setting in it. It is also
-	// true of some texts that do nothing of the kind.
+	// ONLY or READ WRITE, and a change of a setting that names one of IsReadOnlySetting.
+	// It is also true of some texts that do nothing of the kind.
 	SetsReadOnly bool
+	// Serializable is true if the text may set the isolation level SERIALIZABLE, for a
+	// transaction or as the session's default.
+	Serializable bool
 	// Configures is true if the text may change a setting, if only for its transaction.
 	Configures bool
 	// ConfiguresAny is true if the text doesn't show which setting that is, as in
@@ -207,8 +210,16 @@ type Info struct {
 	// Truncates is true if any of the commands is TRUNCATE.
 	Truncates bool
 	// ServerLocal is true if any of the commands uses something that servers never share:
-	// LOCK, an advisory lock, a large object, LISTEN or NOTIFY.
+	// LOCK, an advisory lock, a large object, LISTEN or NOTIFY. Of a DO block's body, only
+	// the advisory locks count.
 	ServerLocal bool
+	// LocksOrNotifies is ServerLocal, except for the release of an advisory lock.
+	LocksOrNotifies bool
+	// UsesSequenceState is true if the text calls currval or lastval, or has a DO block or a
+	// function's body that names one of them.
+	UsesSequenceState bool
+	// AltersSystem is true if any of the commands is ALTER SYSTEM, which a standby accepts.
+	AltersSystem bool
 	// LocksRows is true if any of the commands has a locking clause, such as FOR UPDATE.
 	LocksRows bool
 	// Copy is true if any of the commands is COPY.

@@ -135,6 +135,10 @@ func (c *classifier) take(t token) {
 			s.kw = kwPgTemp
 		}
 		c.cmd.sets = c.cmd.sets || c.isSettings(s)
+	case tokenString:
+		if c.cmd.verb == kwDo || c.cmd.routine {
+			c.readBody(c.lex.text[t.start:t.end])
+		}
 	case tokenOpen:
 		c.open()
 	case tokenClose:
@@ -155,6 +159,7 @@ func (c *classifier) word(s seen) {
 		c.cmd.verb, c.cmd.first = s.kw, s.token
 	case 2:
 		c.cmd.second = s.kw
+		c.info.AltersSystem = c.info.AltersSystem || c.isWord(s, "system") && c.isWord(c.last[0], "alter")
 	}
 	if c.cmd.verb == kwCopy {
 		c.info.CopyIn = c.info.CopyIn || c.copiesIn(s.token)
@@ -240,25 +245,6 @@ func (c *classifier) routineBlock(kw, before keyword) {
 	case kw == kwEnd:
 		c.cmd.block--
 	}
-}
-
-// setsReadOnly reports whether the command that just ended is one that can set
-// what makes a transaction read-only, in a text that says ONLY somewhere.
-func (c *classifier) setsReadOnly() bool {
-	switch c.cmd.verb {
-	case kwSet, kwReset, kwBegin, kwStart:
-	default:
-		if c.cmd.dirt&DirtSetting == 0 && !c.cmd.local {
-			return false
-		}
-	}
-	const only = "only"
-	for text := c.lex.text; len(text) >= len(only); text = text[1:] {
-		if strings.EqualFold(text[:len(only)], only) {
-			return true
-		}
-	}
-	return false
 }
 
 // level returns the bit of the current parenthesis depth.
@@ -348,14 +334,18 @@ func (c *classifier) endCommand() {
 		c.info.EndsTx = c.info.EndsTx || c.info.Commits || control == ControlRollback
 		c.info.Releases = c.info.Releases || control == ControlRelease
 		c.info.CommitsEarly = c.info.CommitsEarly || c.commitsEarly()
-		c.info.SetsReadOnly = c.info.SetsReadOnly || c.setsReadOnly()
+		if c.cmd.setsModes() {
+			c.readModes()
+		}
 		c.info.Configures = c.info.Configures || c.cmd.local || c.cmd.verb == kwSet || c.cmd.dirt&DirtSetting != 0
 		c.info.Declares = c.info.Declares || c.cmd.verb == kwDeclare
 		c.info.Changes = c.info.Changes || c.cmd.changes
 		c.info.Schema = c.info.Schema || class == Write && c.changesSchema()
 		c.info.Utility = c.info.Utility || class == Write && !c.cmd.verb.dml() && c.cmd.verb != kwCopy
 		c.info.Truncates = c.info.Truncates || strings.EqualFold(c.lex.text[c.cmd.first.start:c.cmd.first.end], "truncate")
-		c.info.ServerLocal = c.info.ServerLocal || serverLocalCommand(c.lex.text[c.cmd.first.start:c.cmd.first.end])
+		if serverLocalCommand(c.lex.text[c.cmd.first.start:c.cmd.first.end]) {
+			c.info.ServerLocal, c.info.LocksOrNotifies = true, true
+		}
 		c.info.Copy = c.info.Copy || c.cmd.verb == kwCopy
 		c.info.DML = c.cmd.verb.dml()
 		c.info.InSteps = class == Write && (c.cmd.verb == kwNone || c.cmd.verb == kwCreate) && inSteps(c.lex.text[c.cmd.first.start:])

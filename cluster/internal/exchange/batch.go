@@ -125,6 +125,9 @@ func (b *Batch) classify(r *Request) {
 		all.ControlsTx, all.EndsTx = all.ControlsTx || it.info.ControlsTx, all.EndsTx || it.info.EndsTx
 		all.CommitsEarly, all.Releases = all.CommitsEarly || it.info.CommitsEarly, all.Releases || it.info.Releases
 		all.Utility, all.LocksRows = all.Utility || it.info.Utility, all.LocksRows || it.info.LocksRows
+		all.Serializable = all.Serializable || it.info.Serializable
+		all.LocksOrNotifies = all.LocksOrNotifies || it.info.LocksOrNotifies
+		all.AltersSystem = all.AltersSystem || it.info.AltersSystem
 		all.Copy, all.CopyIn = all.Copy || it.info.Copy, all.CopyIn || it.info.CopyIn
 	}
 	b.Args = representative.args
@@ -132,6 +135,7 @@ func (b *Batch) classify(r *Request) {
 		r.SQL, r.Info = representative.sql, representative.info
 		r.Info.Dirt, r.Info.Changes, r.Info.SetsReadOnly = all.Dirt, all.Changes, all.SetsReadOnly
 		r.Info.Calls, r.Info.NeedsPrimary, r.Info.ServerLocal, r.Info.LocksRows = all.Calls, all.NeedsPrimary, all.ServerLocal, all.LocksRows
+		r.Info.Serializable, r.Info.LocksOrNotifies = all.Serializable, all.LocksOrNotifies
 		// The text of one statement doesn't show what the others set.
 		r.Info.Configures, r.Info.ConfiguresAny = all.Configures, all.ConfiguresAny || all.Configures && len(b.items) > 1
 		return

@@ -163,15 +163,16 @@ func (x *Exchange) commitsEarly(info *stmtclass.Info) bool {
 
 // noteForcedRestart records a statement that may set forceRestart. The server doesn't report it.
 func (x *Exchange) noteForcedRestart() {
-	if x.Info.Configures && x.onCockroachDB() && namesForceRestart(x.SQL) {
+	if x.Info.Configures && x.onCockroachDB() && stmtclass.Mentions(x.SQL, forceRestart) {
 		x.Conn.PG.CustomData()[forcedKey] = true
 	}
 }
 
 func (x *Exchange) onCockroachDB() bool { return x.Conn.Node.Profile().Name == "cockroachdb" }
 
-func namesForceRestart(text string) bool {
-	return strings.Contains(strings.ToLower(text), forceRestart)
+// namesForceRestart is for the names and values of startup parameters, such as options=-cname=on.
+func namesForceRestart(parameter string) bool {
+	return strings.Contains(strings.ToLower(parameter), forceRestart)
 }
 
 // minCacheForReceiptQuery is the smallest statement cache in which the receipt query is

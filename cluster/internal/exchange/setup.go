@@ -26,10 +26,9 @@ type Setting struct {
 	Args [][]byte
 }
 
-// With returns a setup that has one more command. setsReadOnly says whether the command may change
-// whether transactions are read-only.
-func (s *Setup) With(command Setting, setsReadOnly bool) *Setup {
-	next := &Setup{key: fmt.Sprintf("%s%q%#v", s.Key(), command.SQL, command.Args), setsReadOnly: setsReadOnly || s.SetsReadOnly()}
+// With returns a setup that has one more command.
+func (s *Setup) With(command Setting) *Setup {
+	next := &Setup{key: fmt.Sprintf("%s%q%#v", s.Key(), command.SQL, command.Args), setsReadOnly: command.setsReadOnly() || s.SetsReadOnly()}
 	if s != nil {
 		next.commands = slices.Clone(s.commands)
 	}
@@ -48,8 +47,18 @@ func (s *Setup) Key() string {
 // SetsReadOnly reports whether the settings may change whether transactions are read-only. s may be nil.
 func (s *Setup) SetsReadOnly() bool { return s != nil && s.setsReadOnly }
 
-// Text returns the command followed by its arguments, for a search for names and values.
-func (c Setting) Text() string { return fmt.Sprintf("%s %s", c.SQL, c.Args) }
+// texts returns the command and its arguments. Each of them may have the name of a setting.
+func (c Setting) texts() []string {
+	texts := []string{c.SQL}
+	for _, arg := range c.Args {
+		texts = append(texts, string(arg))
+	}
+	return texts
+}
+
+func (c Setting) setsReadOnly() bool {
+	return stmtclass.Classify(c.SQL).SetsReadOnly || slices.ContainsFunc(c.texts(), stmtclass.IsReadOnlySetting)
+}
 
 // ApplySetup makes the settings on an idle connection that has no setup yet. That takes one round
 // trip. If the server refuses a command, it undoes the others too.
@@ -69,9 +78,11 @@ func (sc *ServerConn) ApplySetup(ctx context.Context, s *Setup) error {
 func (sc *ServerConn) RecordSetup(s *Setup) {
 	sc.Setup, sc.SetupSetsReadOnly = s.key, s.setsReadOnly
 	for _, command := range s.commands {
-		x := Exchange{Conn: sc, Request: Request{SQL: command.Text(), Info: stmtclass.Info{Configures: true}}}
-		x.noteForcedRestart()
-		syncrep.RecordStatement(sc.PG, x.SQL, &x.Info)
+		for _, text := range command.texts() {
+			x := Exchange{Conn: sc, Request: Request{SQL: text, Info: stmtclass.Info{Configures: true}}}
+			x.noteForcedRestart()
+			syncrep.RecordStatement(sc.PG, x.SQL, &x.Info)
+		}
 	}
 }
 

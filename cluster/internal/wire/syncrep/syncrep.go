@@ -2,7 +2,6 @@ package syncrep
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -30,8 +29,8 @@ const (
 // show which setting it changes, or runs the application's code.
 func RecordStatement(conn *pgconn.PgConn, sql string, info *stmtclass.Info) {
 	opaque := info.ConfiguresAny || info.Dirt&stmtclass.DirtUnknownCall != 0
-	mayConfigure := info.Configures || !info.DML
-	if opaque || mayConfigure && strings.Contains(strings.ToLower(sql), "synchronous_commit") {
+	mayConfigure := info.Configures || info.Utility
+	if opaque || mayConfigure && stmtclass.Mentions(sql, "synchronous_commit") {
 		conn.CustomData()[overrideKey] = true
 	}
 }
