@@ -24,6 +24,7 @@ var checks = map[string]func([]*tidy.File) []tidy.Finding{
 	"links":      tidy.DocLinks,
 	"packages":   tidy.PackageComments,
 	"unsafe":     tidy.Unsafe,
+	"substrings": tidy.Substrings,
 }
 
 const importsInternal = "package p\nimport \"" + tidy.Module + "/p/internal/q\"\n"
@@ -96,6 +97,8 @@ func TestPlantedViolations(t *testing.T) {
 		{"unsafe", "cluster/x.go", "package p\nvar p = (*int)(v.Addr().UnsafePointer())\n", "UnsafePointer"},
 		{"unsafe", "cluster/x.go", "package p\nvar p = v.UnsafeAddr()\n", "UnsafeAddr"},
 		{"unsafe", "cluster/otel/x.go", "package p\nvar v = reflect.NewAt(t, p)\n", "NewAt"},
+		{"substrings", "driver/x.go", "package p\nvar b = strings.Contains(strings.ToLower(query), \"lastval\")\n", "come from stmtclass"},
+		{"substrings", "cluster/x.go", "package p\nvar b = strings.HasPrefix(w.tx.beginSQL, word)\n", "come from stmtclass"},
 	} {
 		file, err := tidy.Parse(c.path, []byte(c.source))
 		require.NoError(t, err)
@@ -123,6 +126,7 @@ func TestAllowed(t *testing.T) {
 		{"unsafe", "cluster/internal/transport/socket/direct_linux.go", "package p\nimport \"unsafe\"\n"},
 		{"unsafe", "cluster/x_test.go", "package p\nimport \"unsafe\"\n"},
 		{"unsafe", "cluster/x.go", "package p\nvar opaque = v.Kind() == reflect.UnsafePointer\n"},
+		{"substrings", "cluster/x.go", "package p\nvar b = strings.Contains(sql, \";\") || strings.Contains(host, \"dsql\")\n"},
 		{"fields", "driver/x.go", "package p\ntype t struct {\n// mu guards these fields.\na, b int // a and b count.\n}\n"},
 		{"nesting", "p/x.go", "package p\nfunc f(a int) {\n\tif a == 1 {\n\t} else if a == 2 {\n\t} else if a == 3 {\n\t} else if a == 4 {\n\t} else if a == 5 {\n\t}\n}\n"},
 	} {
