@@ -264,7 +264,7 @@ func (n *Node) lease(ctx context.Context, l *Lease, r connRequest) error {
 // a new one if all are in use, since their operations may take long.
 func (n *Node) Borrow(ctx context.Context) (conn *pgconn.PgConn, release func(), err error) {
 	var l Lease
-	if n.lease(ctx, &l, connRequest{beganAt: n.topology.clock.Nanos(), idleOnly: true}) == nil {
+	if n.lease(ctx, &l, connRequest{beganAt: n.topology.clock.Nanos(), source: idleOnly}) == nil {
 		return l.Conn.PG, func() { l.Release(false) }, nil
 	}
 	calls := n.topology.Calls()

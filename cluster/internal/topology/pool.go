@@ -132,6 +132,18 @@ const poolWait = 100 * time.Millisecond
 // unless there is a new view before that.
 const retryInterval = 20 * time.Millisecond
 
+// connSource says what a caller does if no connection is idle.
+type connSource uint8
+
+const (
+	// idleOrNew dials, or waits for a connection in use if the pool is full.
+	idleOrNew connSource = iota
+	// idleOrReleased waits up to retryInterval for a connection in use, and never dials.
+	idleOrReleased
+	// idleOnly neither waits nor dials.
+	idleOnly
+)
+
 // connRequest says which connection a caller needs.
 type connRequest struct {
 	// beganAt is when the caller began to look for one, by the topology's clock.
@@ -143,12 +155,9 @@ type connRequest struct {
 	// caller is Operation, WaitingOperation or Trial. The last two wait for a connection in use if
 	// the server accepts no new one.
 	caller logins.Caller
+	source connSource
 	// mustPing is set if the connection must have answered since beganAt.
 	mustPing bool
-	// idleOnly forbids a dial. waitBriefly lets such a request wait for retryInterval.
-	idleOnly, waitBriefly bool
-	// mustDial asks for a new connection, in place of one that has just been closed.
-	mustDial bool
 	// setup is Request.Setup.
 	setup string
 	// onlyProbes is set if the caller runs nothing but a probe.
@@ -160,20 +169,21 @@ func (r *connRequest) acceptsSetup(c *Conn) bool {
 	return c.Setup == "" || c.Setup == r.setup || r.onlyProbes && !c.SetupSetsReadOnly
 }
 
-// errNoIdleConn is the error of a request with idleOnly.
+// errNoIdleConn is the error of a request that must not dial.
 var errNoIdleConn = errors.New("no connection is idle")
 
 // acquire returns a live connection, and the time at which it was found to be alive. A connection
 // that has been idle for longer than pingAfter has answered a ping.
 func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[*Conn], readyAt int64, err error) {
 	clock := &p.node.topology.clock
+	skipIdle := false
 	for readyAt = r.beganAt; ; readyAt = clock.Nanos() {
 		conn = nil
-		if ctx.Err() == nil && !r.mustDial {
+		if ctx.Err() == nil && !skipIdle {
 			conn = p.TryAcquire(r.beganAt)
 		}
 		if conn == nil {
-			conn, err = p.await(ctx, r)
+			conn, err = p.await(ctx, r, skipIdle)
 			if err != nil {
 				return nil, 0, err
 			}
@@ -199,10 +209,10 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 			alive = p.pingIdle(ctx, c)
 			readyAt = clock.Nanos()
 		}
-		r.mustDial = false
+		skipIdle = false
 		if alive && !r.acceptsSetup(c) {
 			alive = c.removeSetup(ctx)
-			r.mustDial = !alive // the other idle connections would fail in the same way
+			skipIdle = !alive // the other idle connections would fail in the same way
 			readyAt = clock.Nanos()
 		}
 		if alive {
@@ -232,14 +242,15 @@ func (p *connPool) release(conn *pool.Conn[*Conn], now int64) {
 }
 
 // await gets a connection that the pool has to open or to wait for, within poolWait. While no dial is
-// allowed, it fails at once, unless the caller waits for a connection in use.
-func (p *connPool) await(ctx context.Context, r connRequest) (*pool.Conn[*Conn], error) {
-	if r.waitBriefly {
+// allowed, it fails at once, unless the caller waits for a connection in use. With skipIdle, a caller
+// that may dial gets a new connection even if others are idle.
+func (p *connPool) await(ctx context.Context, r connRequest, skipIdle bool) (*pool.Conn[*Conn], error) {
+	if r.source == idleOrReleased {
 		if conn := p.awaitOpen(ctx, r, retryInterval); conn != nil {
 			return conn, nil
 		}
 	}
-	if r.idleOnly {
+	if r.source != idleOrNew {
 		return nil, errNoIdleConn
 	}
 	t := p.node.topology
@@ -270,7 +281,7 @@ func (p *connPool) await(ctx context.Context, r connRequest) (*pool.Conn[*Conn],
 	defer cancel()
 	var conn *pool.Conn[*Conn]
 	var err error
-	if r.mustDial {
+	if skipIdle {
 		conn, err = p.AcquireNew(waiting)
 	} else {
 		conn, err = p.Acquire(waiting, r.beganAt, lastResort)

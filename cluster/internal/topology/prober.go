@@ -301,7 +301,11 @@ func (p *prober) poolAnswers(ctx context.Context, shares bool) bool {
 	n := p.node
 	p.sharing.Store(shares)
 	defer p.sharing.Store(false)
-	if _, err := n.probeOnPool(ctx, connRequest{idleOnly: true, waitBriefly: shares}, onPoolConn); !errors.Is(err, errNoIdleConn) {
+	source := idleOnly
+	if shares {
+		source = idleOrReleased
+	}
+	if _, err := n.probeOnPool(ctx, connRequest{source: source}, onPoolConn); !errors.Is(err, errNoIdleConn) {
 		return err == nil
 	}
 	lastRead := n.topology.clock.At(n.pulse.Base()) + int64(n.pool.sockets.LastRead())
@@ -339,7 +343,7 @@ func (p *prober) keepProbingPool(done <-chan struct{}) {
 		case <-done:
 			return
 		case <-time.After(t.trialInterval()):
-			_, _ = p.node.probeOnPool(t.Context(), connRequest{idleOnly: true}, inTrial)
+			_, _ = p.node.probeOnPool(t.Context(), connRequest{source: idleOnly}, inTrial)
 		}
 	}
 }

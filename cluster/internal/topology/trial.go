@@ -122,8 +122,13 @@ func (n *Node) trial(hookCtx context.Context, mayDial bool) {
 		n.perform(nodestate.Effects{ProbeNow: true})
 		return
 	}
-	if (s.SameAs == "" || !s.Available()) && s.Role.Role != role.Superseded {
-		connectedAt, err := n.probeOnPool(ctx, connRequest{idleOnly: !mayDial, caller: logins.Trial}, inTrial)
+	isWorkingAlias := s.SameAs != "" && s.Available()
+	if !isWorkingAlias && s.Role.Role != role.Superseded {
+		r := connRequest{caller: logins.Trial}
+		if !mayDial {
+			r.source = idleOnly
+		}
+		connectedAt, err := n.probeOnPool(ctx, r, inTrial)
 		if err == nil {
 			n.apply(nodestate.TrialPassed{})
 		} else if isUnreachable(err) && s.Available() { // The prober doesn't know yet.
