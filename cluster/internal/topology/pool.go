@@ -272,7 +272,8 @@ func (p *connPool) await(ctx context.Context, r connRequest, skipIdle bool) (*po
 	if !verdict.Allowed() {
 		return nil, verdict.Err
 	}
-	if lastResort && p.handoff.HasOffer() && p.openConns() == 0 {
+	needsProbersConn := lastResort && p.handoff.HasOffer() && p.openConns() == 0
+	if needsProbersConn {
 		p.limiter.Record(logins.ConnOffered{})
 	}
 	deadline, _ := ctx.Deadline()
@@ -410,8 +411,7 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 			return c, err
 		}
 	}
-	connected := p.openConns() > 0 || n.prober.connected.Load()
-	if s := n.state(); connected && s.Diverted.Found() && time.Since(s.DivertedAt) < n.topology.settings.ProbeInterval {
+	if s := n.state(); p.justDiverted(s) {
 		return nil, n.topology.divertedError(s.Diverted) // the other cluster isn't dialed for each operation
 	}
 	seq, generation := n.topology.sequence.Load(), n.state().Generation
@@ -422,7 +422,8 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 	}
 	p.limiter.Record(logins.LoginTimed{Took: time.Since(began), Failed: err != nil})
 	refused := err != nil && (pgerr.Code(err) != "" || isDenial(err))
-	if w.caller.LastResort() && refused || err != nil && health.KindOf(err) != health.EventProbeTimeout && starved() {
+	failedAtOnce := err != nil && health.KindOf(err) != health.EventProbeTimeout
+	if refused && w.caller.LastResort() || failedAtOnce && starved() {
 		if c, err := p.takeFromProber(ctx, true); c != nil || err != nil {
 			return c, err
 		}
@@ -441,6 +442,13 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 		return c, nil // the pooler may still refuse it; see awaitSession
 	}
 	return c, p.recordLogin(ctx, seq, err, p.openConns() > 0)
+}
+
+// justDiverted reports whether a new connection has led to another cluster than the open ones within
+// the last probe interval.
+func (p *connPool) justDiverted(s *nodestate.State) bool {
+	connected := p.openConns() > 0 || p.node.prober.connected.Load()
+	return connected && s.Diverted.Found() && time.Since(s.DivertedAt) < p.node.topology.settings.ProbeInterval
 }
 
 // takeFromProber returns the prober's connection, or nil if it isn't on offer.
@@ -471,17 +479,22 @@ func (p *connPool) recordLogin(ctx context.Context, seq uint64, err error, hasCo
 	}
 	denied, byServer := isDenial(err), pgerr.Code(err) != ""
 	othersDial := byServer && !denied && p.Stat().Total > 1 // they may have taken the last places
-	if errors.As(err, new(*pgconn.ConnectError)) && !errors.Is(err, errNodeDown) && ctx.Err() == nil || denied {
+	dialFailed := errors.As(err, new(*pgconn.ConnectError)) && !errors.Is(err, errNodeDown) && ctx.Err() == nil
+	if dialFailed || denied {
 		event := nodestate.Dialed{Err: err, Unreachable: isUnreachable(err)}
 		// A hook's error may be due to one operation's context.
-		if w, _ := ctx.Value(waiterKey{}).(waiter); denied && !hasConns && (byServer || w.caller == logins.Trial || n.state().LoginRefusal != nil) {
+		w, _ := ctx.Value(waiterKey{}).(waiter)
+		concernsAllCallers := byServer || w.caller == logins.Trial || n.state().LoginRefusal != nil
+		if denied && concernsAllCallers && !hasConns {
 			event.Refusal = &nodestate.Refusal{Err: err, Seq: seq}
 		}
 		mayBeConnected := hasConns || othersDial || n.prober.connected.Load()
 		event.LockedOut = (byServer || event.Refusal != nil) && !mayBeConnected
 		n.apply(event)
 	}
-	saturated := othersDial || hasConns && (denied || byServer || isUnreachable(err) && n.state().AnswersWithoutDials())
+	stopping := isUnreachable(err) && n.state().AnswersWithoutDials()
+	refusesOnlyNew := denied || byServer || stopping
+	saturated := othersDial || hasConns && refusesOnlyNew
 	failure := &connectError{error: err, seq: seq, saturated: saturated}
 	p.limiter.Record(logins.LoginChecked{Failure: logins.Failure{Err: failure, Seq: seq}})
 	return failure
