@@ -1,9 +1,10 @@
 // Package topology finds a server connection for an operation.
 //
 // It owns the nodes with their pools and probers, the immutable view from which operations
-// pick, the queue for connections, and leases. Package nodestate decides the state of each node.
-// The topology knows nothing of statements, transactions or retries: a caller describes what it
-// needs in a Request, gets a Lease from Acquire, reports each Result to the lease, and releases it.
+// pick, the queue for connections, and leases. Package nodestate decides the state of each node,
+// and package logins who may dial it. The topology knows nothing of statements, transactions or
+// retries: a caller describes what it needs in a Request, gets a Lease from Acquire, reports each
+// Result to the lease, and releases it.
 //
 // Open topology.go first. An operation goes through acquire.go, search.go, pool.go and lease.go.
 // Facts about a node come from prober.go and trial.go, and take effect in view.go.
