@@ -251,14 +251,19 @@ func (e *examination) settings(ctx context.Context, n status.Node) (out []Findin
 		return row != nil
 	}
 	if pool := int64(e.config.Settings.MaxConnsPerNode); !n.Pooler && n.MaxConnections != nil && n.Connections != nil {
+		demand, remedy := fmt.Sprintf("A program may open %d connections", pool+1), "Lower max_conns_per_node"
+		if !e.config.Settings.MaxConnsPerNodeSet {
+			demand += " for short statements, and one for each handle of its sql.DB for slow work"
+			remedy = "Call SetMaxOpenConns or set max_conns_per_node"
+		}
 		// The doctor's connections, two at most, will go. The program's prober needs one.
 		if free := *n.MaxConnections - max(*n.Connections-2, 0); pool+1 > free {
-			out = append(out, warning(fmt.Sprintf("A program may open %d connections, but the server has room for about %d.", pool+1, free),
-				"Lower max_conns_per_node, raise max_connections, or use a pooler."))
+			out = append(out, warning(fmt.Sprintf("%s, but the server has room for about %d.", demand, free),
+				remedy+", raise max_connections, or use a pooler."))
 		}
 		if limit, _ := e.observer.Ask(ctx, n.Addr, connectionLimit); limit != nil && pool+1 > *limit {
-			out = append(out, warning(fmt.Sprintf("A program may open %d connections, but its role or database allows %d.", pool+1, *limit),
-				"Lower max_conns_per_node, or raise CONNECTION LIMIT with ALTER ROLE or ALTER DATABASE."))
+			out = append(out, warning(fmt.Sprintf("%s, but its role or database allows %d.", demand, *limit),
+				remedy+", or raise CONNECTION LIMIT with ALTER ROLE or ALTER DATABASE."))
 		}
 	}
 	if n.Engine != "postgres" {
