@@ -46,8 +46,8 @@ type Settings struct {
 	ReadFrom string
 
 	// MaxConnsPerNode (max_conns_per_node) limits the pool of server connections to each node.
-	// If it is unset, the limit is 16, but a sql.DB raises it while work waits and no connection
-	// is released.
+	// If it is unset, the limit is 16, but a sql.DB counts a connection only for its first 50 ms in
+	// use. Slow work then gets up to one connection for each handle, which SetMaxOpenConns bounds.
 	//
 	// The prober has one more connection. During a failure the driver also opens short-lived
 	// ones: up to five logins of the prober at once, a check of a silent node, a search for the

@@ -240,7 +240,7 @@ func (s *Stat) IdleConns() int32 { return int32(s.usage.Idle) }
 // TotalConns is the sum of AcquiredConns, ConstructingConns and IdleConns.
 func (s *Stat) TotalConns() int32 { return s.AcquiredConns() + s.ConstructingConns() + s.IdleConns() }
 
-// MaxConns is max_conns_per_node times the number of nodes.
+// MaxConns is the sum of the nodes' limits. That is max_conns_per_node for each node, unless a sql.DB has raised it.
 func (s *Stat) MaxConns() int32 { return int32(min(s.usage.Max, math.MaxInt32)) }
 
 // NewConnsCount counts the connections that were opened, without the probers'.

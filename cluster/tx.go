@@ -57,7 +57,8 @@ func (s *Session) TxError() error {
 // statement, so an error of BEGIN is that statement's, and an empty
 // transaction costs nothing. The context says to which RunTx or Retry the
 // transaction belongs, if to any, and its WithNode and WithKey count for a first
-// statement that has none of its own. Its end doesn't end the transaction.
+// statement that has none of its own. Its end doesn't end the transaction, but
+// does end the first statement's wait for a connection.
 func (s *Session) Begin(ctx context.Context, opts TxOptions) error {
 	modes := pgx.TxOptions{IsoLevel: opts.Isolation}
 	if opts.ReadOnly {

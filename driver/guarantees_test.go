@@ -94,6 +94,8 @@ var promiseTests = map[string][]string{
 	},
 	"Work that holds connections doesn't block other work.": {
 		"TestNestedCallsComplete", "TestCallsWorkWhileWritesWaitForALock", "TestCallsWorkWhileRunningCallsGetNoResponse",
+		"TestSteadyStreamOfLongTransactions", "TestHeldConnsLeaveTheSlotsToStatements", "TestReadsPassWritersThatQueueForOneRow",
+		"TestNestedCallsMeetAShortDeadline",
 	},
 	"A new connection uses the current password file and certificates.": {
 		"TestRenewedFilesAreUsed", "TestCredentialsAreReloaded", "TestRootCertsAreReloaded",

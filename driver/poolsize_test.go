@@ -201,16 +201,6 @@ func TestCallsWorkWhileRunningCallsGetNoResponse(t *testing.T) {
 	})
 }
 
-func TestOverloadedServerGetsNoMoreConnections(t *testing.T) {
-	for _, statement := range []string{"select pg_sleep(0.1)", "select pg_sleep(0.4)"} {
-		virtualtime.Test(t, func(t *testing.T) {
-			db := openCounted(t, nil)
-			repeat(t, 1000, 10*time.Second, func() { execOK(t, db.DB, statement) })
-			require.EqualValues(t, 16+1, db.sockets.peak.Load())
-		})
-	}
-}
-
 func TestLimitThatIsSetStaysHard(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*driver.Config)
@@ -278,21 +268,15 @@ func TestLimitStaysLargerWhileItIsNeeded(t *testing.T) {
 		db := openCounted(t, nil)
 		db.SetMaxIdleConns(100)
 		repeat(t, 24, 5*time.Second, func() { nestedCall(t, db.DB) })
-		repeat(t, 24, time.Minute, func() { assert.Less(t, nestedCall(t, db.DB), 500*time.Millisecond) })
-		require.LessOrEqual(t, db.sockets.total.Load(), int64(2*24+1), "one login for each handle, and the prober's")
-	})
-}
-
-func TestLimitReturnsToItsDefaultUnderLoad(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
-		db := openCounted(t, nil)
-		release := holdConns(t, db.DB, 16, "transaction")
-		time.AfterFunc(2*time.Second, release)
-		var after atomic.Int64
-		time.AfterFunc(20*time.Second, func() { after.Store(db.sockets.open.Load()) })
-		repeat(t, 100, 21*time.Second, func() { execOK(t, db.DB, "select pg_sleep(0.2)") })
-		require.EqualValues(t, 32+1, db.sockets.peak.Load())
-		require.EqualValues(t, 16+1, after.Load())
+		load := func() {
+			repeat(t, 24, 35*time.Second, func() { assert.Less(t, nestedCall(t, db.DB), 500*time.Millisecond) })
+		}
+		load()
+		logins := db.sockets.total.Load()
+		require.LessOrEqual(t, logins, int64(2*24+1+16), "the first 16 connections may be older than any handle has proven")
+		load()
+		require.Equal(t, logins, db.sockets.total.Load(), "steady load causes no logins")
+		require.LessOrEqual(t, db.sockets.peak.Load(), int64(2*24+1), "a connection for each handle, and the prober's")
 	})
 }
 

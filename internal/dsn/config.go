@@ -102,7 +102,8 @@ func (s Settings) ConnsLimited() bool {
 	return s.MaxConnsPerNodeSet || s.MaxConnsPerNode != DefaultMaxConnsPerNode
 }
 
-// DefaultMaxConnsPerNode lets six programs share the 100 connections that PostgreSQL allows by default.
+// DefaultMaxConnsPerNode lets six programs with short statements share the 100 connections that
+// PostgreSQL allows by default.
 const DefaultMaxConnsPerNode = 16
 
 // DialLimited reports whether the application has set DialTimeout. If it hasn't, a login may

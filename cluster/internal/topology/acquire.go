@@ -47,6 +47,14 @@ type Request struct {
 	waitingSince int64
 }
 
+// bound returns the result of Work.Bound, or nil.
+func (r *Request) bound() context.Context {
+	if r.Work == nil {
+		return nil
+	}
+	return r.Work.Bound()
+}
+
 // Movable says whether an operation may be repeated on another node.
 type Movable = socket.Movable
 
@@ -61,7 +69,8 @@ type Work interface {
 	Scope() nodestate.Scope
 	// NeedsLockNode says whether it needs the scope LockNode, if locks belong to one node.
 	NeedsLockNode() bool
-	// Bound returns the context of the operation's transaction if that limits it too, or nil.
+	// Bound returns the context of the operation's transaction if that limits it too, or nil. BEGIN
+	// waits for the first statement, which may have another context.
 	Bound() context.Context
 }
 
@@ -78,29 +87,15 @@ type Renewal struct {
 // latency, which differ between programs and which contention raises.
 const HomeKey = "\x00home"
 
-// Within returns a context like ctx that ends with other at the latest.
-func Within(ctx, other context.Context) (context.Context, func()) {
-	cancelDeadline := func() {}
-	if deadline, ok := other.Deadline(); ok {
-		ctx, cancelDeadline = context.WithDeadline(ctx, deadline)
-	}
-	both, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(other, func() {
-		if !errors.Is(other.Err(), context.DeadlineExceeded) { // both has that deadline itself
-			cancel()
-		}
-	})
-	return both, func() {
-		stop()
-		cancel()
-		cancelDeadline()
-	}
-}
-
 // Acquire picks a node and leases a connection to it. If the node gives none it tries the others,
 // and then waits for one of them. It describes its choice in choice, which may be nil. The error
 // is ErrClosed, an *UnavailableError, a *RefusedError or a *MismatchError.
 func (t *Topology) Acquire(ctx context.Context, r *Request, choice *Choice) (Lease, error) {
+	if tx := r.bound(); tx != nil && mayEndSooner(tx, ctx) {
+		joined := &joinedContext{Context: ctx, other: tx}
+		defer joined.release()
+		ctx = joined
+	}
 	l, err := t.acquire(ctx, r, choice)
 	if err != nil && ctx.Err() != nil {
 		t.canceled.Add(1)

@@ -147,7 +147,7 @@ func TestQueueShedsByRecentEvidence(t *testing.T) {
 func TestQueueShedsByItsOwnKind(t *testing.T) {
 	t.Parallel()
 	virtualtime.Test(t, func(t *testing.T) {
-		sim, db := farSim(t, "acquire_timeout=10s")
+		sim, db := farSim(t, "acquire_timeout=10s", "max_conns_per_node=16")
 		defer func() { require.NoError(t, db.Close()) }()
 		pinned := driver.WithNode(t.Context(), sim.Node(2).Addr())
 		var running sync.WaitGroup

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -36,6 +37,10 @@ type Conn struct {
 	Setup string
 	// SetupSetsReadOnly is set if those settings may change whether transactions are read-only.
 	SetupSetsReadOnly bool
+
+	// leasedAt is when the lease that has the connection and a slot got it, or 0 without such a lease.
+	// It is by the topology's clock, and the only field that others than the connection's user may read.
+	leasedAt atomic.Int64
 
 	connectedAt time.Time
 	// openedAt is connectedAt by the topology's clock.

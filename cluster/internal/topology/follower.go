@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,10 +23,8 @@ type Follower struct {
 	maxAge, expectedAge, demand atomic.Int64
 	// otherCaller is set by NoteOtherCaller, and cleared by closeSurplus.
 	otherCaller atomic.Bool
-	// waitCh signals that an operation has joined the queue.
-	waitCh chan struct{}
-	// sampling is set while adjustLimits takes samples, and needs no signal.
-	sampling atomic.Bool
+	// reviewCh wakes adjustSlots.
+	reviewCh chan struct{}
 
 	mu  sync.Mutex
 	set handles.Set
@@ -62,7 +61,7 @@ func (f *Follower) start() {
 	f.active.Store(true)
 	t.tasks.start(f.closeSurplus) // ends with the topology
 	if !t.settings.ConnsLimited() {
-		t.tasks.start(f.adjustLimits) // ends with the topology
+		t.tasks.start(f.adjustSlots) // ends with the topology
 	}
 }
 
@@ -173,11 +172,16 @@ func (f *Follower) NoteOtherCaller() {
 // otherCallerTime is how long after a call of pgx's interface the pools don't shrink to the handles.
 const otherCallerTime = time.Minute
 
-// surplusIdleTime is how long a connection beyond the handles' demand must be unused before it is
-// closed. A hedged read needs a second connection for one handle.
-const surplusIdleTime = 2 * time.Second
+const (
+	// surplusIdleTime is how long a connection beyond the handles' demand must be unused before it is
+	// closed. A hedged read needs a second connection for one handle.
+	surplusIdleTime = 2 * time.Second
+	// extraIdleTime is that time for a connection beyond its node's slots. Bursts of slow work that
+	// come more often cause no logins.
+	extraIdleTime = 30 * time.Second
+)
 
-// closeSurplus shrinks the pools to the handles' demand, until the topology is closed.
+// closeSurplus shrinks the pools to the handles' demand and to the slots, until the topology is closed.
 func (f *Follower) closeSurplus() {
 	t := f.topology
 	ticker := time.NewTicker(handles.DemandInterval)
@@ -200,52 +204,71 @@ func (f *Follower) closeSurplus() {
 				n.pool.CloseSurplus(keep, surplusIdleTime)
 			}
 		}
+		for _, n := range t.all() {
+			if n.extraConns.Load() > 0 {
+				n.pool.CloseSurplus(n.slots(), extraIdleTime)
+				f.reviewSlots() // long leases may have ended
+			}
+		}
 		t.AwaitUse(t.Context())
 	}
 }
 
-// notifyWaiting says that an operation has joined the queue.
-func (f *Follower) notifyWaiting() {
-	if !f.sampling.Load() {
-		signal(f.waitCh)
-	}
-}
-
-// adjustLimits moves the limits of the nodes' pools, until the topology is closed. It takes samples
-// only while work waits or a limit is raised.
-func (f *Follower) adjustLimits() {
-	t := f.topology
-	for {
-		// An operation joins the queue before it reads sampling, which is cleared before the queue is read.
-		f.sampling.Store(false)
-		if t.admission.QueueLen() == 0 {
-			select {
-			case <-f.waitCh:
-			case <-t.Context().Done():
-				return
-			}
-		}
-		f.sampling.Store(true)
-		t.admission.Sample() // begins the first interval
-		for busy := true; busy; busy = f.applySample() || t.admission.QueueLen() > 0 {
-			if !t.await(time.After(handles.SampleInterval)) {
-				return
-			}
-		}
-	}
-}
-
-// applySample moves each node's limit by one sample, and reports whether any is raised.
-func (f *Follower) applySample() (raised bool) {
-	t := f.topology
+// openHandles returns the number of open handles.
+func (f *Follower) openHandles() int {
 	f.mu.Lock()
-	open := f.set.Len()
-	f.mu.Unlock()
-	waiting, stalled := t.admission.Sample()
-	for _, n := range t.all() {
-		inUse := min(t.admission.InUse(n.index), n.pool.Stat().Acquired)
-		n.setLimit(n.limit.Next(handles.Sample{Waiting: waiting.Has(n.index), Stalled: stalled.Has(n.index), InUse: inUse, Handles: open}))
-		raised = raised || n.limit.Raised()
+	defer f.mu.Unlock()
+	return f.set.Len()
+}
+
+// reviewSlots has the nodes' slots adjusted soon. An operation calls it whenever it begins to wait.
+func (f *Follower) reviewSlots() { signal(f.reviewCh) }
+
+// minReviewInterval is the least time between two adjustments of the slots. Under overload every
+// operation waits, and asks for one.
+const minReviewInterval = time.Millisecond
+
+// adjustSlots applies handles.NextSlots on request, and while work waits also whenever a lease becomes
+// long. It returns when the topology is closed.
+func (f *Follower) adjustSlots() {
+	t := f.topology
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-f.reviewCh:
+		case <-timer.C:
+		case <-t.Context().Done():
+			return
+		}
+		nextLongAt := f.applyNextSlots()
+		timer.Reset(minReviewInterval)
+		if !t.await(timer.C) {
+			return
+		}
+		if t.admission.QueueLen() > 0 {
+			timer.Reset(-t.clock.Since(nextLongAt))
+		}
 	}
-	return raised
+}
+
+// applyNextSlots gives each node its slots. It returns the earliest time at which another lease can
+// become long.
+func (f *Follower) applyNextSlots() (nextLongAt int64) {
+	t := f.topology
+	nodes, now := t.all(), t.clock.Nanos()
+	facts := handles.SlotFacts{Base: t.settings.MaxConnsPerNode, Wanted: t.admission.Wanted(), Handles: f.openHandles()}
+	nextLongAt = now + int64(handles.LongLease)
+	for _, n := range nodes {
+		slots, longAt := n.slotFacts(now)
+		facts.Nodes = append(facts.Nodes, slots)
+		nextLongAt = min(nextLongAt, longAt)
+	}
+	// The waiters take the first slots that are added, so the best node comes first.
+	slices.SortStableFunc(facts.Nodes, func(a, b handles.NodeSlots) int { return a.LongLeases - b.LongLeases })
+	for _, slots := range facts.Nodes {
+		i := slices.IndexFunc(nodes, func(n *Node) bool { return n.index == slots.Index })
+		nodes[i].setSlots(handles.NextSlots(facts, slots))
+	}
+	return nextLongAt
 }

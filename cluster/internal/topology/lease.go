@@ -103,7 +103,7 @@ func (l *Lease) recordBreakerResult(result health.BreakerResult) {
 }
 
 // Contended reports whether other work may need the lease's slot or connection: more than half of
-// the node's slots are in use, work waits, or the server has no room for another connection.
+// max_conns_per_node are in use, work waits, or the server has no room for another connection.
 func (l *Lease) Contended() bool {
 	n, t := l.Node, l.Node.topology
 	return l.slotAt != 0 &&
@@ -113,6 +113,7 @@ func (l *Lease) Contended() bool {
 // FreeSlot gives the lease's slot to another operation and keeps the connection. The caller
 // makes room in the pool with Node.AddMaxConns.
 func (l *Lease) FreeSlot() {
+	l.Conn.leasedAt.Store(0)
 	l.Node.topology.admission.Release(l.Node.index, l.slotAt)
 	l.slotAt = 0
 }
@@ -141,6 +142,7 @@ func (l *Lease) returnToPool() {
 	if now < l.slotAt {
 		now = l.Node.topology.clock.Nanos()
 	}
+	l.Conn.leasedAt.Store(0)
 	l.Node.pool.release(l.pooled, now)
 	if l.slotAt != 0 {
 		l.Node.topology.admission.Release(l.Node.index, l.slotAt)

@@ -40,10 +40,10 @@ type Node struct {
 	current atomic.Pointer[nodestate.State]
 
 	pool connPool
-	// limit belongs to Follower.adjustLimits once the node exists.
-	limit  handles.Limit
-	prober prober
-	trials trialState
+	// extraConns is by how much setSlots has raised the pool's limit.
+	extraConns atomic.Int64
+	prober     prober
+	trials     trialState
 
 	pulse   *health.Pulse
 	load    *balancer.Load
@@ -77,9 +77,8 @@ func newNode(t *Topology, index int, from dsn.Node, facts nodestate.Facts) *Node
 		pulse: health.NewPulse(), load: t.admission.Load(index), breaker: health.NewBreaker(from.Name),
 	}
 	n.origin.Conn = from.Conn.Copy()
-	n.limit = handles.NewLimit(t.settings.MaxConnsPerNode)
 	n.load.Reset() // a node that has left may have had the index
-	t.admission.SetCapacity(index, n.limit.Slots)
+	t.admission.SetCapacity(index, t.settings.MaxConnsPerNode)
 	expected := engine.ExpectLogin(from.Conn.Host, from.Conn.RuntimeParams)
 	facts.Addr, facts.Profile = n.addr, cmp.Or(t.namedEngine, &expected)
 	n.current.Store(&nodestate.State{Facts: facts})
@@ -164,19 +163,52 @@ func (n *Node) SetFindings(v any) { n.findings.Store(v) }
 // AddMaxConns changes the limit of the node's pool, for leases that have no slot.
 func (n *Node) AddMaxConns(delta int) { n.pool.AddMaxConns(delta) }
 
-// setLimit gives the node the slots and the pool size of a limit.
-func (n *Node) setLimit(next handles.Limit) {
-	last := n.limit
-	n.limit = next
-	if next.Conns != last.Conns {
-		n.pool.AddMaxConns(next.Conns - last.Conns)
+// slotFacts describes the node for handles.NextSlots. nextLongAt is when the next of its present leases
+// becomes long, or math.MaxInt64.
+func (n *Node) slotFacts(now int64) (facts handles.NodeSlots, nextLongAt int64) {
+	facts, nextLongAt = handles.NodeSlots{Index: n.index, Slots: n.slots()}, math.MaxInt64
+	for _, c := range n.pool.Values() {
+		facts.Conns++
+		leasedAt := c.leasedAt.Load()
+		switch longAt := leasedAt + int64(handles.LongLease); {
+		case leasedAt == 0:
+		case longAt <= now:
+			facts.LongLeases++
+		default:
+			nextLongAt = min(nextLongAt, longAt)
+		}
 	}
-	if next.Conns < last.Conns {
-		n.pool.CloseSurplus(next.Conns, 0)
+	return facts, nextLongAt
+}
+
+// setSlots sets the number of the node's slots. The pool's limit rises with them, and falls once the
+// connections beyond them are closed. Calls must not overlap.
+func (n *Node) setSlots(slots int) {
+	t := n.topology
+	base, last := t.settings.MaxConnsPerNode, int(n.extraConns.Load())
+	if slots == base && last == 0 {
+		return
 	}
-	if next.Slots != last.Slots {
-		n.topology.admission.SetCapacity(n.index, next.Slots)
+	extra := max(slots-base, min(last, n.pool.Stat().Total-base))
+	n.pool.AddMaxConns(extra - last)
+	n.extraConns.Store(int64(extra))
+	if slots == n.slots() {
+		return
 	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if slices.Contains(t.nodes, n) { // otherwise another node may have the index
+		t.admission.SetCapacity(n.index, slots)
+	}
+}
+
+// wantedConns is Topology.wantedConns, but keeps min_idle from holding a connection beyond the slots.
+func (n *Node) wantedConns() int {
+	wanted := n.topology.wantedConns()
+	if n.extraConns.Load() == 0 {
+		return wanted
+	}
+	return min(cmp.Or(wanted, math.MaxInt), n.slots())
 }
 
 // slots returns how many operations may have a connection of the node at once.
@@ -493,7 +525,10 @@ func (n *Node) refusal(s *nodestate.State) error {
 }
 
 // describe says in a few words why the node isn't picked, for error messages.
-func (n *Node) describe() string {
+func (n *Node) describe() string { return n.describeWith(false) }
+
+// describeWith is describe for a caller that knows whether it has waited for a slot of the node.
+func (n *Node) describeWith(waitedForSlot bool) string {
 	t, s := n.topology, n.state()
 	if s.SameAs != "" {
 		return "is the same server as " + s.SameAs
@@ -532,7 +567,7 @@ func (n *Node) describe() string {
 		add(true, "it accepts no further connection: "+pgerr.Text(failure))
 	} else {
 		limit := n.slots()
-		add(max(n.pool.Stat().Acquired, t.admission.InUse(n.index)) >= limit, n.describeLimit(limit))
+		add(waitedForSlot || max(n.pool.Stat().Acquired, t.admission.InUse(n.index)) >= limit, n.describeLimit(limit))
 	}
 	return text
 }

@@ -38,8 +38,8 @@ type search struct {
 	// failed has the nodes that gave no connection in this round, and errs has their errors.
 	failed balancer.Set
 	errs   []nodeError
-	// full has the nodes that had no free slot in this round.
-	full balancer.Set
+	// full has the nodes that had no free slot in this round, and wasFull those of any round.
+	full, wasFull balancer.Set
 	// broken has the nodes whose last failure was for another reason than being busy or slow.
 	broken balancer.Set
 	// ejects is set if this round leaves out the nodes of Request.Ejected.
@@ -130,6 +130,7 @@ func (s *search) leaseFrom(ctx context.Context, n *Node) error {
 		return err
 	}
 	l.slotAt = s.pickedAt
+	l.Conn.leasedAt.Store(l.Ready)
 	l.setMovable(s.movable())
 	l.Conn.tally.picks.Add(1)
 	return nil
@@ -392,7 +393,7 @@ func (s *search) nextNode(ctx context.Context) (int, error) {
 	if s.topology.admission.TryAcquire(n.index, s.route.class) {
 		return i, nil
 	}
-	s.full = s.full.With(n.index)
+	s.full, s.wasFull = s.full.With(n.index), s.wasFull.With(n.index)
 	if atHome {
 		return s.wait(ctx)
 	}
@@ -426,7 +427,6 @@ func (s *search) enqueue(ctx context.Context) error {
 		excluded = append(excluded, e.node.index)
 	}
 	s.waiter = s.topology.admission.Enqueue(s.route.class, only, s.beganAt, excluded...)
-	s.topology.follower.notifyWaiting()
 	return nil
 }
 
@@ -520,11 +520,12 @@ func (s *search) wait(ctx context.Context) (int, error) {
 	if err := s.refused(); err != nil {
 		return balancer.None, err
 	}
-	ctx, cancel := s.withTxDeadline(ctx)
+	ctx, cancel := s.withEndedTx(ctx)
 	defer cancel()
 	if err := s.enqueue(ctx); err != nil {
 		return balancer.None, err
 	}
+	s.topology.follower.reviewSlots()
 	defer s.startTrials(ctx)()
 	var retry, timeout <-chan time.Time
 	superseded := s.view.superseded
@@ -591,6 +592,7 @@ func (s *search) waitForSpare(ctx context.Context) (int, error) {
 	defer func() { s.Node = "" }() // the Choice would take it for the application's hint
 	s.chooseRoute()
 	s.waiter = s.topology.admission.Enqueue(s.route.class, busy.index, s.beganAt)
+	s.topology.follower.reviewSlots()
 	select {
 	case index := <-s.waiter.Granted():
 		return s.acceptSlot(index)
@@ -606,15 +608,12 @@ func (s *search) waitForSpare(ctx context.Context) (int, error) {
 // new logins. The connections may be held by work that waits for the operation.
 const openConnTimeout = time.Second
 
-// withTxDeadline gives a context without a deadline that of the operation's transaction. BEGIN
-// waits for the first statement, which may have no context of its own.
-func (s *search) withTxDeadline(ctx context.Context) (context.Context, func()) {
-	if _, ok := ctx.Deadline(); !ok && s.Work != nil {
-		if tx := s.Work.Bound(); tx != nil {
-			if _, ok := tx.Deadline(); ok {
-				return Within(ctx, tx)
-			}
-		}
+// withEndedTx returns a context that has ended if that of the operation's transaction had before the
+// search began. Acquire has joined any other to ctx. Such a transaction still gets a free connection
+// or a quick login, because a Session's transaction may outlive the context of Begin.
+func (s *search) withEndedTx(ctx context.Context) (context.Context, func()) {
+	if tx := s.bound(); tx != nil && tx.Err() != nil {
+		return Within(ctx, tx)
 	}
 	return ctx, func() {}
 }
@@ -790,17 +789,30 @@ func (s *search) causes() (errs []error) {
 	return errs
 }
 
+// waitedForSlot reports whether the search has been in the queue because a node had no free slot. One
+// may be free by now, or the search may have just got it.
+func (s *search) waitedForSlot(n *Node) bool {
+	allSlotsTaken := s.topology.admission.InUse(n.index) >= n.slots()
+	return s.waiter != nil && (allSlotsTaken || s.wasFull.Has(n.index) && !s.failed.Has(n.index)) &&
+		s.anyAvailable(func(o *Node) bool { return o == n })
+}
+
 // unavailable returns the error of a search that has ended without a connection.
 func (s *search) unavailable(ctx context.Context) error {
 	t, causes := s.topology, s.causes()
-	allSlotsTaken := func(n *Node) bool { return t.admission.InUse(n.index) >= n.slots() }
-	if s.waiter != nil && s.anyAvailable(allSlotsTaken) || slices.ContainsFunc(causes, isSaturated) {
+	if s.anyAvailable(s.waitedForSlot) || slices.ContainsFunc(causes, isSaturated) {
 		causes = append(causes, errInUse)
 	}
 	e := t.unavailable(s.elapsed(), ctx.Err(), causes)
 	for _, n := range s.suitable() {
 		i := slices.IndexFunc(e.Nodes, func(r NodeReason) bool { return r.Addr == n.addr })
-		if err := s.poolerRefusal(n); err != nil && i >= 0 {
+		if i < 0 {
+			continue
+		}
+		if s.waitedForSlot(n) {
+			e.Nodes[i].Reason = n.describeWith(true)
+		}
+		if err := s.poolerRefusal(n); err != nil {
 			e.Nodes[i].Reason += "; its pooler has no server connection: " + pgerr.Text(err)
 			e.Causes = append(e.Causes, err)
 		}

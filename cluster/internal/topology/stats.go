@@ -156,7 +156,7 @@ func (t *Topology) Usage() Usage {
 	u := Usage{Canceled: t.canceled.Load()}
 	for _, n := range t.all() {
 		n.pool.AddUsage(&u.Usage)
-		u.Max += int64(t.settings.MaxConnsPerNode)
+		u.Max += int64(t.settings.MaxConnsPerNode) + n.extraConns.Load()
 		u.Waits += n.counters.waits.Load()
 		u.Waited += time.Duration(n.counters.waitedNanos.Load())
 		for i := range n.counters.tallies {

@@ -151,7 +151,7 @@ func Open(config Config) (*Topology, error) {
 		Balancer: cmp.Or(config.Picker, picker), KeepBalancer: t.settings.BalancerNamed(), Seed: config.Seed,
 	}, rand.Uint64())
 	t.shutdown.init()
-	t.follower.topology, t.follower.waitCh = t, make(chan struct{}, 1)
+	t.follower.topology, t.follower.reviewCh = t, make(chan struct{}, 1)
 	t.idle.init(&t.settings, t.clock.Nanos())
 	t.admission = admission.New(balancer.MaxCandidates, t.settings.MaxConnsPerNode, t.clock.Nanos)
 	t.update(func(map[*Node][]nodestate.Event) {

@@ -43,9 +43,8 @@ type slots struct {
 
 	// Controller.mu guards these fields.
 	classes     Class // classes has the classes of waiters that the node takes.
-	released    bool  // released is set if a used slot was released, while there were waiters, since the last Sample.
 	slowStart   bool
-	releasedAt  int64 // releasedAt is when released was last set.
+	releasedAt  int64 // releasedAt is when a used slot was last released while there were waiters.
 	slowStartAt int64 // slowStartAt is when the last slow start began.
 	burst       int64 // burst is the number of slots that may be in use at slowStartAt.
 	_           [64 - 8 - 8 - 8 - 8 - 8]byte
@@ -95,7 +94,7 @@ func (c *Controller) Release(node int, since int64) {
 	defer c.mu.Unlock()
 	s := &c.nodes[node]
 	if since != 0 {
-		s.released, s.releasedAt = true, c.now()
+		s.releasedAt = c.now()
 	}
 	if s.slowStart && since != 0 && since < s.slowStartAt {
 		s.burst = max(s.burst-1, slowStartBurst) // a slot from before the slow start makes no room
@@ -178,35 +177,30 @@ func (c *Controller) ReleasedAt(node int) int64 {
 	return c.nodes[node].releasedAt
 }
 
-// Sample returns the nodes for which there is a waiter. stalled has those with a waiter none of whose
-// nodes has had a used slot released since the last call.
-func (c *Controller) Sample() (waiting, stalled balancer.Set) {
+// Wanted returns the sets of nodes whose slots the waiters accept. Of each queue it considers the
+// waiters up to the first that excludes no node.
+func (c *Controller) Wanted() (sets []balancer.Set) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for key, q := range c.queues {
-		if q.waiters.Len() == 0 {
-			continue
-		}
-		nodes := c.nodesOfLocked(key)
-		moving := slices.ContainsFunc(nodes, func(i int) bool { return c.nodes[i].released })
-		for _, i := range nodes {
-			waiting = waiting.With(i)
-			if !moving {
-				stalled = stalled.With(i)
+	for _, q := range c.queues {
+		for e := q.waiters.Front(); e != nil; e = e.Next() {
+			w := e.Value.(*Waiter)
+			if nodes := c.nodesForLocked(w); !nodes.Empty() && !slices.Contains(sets, nodes) {
+				sets = append(sets, nodes)
+			}
+			if len(w.excluded) == 0 {
+				break
 			}
 		}
 	}
-	for i := range c.used {
-		c.nodes[i].released = false
-	}
-	return waiting, stalled
+	return sets
 }
 
-// nodesOfLocked returns the nodes that serve a queue.
-func (c *Controller) nodesOfLocked(key queueKey) (nodes []int) {
+// nodesForLocked returns the nodes whose slots a waiter accepts.
+func (c *Controller) nodesForLocked(w *Waiter) (nodes balancer.Set) {
 	for i := range c.used {
-		if c.servesLocked(i, key) {
-			nodes = append(nodes, i)
+		if c.servesLocked(i, w.key) && !slices.Contains(w.excluded, i) {
+			nodes = nodes.With(i)
 		}
 	}
 	return nodes

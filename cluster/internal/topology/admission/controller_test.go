@@ -70,30 +70,24 @@ func TestSetCapacity(t *testing.T) {
 	require.Equal(t, 0, received(second))
 }
 
-func TestSample(t *testing.T) {
+func TestWanted(t *testing.T) {
 	g := New(3, 1, nanos)
 	for node, classes := range []Class{reads | writes, reads, reads} {
 		g.SetClasses(node, classes, false)
 		require.True(t, g.TryAcquire(node, reads))
 	}
 	var none balancer.Set
-	expect := func(waiting, stalled balancer.Set, why string) {
-		gotWaiting, gotStalled := g.Sample()
-		require.Equal(t, []balancer.Set{waiting, stalled}, []balancer.Set{gotWaiting, gotStalled}, why)
-	}
 	all := none.With(0).With(1).With(2)
-	expect(none, none, "no work waits")
-	for range 3 {
-		g.Enqueue(reads, AnyNode, nanos())
-	}
-	expect(all, all, "no slot was released")
-	g.Release(1, nanos())
-	expect(all, none, "one node serves the readers")
-	g.Enqueue(writes, AnyNode, nanos())
-	g.Release(1, nanos())
-	expect(all, none.With(0), "that doesn't help the writer")
-	g.Release(2, 0)
-	expect(none.With(0), none.With(0), "the last reader has left")
+	require.Empty(t, g.Wanted(), "no work waits")
+	g.Enqueue(writes, 1, nanos())
+	require.Empty(t, g.Wanted(), "the node takes no such work")
+	g.Enqueue(reads, AnyNode, nanos(), 0)
+	require.Equal(t, []balancer.Set{none.With(1).With(2)}, g.Wanted())
+	g.Enqueue(reads, AnyNode, nanos())
+	writer := g.Enqueue(writes, AnyNode, nanos())
+	require.ElementsMatch(t, []balancer.Set{none.With(1).With(2), all, none.With(0)}, g.Wanted())
+	writer.Cancel()
+	require.ElementsMatch(t, []balancer.Set{none.With(1).With(2), all}, g.Wanted())
 }
 
 func TestFirstComeFirstServed(t *testing.T) {

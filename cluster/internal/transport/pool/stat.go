@@ -45,3 +45,14 @@ func (p *Pool[T]) idleCountLocked() int {
 	}
 	return n
 }
+
+// Values returns the values of the open connections, idle or acquired. The caller doesn't own them.
+func (p *Pool[T]) Values() []T {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	values := make([]T, len(p.conns))
+	for i, c := range p.conns {
+		values[i] = c.Value
+	}
+	return values
+}

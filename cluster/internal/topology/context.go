@@ -1,0 +1,87 @@
+package topology
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+// Within returns a context like ctx that ends with other at the latest.
+func Within(ctx, other context.Context) (context.Context, func()) {
+	cancelDeadline := func() {}
+	if deadline, ok := other.Deadline(); ok {
+		ctx, cancelDeadline = context.WithDeadline(ctx, deadline)
+	}
+	both, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(other, func() {
+		if !errors.Is(other.Err(), context.DeadlineExceeded) { // both has that deadline itself
+			cancel()
+		}
+	})
+	return both, func() {
+		stop()
+		cancel()
+		cancelDeadline()
+	}
+}
+
+// mayEndSooner reports whether a context is still running, and doesn't end together with another.
+func mayEndSooner(ctx, than context.Context) bool {
+	done := ctx.Done()
+	return done != nil && done != than.Done() && ctx.Err() == nil
+}
+
+// joinedContext is the result of Within, which it calls only when something waits. So an operation
+// that finds an idle connection pays for one allocation. The caller must call release.
+type joinedContext struct {
+	context.Context
+	other context.Context
+
+	mu sync.Mutex
+	// both and cancel are the results of Within, or nil.
+	both   context.Context
+	cancel func()
+}
+
+// join returns the context that ends with either of the two.
+func (c *joinedContext) join() context.Context {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.both == nil {
+		c.both, c.cancel = Within(c.Context, c.other)
+	}
+	return c.both
+}
+
+// Deadline returns the earlier deadline.
+func (c *joinedContext) Deadline() (time.Time, bool) { return c.join().Deadline() }
+
+// Done returns a channel that is closed when either context ends.
+func (c *joinedContext) Done() <-chan struct{} { return c.join().Done() }
+
+// Err returns the error of the context that has ended first. Until something waits it ignores other.
+func (c *joinedContext) Err() error { return c.current().Err() }
+
+// Value returns the first context's value. A child finds its parent's cancellation through it.
+func (c *joinedContext) Value(key any) any { return c.current().Value(key) }
+
+func (c *joinedContext) current() context.Context {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.both == nil {
+		return c.Context
+	}
+	return c.both
+}
+
+// release frees the resources of Within.
+func (c *joinedContext) release() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.both == nil {
+		c.both = c.Context // a dial that outlives the operation must not join them
+	} else {
+		c.cancel()
+	}
+}
