@@ -1,8 +1,10 @@
 package differential_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -31,12 +33,26 @@ type phase struct {
 	// holds is set for nested work: each goroutine holds a connection until all have one, and
 	// then writes on another.
 	holds heldKind
-	// Otherwise each goroutine runs statements for length, and at least one. Each takes up to
-	// statement, and is followed by a pause of up to pause.
+	// Otherwise each goroutine repeats its work for length, and does it at least once. Each time it
+	// takes up to statement, and is followed by a pause of up to pause.
+	work                     workKind
 	length, statement, pause time.Duration
 	// seed chooses those times.
 	seed uint64
+	// hurried is set if that work has the shortest deadline that the driver has to meet.
+	hurried bool
+	// held connections are in use beside that work, from before its beginning to its end.
+	held   int
+	heldAs heldKind
 }
+
+// workKind says what a goroutine repeats. The zero value is a statement.
+type workKind string
+
+const (
+	idleTx   workKind = "a transaction that is idle"
+	nestedTx workKind = "a transaction that calls db.Query"
+)
 
 // heldKind says how a goroutine holds a connection.
 type heldKind string
@@ -47,17 +63,33 @@ const (
 	heldConn heldKind = "a sql.Conn"
 )
 
-func (p phase) String() string {
+func (p phase) String() (text string) {
 	switch {
 	case p.goroutines == 0:
 		return fmt.Sprint("pause of ", p.length)
 	case p.holds != "":
 		return fmt.Sprintf("%d goroutines hold %s and call db.Exec", p.goroutines, p.holds)
 	case p.length == 0:
-		return fmt.Sprintf("burst of %d statements of up to %v", p.goroutines, p.statement)
+		text = fmt.Sprintf("burst of %d statements of up to %v", p.goroutines, p.statement)
 	default:
-		return fmt.Sprintf("%d goroutines for %v: statements of up to %v, pauses of up to %v", p.goroutines, p.length, p.statement, p.pause)
+		text = fmt.Sprintf("%d goroutines for %v: %s for up to %v, pauses of up to %v",
+			p.goroutines, p.length, cmp.Or(p.work, "a statement"), p.statement, p.pause)
 	}
+	if p.hurried {
+		text += fmt.Sprint(", with a deadline of ", p.deadline())
+	}
+	if p.held > 0 {
+		text += fmt.Sprintf(", while %d others hold %s", p.held, p.heldAs)
+	}
+	return text
+}
+
+// checkouts returns how many checkouts the phase may need at once.
+func (p phase) checkouts() int {
+	if p.holds != "" || p.work == nestedTx {
+		return p.held + 2*p.goroutines
+	}
+	return p.held + p.goroutines
 }
 
 // maxPhaseStatements roughly bounds the statements of a phase, and so the test's real time.
@@ -75,7 +107,7 @@ func generateLoad(seed uint64) loadScenario {
 
 func generatePhase(random *rand.Rand, program sqlProgram) phase {
 	p := phase{seed: random.Uint64()}
-	switch kind := random.IntN(6); {
+	switch kind := random.IntN(7); {
 	case kind == 0:
 		p.length = pick(random, 300*time.Millisecond, 3*time.Second, 15*time.Second, 70*time.Second)
 	case kind == 1:
@@ -87,13 +119,35 @@ func generatePhase(random *rand.Rand, program sqlProgram) phase {
 		}
 	case kind <= 3:
 		p.goroutines, p.statement = pick(random, 4, 16, 16, 40, 200), pick(random, 2*time.Millisecond, 20*time.Millisecond)
+		p = withPressure(random, program, p)
 	default:
-		p.goroutines = pick(random, 2, 4, 16, 16, 40)
-		p.statement, p.pause = pick(random, 10*time.Millisecond, 200*time.Millisecond), pick(random, 0, 0, 50*time.Millisecond, time.Second)
+		p.goroutines, p.work = pick(random, 2, 4, 16, 16, 40, 64), pick(random, "", "", idleTx, nestedTx)
+		if p.work == nestedTx && program.maxOpen != 0 && p.goroutines >= program.maxOpen {
+			p.work = idleTx // database/sql itself would deadlock
+		}
+		p.statement = pick(random, 10*time.Millisecond, 40*time.Millisecond, 200*time.Millisecond, 900*time.Millisecond)
+		p.pause = pick(random, 0, 0, 50*time.Millisecond, time.Second)
 		longest := maxPhaseStatements * (p.statement + p.pause) / 2 / time.Duration(p.goroutines)
 		p.length = min(pick(random, 3*time.Second, 12*time.Second, 70*time.Second), longest)
+		p = withPressure(random, program, p)
 	}
 	return p
+}
+
+// withPressure may add held connections and a deadline, where the program has the handles for them.
+// database/sql serves the callers that wait for a handle in random order, so they can have no deadline.
+func withPressure(random *rand.Rand, program sqlProgram, p phase) phase {
+	p.held, p.heldAs = pick(random, 0, 0, 8, 15, 15, 30), pick(random, heldRows, heldTx, heldConn)
+	if program.maxOpen != 0 {
+		p.held = max(min(p.held, program.maxOpen-p.goroutines-1), 0)
+	}
+	p.hurried = random.IntN(3) > 0 && !program.makesCallersWait(p)
+	return p
+}
+
+// makesCallersWait reports whether SetMaxOpenConns may keep a call of a phase waiting.
+func (p sqlProgram) makesCallersWait(during phase) bool {
+	return p.maxOpen != 0 && during.checkouts() > p.maxOpen
 }
 
 func lightUse(random *rand.Rand, length time.Duration) phase {
@@ -163,6 +217,9 @@ func (c *loadClient) run(p phase) []loadCall {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	defer time.AfterFunc(p.length+opTimeout, cancel).Stop()
+	for range p.held {
+		defer c.holdUntilReleased(ctx, p.heldAs)()
+	}
 	var all, holding sync.WaitGroup
 	holding.Add(p.goroutines)
 	for i := range p.goroutines {
@@ -181,9 +238,7 @@ func (c *loadClient) run(p phase) []loadCall {
 func (c *loadClient) repeat(ctx context.Context, p phase, random *rand.Rand) {
 	for end := time.Now().Add(p.length); ; {
 		busy, pause := random.Int64N(p.statement.Microseconds()), time.Duration(random.Int64N(int64(p.pause)+1))
-		err := c.call(time.Duration(busy)*time.Microsecond, func(id int64) error {
-			return c.db.QueryRowContext(ctx, timedReadSQL, id, busy).Scan(new(int64))
-		})
+		err := c.work(ctx, p, time.Duration(busy)*time.Microsecond)
 		if err != nil || time.Until(end) <= pause {
 			return
 		}
@@ -191,22 +246,55 @@ func (c *loadClient) repeat(ctx context.Context, p phase, random *rand.Rand) {
 	}
 }
 
-func (c *loadClient) nest(ctx context.Context, kind heldKind, holding *sync.WaitGroup) {
-	var release func() error
-	err := c.call(0, func(id int64) (err error) {
-		release, err = c.hold(ctx, kind, id)
-		return err
+// work does the work of a phase once.
+func (c *loadClient) work(ctx context.Context, p phase, busy time.Duration) error {
+	if p.hurried {
+		var cancel func()
+		ctx, cancel = context.WithTimeout(ctx, p.deadline())
+		defer cancel()
+	}
+	read := func(id int64) error {
+		return c.db.QueryRowContext(ctx, timedReadSQL, id, busy.Microseconds()).Scan(new(int64))
+	}
+	if p.work == "" {
+		return c.call(busy, read)
+	}
+	return c.call(busy, func(id int64) error {
+		commit, err := c.hold(ctx, heldTx, id)
+		switch {
+		case commit == nil:
+			return err
+		case err != nil:
+		case p.work == nestedTx:
+			err = c.call(busy, read)
+		default:
+			virtualtime.Sleep(busy)
+		}
+		return errors.Join(err, commit())
 	})
+}
+
+func (c *loadClient) nest(ctx context.Context, kind heldKind, holding *sync.WaitGroup) {
+	defer c.holdUntilReleased(ctx, kind)()
 	holding.Done()
 	holding.Wait()
-	if err == nil {
-		_ = c.call(0, func(id int64) error { // call records the error
-			_, err := c.db.ExecContext(ctx, insertSQL, id)
-			return err
-		})
-	}
-	if release != nil {
-		_ = release() // fails only after a call has
+	_ = c.call(0, func(id int64) error { // call records the error
+		_, err := c.db.ExecContext(ctx, insertSQL, id)
+		return err
+	})
+}
+
+// holdUntilReleased records the beginning of a checkout as a call.
+func (c *loadClient) holdUntilReleased(ctx context.Context, kind heldKind) (release func()) {
+	var end func() error
+	_ = c.call(0, func(id int64) (err error) { // call records the error
+		end, err = c.hold(ctx, kind, id)
+		return err
+	})
+	return func() {
+		if end != nil {
+			_ = end() // fails only after a call has
+		}
 	}
 }
 

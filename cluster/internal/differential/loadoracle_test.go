@@ -19,9 +19,12 @@ const (
 	defaultPoolSize = 16
 	// ownConns is what the driver opens to a node for itself: the prober's connection, and min_idle.
 	ownConns = 1 + 2
-	// growthDelay is how long nested work may wait for a larger pool. Each step takes about half
-	// a second, and 40 goroutines need three, or four if the pool has just tried to shrink.
-	growthDelay = 3 * time.Second
+	// longLease is how long a lease counts against the slots. The driver may notice its end a millisecond late.
+	longLease, longLeaseDelay = 50 * time.Millisecond, time.Millisecond
+	// extraConnTime is how long a connection beyond the slots may outlast its use. The driver looks each second.
+	extraConnTime = 31 * time.Second
+	// overhead covers the round trips of one checkout: a login, the driver's queries and the program's.
+	overhead = 25 * roundTripTime
 	// unprovenAge is how old a connection may be while the driver can't know the lifetime.
 	unprovenAge = 2 * time.Second
 	// After shrinkTime the driver has at most twice pgx's sessions, and after settleTime no more than pgx.
@@ -30,8 +33,9 @@ const (
 
 // TestDifferentialLoad runs generated programs of database/sql through pgx and through the driver.
 // They set the four limits of sql.DB, may have a wrapper, and go through bursts, steady load,
-// nested queries and pauses. The driver must complete all calls, with no more sessions than pgx, at
-// most twice its logins, and no checkout on a connection that is older than the lifetime.
+// nested queries and pauses, also beside held connections and with short deadlines. The driver must
+// complete all calls, with no more sessions than pgx, at most twice its logins, and no checkout on a
+// connection that is older than the lifetime.
 func TestDifferentialLoad(t *testing.T) {
 	first, last := seedRange(longtest.Sample(t, 2, longtest.Count(300, 20)))
 	reported := map[string]bool{}
@@ -94,12 +98,66 @@ type loadComparison struct {
 	scenario        loadScenario
 	referee, driver *loadClient
 	start           time.Time
-	// nested is set once a phase has had a reason to exceed the default size of a pool.
-	nested bool
+	// slots has the most slots that the driver may have had in each phase so far.
+	slots []phaseSlots
 	// log has a line for each phase so far.
 	log []string
 	// rule is the first broken promise, in the same words for similar cases, or "". detail has its figures.
 	rule, detail string
+}
+
+// phaseSlots is a number of slots, and the end of their phase.
+type phaseSlots struct {
+	slots int
+	until time.Time
+}
+
+// leaseTime returns how long the repeated work of a phase may keep a connection, if it never waits.
+func (p phase) leaseTime() time.Duration { return p.statement + overhead }
+
+// turns returns in how many groups the goroutines of a phase get the slots. Held connections take
+// theirs only at first.
+func (p phase) turns() int { return (p.checkouts() + defaultPoolSize - 1) / defaultPoolSize }
+
+// slotWait returns how long the work of a phase may wait for slots. In each turn, every slot is
+// released or stops counting.
+func (p phase) slotWait() time.Duration {
+	turn, waits := longLease+longLeaseDelay, 1
+	if p.held == 0 && p.holds == "" && p.work != nestedTx {
+		turn = min(turn, p.leaseTime())
+	}
+	if p.work == nestedTx {
+		waits = 2
+	}
+	return time.Duration(waits*(p.turns()-1)) * turn
+}
+
+// deadline returns how long the repeated work of a phase may take.
+func (p phase) deadline() time.Duration { return p.leaseTime() + p.slotWait() + overhead }
+
+// mostSlots returns how many slots a node may have in a phase: one more for each lease that can be long.
+func (p phase) mostSlots(program sqlProgram) int {
+	long := p.held
+	switch {
+	case p.leaseTime() >= longLease:
+		long = p.checkouts()
+	case p.holds != "", p.work == nestedTx: // the outer lease lasts while others wait
+		long += p.goroutines
+	}
+	if program.lacksValidator() { // idle handles may keep up to half of the slots
+		long += defaultPoolSize / 2
+	}
+	return defaultPoolSize + long
+}
+
+// mostConns returns how many connections the driver's pool may have at a time.
+func (c *loadComparison) mostConns(at time.Time) (conns int) {
+	for _, s := range c.slots {
+		if at.Sub(s.until) <= extraConnTime {
+			conns = max(conns, s.slots)
+		}
+	}
+	return conns
 }
 
 func compareLoad(t *testing.T, s loadScenario) *loadComparison {
@@ -135,7 +193,7 @@ func (c *loadComparison) runPhase(t *testing.T, p phase) {
 	for _, call := range want {
 		require.NoError(t, call.err, "pgx must complete every phase: %v", p)
 	}
-	c.nested = c.nested || p.holds != ""
+	c.slots = append(c.slots, phaseSlots{p.mostSlots(c.scenario.program), time.Now()})
 	referee, own := c.referee.env.primaryUsage(), c.driver.env.primaryUsage()
 	c.log = append(c.log, fmt.Sprintf("%8.3fs  %v  [pgx: %s; anywriter: %s]",
 		began.Sub(c.start).Seconds(), p, referee.describe(began, want), own.describe(began, got)))
@@ -197,16 +255,16 @@ func (c *loadComparison) checkCalls(got []loadCall) {
 // statements run, so pgx's mean is scaled to the length of the driver's statements.
 func (c *loadComparison) checkDuration(p phase, want, got []loadCall) {
 	wantTook, took := slowest(want), slowest(got)
-	if limit := c.scenario.program.maxOpen; limit != 0 && p.goroutines > limit {
+	allowed := wantTook + p.slotWait() + overhead
+	if c.scenario.program.makesCallersWait(p) {
 		var wantWork, work time.Duration
 		wantTook, wantWork = means(want)
 		took, work = means(got)
 		wantTook = time.Duration(float64(wantTook) * float64(work) / float64(wantWork))
-	}
-	turns := (p.goroutines + defaultPoolSize - 1) / defaultPoolSize // the goroutines share the connections
-	allowed := time.Duration(turns)*wantTook + allowedDelay
-	if p.holds != "" && 2*p.goroutines > defaultPoolSize {
-		allowed += growthDelay
+		allowed = wantTook + p.slotWait() + allowedDelay
+		if p.statement < longLease { // the wait for a slot prolongs each wait for a handle
+			allowed = max(allowed, time.Duration(p.turns())*wantTook+allowedDelay)
+		}
 	}
 	if took > allowed {
 		c.fail("the driver is much later than pgx", "calls took %v, and may take %v", took, allowed)
@@ -220,7 +278,7 @@ func (c *loadComparison) checkSessions(began time.Time, referee, own usage) {
 		sessions := own.peak(at, end)
 		recent, earlier := referee.peak(at.Add(-shrinkTime), end), referee.peak(at.Add(-settleTime), end)
 		switch {
-		case !c.nested && sessions > defaultPoolSize+1:
+		case sessions > c.mostConns(at)+1:
 			c.fail("short statements have enlarged the pool", "%d sessions at %v", sessions, at.Sub(c.start))
 		case sessions > earlier+ownConns:
 			c.fail("the driver has more sessions than pgx", "%d at %v; pgx has had at most %d for %v", sessions, at.Sub(c.start), earlier, settleTime)
