@@ -58,7 +58,7 @@ func (s *Session) waitForTurn(ctx context.Context, o *operation) error {
 		stmt.Args, stmt.Batch = b.Args, b.Source()
 	}
 	s.contention.StartStatement(s.cluster.contention, stmt)
-	inRunningTx := !s.tx.pending() && (s.tx.active() || s.lease.Held() && s.conn.PG.TxStatus() != 'I')
+	inRunningTx := !s.tx.pending() && (s.tx.active() || s.inServerTx())
 	if inRunningTx || s.contention.HoldsTurn() {
 		return nil
 	}

@@ -108,7 +108,7 @@ func (k *checkout) Closed() {
 	if s := &k.session; k.tx != nil && k.tx.begunByBatch {
 		// As in pgx, a transaction that hasn't outlived its batch needs no Rollback.
 		k.tx.begunByBatch = false
-		if s.tx.state != txEnded && !s.tx.pending() && (!s.lease.Held() || s.conn.PG.TxStatus() == 'I') {
+		if s.tx.state != txEnded && !s.tx.pending() && !s.inServerTx() {
 			k.discardTx()
 		}
 	}
@@ -188,7 +188,7 @@ func (k *checkout) sendBegin(ctx context.Context) error {
 	o.SQL, o.Task = s.tx.beginSQL, exchange.BeginOnly{}
 	o.Class()
 	err := s.run(ctx, o, nil)
-	switch open := s.lease.Held() && s.conn.PG.TxStatus() != 'I'; {
+	switch open := s.inServerTx(); {
 	case err == nil && !open:
 		return committedError(OpError{Node: s.Node(), Attempts: o.attempts, Err: errNoBegin})
 	case open:

@@ -2,8 +2,11 @@ package cluster
 
 import (
 	"context"
+	"errors"
 
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/friend"
 )
@@ -73,6 +76,39 @@ func (driverAPI) DiscardConn(s *Session, cause error) { s.discardConn(cause) }
 
 // ReleaseIfBroken calls Session.releaseIfBroken.
 func (driverAPI) ReleaseIfBroken(s *Session) { s.releaseIfBroken() }
+
+// LostError returns the error of a session that has lost its connection, or nil.
+func (driverAPI) LostError(s *Session) error {
+	if s.lost == nil {
+		return nil
+	}
+	return s.lostError()
+}
+
+// NeedsLogin reports whether the session's next statement will probably have to log in.
+func (driverAPI) NeedsLogin(s *Session) bool {
+	return !s.lease.Held() && s.lost == nil && s.cluster.topology.NeedsLogin()
+}
+
+// CheckLogin calls Session.checkLogin.
+func (driverAPI) CheckLogin(ctx context.Context, s *Session) error { return s.checkLogin(ctx) }
+
+// RefusedLogin returns the error of a server that has refused the credentials, if that has ended a
+// call, or nil. unsent is set if the call has made no attempt before.
+func (driverAPI) RefusedLogin(err error) (refusal error, unsent bool) {
+	var op *OpError
+	var none *NoNodeError
+	switch {
+	case errors.As(err, &none):
+		refusal, unsent = none.denied, len(none.Earlier) == 0 && none.Cause == nil
+	case errors.As(err, &op) && op.Outcome == NotSent:
+		refusal, unsent = op.Err, len(op.Earlier) == 0
+	}
+	if !hook.RefusesCredential(refusal) {
+		return nil, false
+	}
+	return &OpError{SQLState: pgerr.Code(refusal), Outcome: NotSent, Attempts: 1, Err: refusal}, unsent && OutcomeOf(err) == NotSent
+}
 
 // NewYielder returns a value whose Yield method calls Session.yieldConn. The caller must close it.
 func (driverAPI) NewYielder() *extraConns { return new(extraConns) }

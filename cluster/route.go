@@ -56,9 +56,9 @@ func (s *Session) leaseFor(ctx context.Context, o *operation, h *hints) error {
 // keepsLease reports whether a statement runs on the connection that the session holds. It
 // returns an error if that connection won't do and the session can't leave it.
 func (s *Session) keepsLease(ctx context.Context, o *operation, h *hints) (bool, error) {
-	node := s.lease.Node
+	node, movable := s.lease.Node, s.movable()
 	switch alive := s.verifyLease(ctx, o); {
-	case !alive && s.movable():
+	case !alive && movable:
 		return false, nil
 	case !alive:
 		return false, s.dropDeadLease(ctx)
@@ -69,14 +69,14 @@ func (s *Session) keepsLease(ctx context.Context, o *operation, h *hints) (bool,
 	}
 	work := s.workload(o, h)
 	switch {
-	case !node.TakesWrites() && s.movable() && !work.MayRead():
+	case !node.TakesWrites() && movable && !work.MayRead():
 		return false, nil
 	case work.writesOnSubscriber(node):
 		return false, asNotSent(node.Addr(), errBound)
 	case !node.Worker():
 		return true, nil
 	}
-	leaves, err := work.leavesWorker(s.movable())
+	leaves, err := work.leavesWorker(movable)
 	if err != nil {
 		return false, asNotSent(node.Addr(), err)
 	}
@@ -84,7 +84,11 @@ func (s *Session) keepsLease(ctx context.Context, o *operation, h *hints) (bool,
 }
 
 // movable reports whether the session would lose nothing with its connection.
-func (s *Session) movable() bool { return !s.bound && !s.dirty && !s.tx.started() }
+func (s *Session) movable() bool { return !s.bound && !s.dirty && !s.tx.started() && !s.inServerTx() }
+
+// inServerTx reports whether the server last said that the session is in a transaction. A statement
+// may have begun it, so s.tx doesn't show that.
+func (s *Session) inServerTx() bool { return s.lease.Held() && s.conn.PG.TxStatus() != 'I' }
 
 // workload describes an operation, which may be nil. The result is valid until the next call.
 func (s *Session) workload(o *operation, h *hints) *workload {

@@ -272,6 +272,9 @@ func (s *Session) Release() {
 		s.afterTxEnd(w, how, err)
 	}
 	if s.lease.Held() {
+		if s.setup.overridden {
+			s.conn.DisownSetup()
+		}
 		s.lease.Release(s.dirty)
 	}
 	s.contention.Release()
@@ -424,10 +427,18 @@ func (s *Session) yieldConn(extra *extraConns) (moved bool) {
 // a checkout begins.
 func (s *Session) releaseIfBroken() {
 	switch {
-	case s.tx.active(), s.openOp != nil, s.dirty, s.lost != nil:
+	case s.tx.active(), s.inServerTx(), s.openOp != nil, s.dirty, s.lost != nil:
 	case !s.lease.Held(), s.conn.Unusable(s.cluster.clock.Nanos()):
 		s.Release()
 	}
+}
+
+// checkLogin gets a connection to any node and gives it back. It returns the error of Exec if there is none.
+func (s *Session) checkLogin(ctx context.Context) error {
+	checker, o := &Session{cluster: s.cluster, handle: s.handle, setup: s.setup}, new(operation)
+	defer checker.Release()
+	o.SQL = pingSQL
+	return checker.leaseFor(ctx, o, hintsOf(ctx))
 }
 
 // statementCheck is a call of Prepare that needs a server.

@@ -11,8 +11,8 @@ import (
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
-// A wrapper of the driver may make settings on each new handle, and expects them to last as long
-// as the handle. The handle has no server connection, so its session keeps the commands, and runs
+// A wrapper of the driver may make settings in Connect and ResetSession, and expects them to last as
+// long as the handle. The handle has no server connection, so its session keeps the commands, and runs
 // them on each connection that lacks them. A connection keeps the settings while it is idle. The
 // topology resets it before it goes to a caller with other settings, or with none.
 
@@ -21,14 +21,29 @@ type handleSetup struct {
 	commands *exchange.Setup
 	// refused is set once a server has refused the commands, for example because a role is gone.
 	refused bool
+	// overridden is set once a statement that isn't kept may have changed one of their parameters.
+	// The wrapper may remember that statement's value, such as a tenant, and not set it again. So
+	// the handle must get no further checkout, which would have the value of commands.
+	overridden bool
+}
+
+// noteOverride is called for a statement whose settings aren't kept. It reports whether the
+// statement may have changed a parameter of the commands.
+func (h *handleSetup) noteOverride(sql string, args [][]byte) (overrides bool) {
+	for command := range stmtclass.Commands(sql) {
+		overrides = overrides || h.commands.OverriddenBy(exchange.Setting{SQL: command, Args: args})
+	}
+	h.overridden = h.overridden || overrides
+	return overrides
 }
 
 func (h *handleSetup) add(command exchange.Setting) {
 	h.commands = h.commands.With(command)
 }
 
-// sessionUse is what ties a session to its connection at some time.
-type sessionUse struct{ bound, dirty bool }
+// sessionUse is what ties a session to its connection at some time. It is an alias, so that package
+// driver can hold it.
+type sessionUse = struct{ Bound, Dirty bool }
 
 // lastStatement returns the class of the statement that has run last, or whose rows are open.
 func (s *Session) lastStatement() *stmtclass.Info {
@@ -40,39 +55,57 @@ func (s *Session) lastStatement() *stmtclass.Info {
 
 // keepSettings makes the settings of the statement that has just succeeded outlast Release. args
 // are in text format, or nil if they have none. before is the session's use before the statement.
-// Other state that the statement has left is reset as usual.
-func (s *Session) keepSettings(ctx context.Context, sql string, args [][]byte, before sessionUse) error {
+// Other state that the statement has left is reset as usual, and keptAll is false then.
+func (s *Session) keepSettings(ctx context.Context, sql string, args [][]byte, before sessionUse) (keptAll bool, err error) {
 	s.onlySettings = false
 	info := s.lastStatement()
-	if args == nil || info.ControlsTx || info.Ambiguous || !s.lease.Held() || s.tx.active() || !s.conn.Reusable() {
-		s.cluster.warnOfLostSetup()
-		return nil
+	if args == nil || info.ControlsTx || info.Ambiguous || !s.isIdle() {
+		s.setup.noteOverride(sql, args)
+		return false, nil
 	}
-	complete := true
+	keptAll = true
 	for command := range stmtclass.Commands(sql) {
-		if stmtclass.IsSetting(command) {
-			s.setup.add(exchange.Setting{SQL: command, Args: args})
-			s.conn.RecordSetup(s.setup.commands)
-		} else if stmtclass.Classify(command).Dirties(false) {
-			complete = false
-		}
+		keptAll = s.keepCommand(exchange.Setting{SQL: command, Args: args}) && keptAll
 	}
 	if err := s.conn.RecheckSession(ctx); err != nil {
-		return fmt.Errorf("anywriter: check the settings that a wrapper has made in Connect: %w", err)
+		return keptAll, fmt.Errorf("anywriter: check the settings that a wrapper has made: %w", err)
 	}
+	mayHaveOtherState := before.Dirty || s.cluster.settings.ResetsStrictly() && info.Dirt != stmtclass.DirtSetting
 	switch {
-	case !complete:
-		s.cluster.warnOfLostSetup()
-	case before.dirty, s.cluster.settings.ResetsStrictly() && info.Dirt != stmtclass.DirtSetting:
-	case before.bound:
+	case !keptAll, mayHaveOtherState:
+	case before.Bound:
 		s.dirty = false
 		s.conn.ForgetServerSession()
-	default: // the handle may become idle, and its first user may need another node
+	default: // the handle may become idle, and its user may need another node
 		s.dirty = false
 		s.Release()
 	}
-	return nil
+	return keptAll, nil
 }
+
+// isIdle reports whether the session holds a connection that is in no transaction or exchange.
+func (s *Session) isIdle() bool { return s.lease.Held() && !s.tx.active() && s.conn.Reusable() }
+
+// keepCommand is keepSettings for one command. It reports whether the command has left no other state.
+func (s *Session) keepCommand(command exchange.Setting) bool {
+	change := stmtclass.ChangeOf(command.SQL, command.Args)
+	switch {
+	case stmtclass.IsSetting(command.SQL) && (!change.Opaque || s.setup.commands.Len() < maxOpaqueSetup):
+		s.setup.add(command)
+		s.conn.RecordSetup(s.setup.commands)
+		return true
+	case change.All && change.ChangesPrivileges(): // DISCARD ALL, which also undoes the work of the login hooks
+		s.setup.commands, s.conn.Setup = nil, ""
+		return false
+	default:
+		s.setup.noteOverride(command.SQL, command.Args)
+		return !stmtclass.Classify(command.SQL).Dirties(false)
+	}
+}
+
+// maxOpaqueSetup bounds a setup with commands that no later one can replace, such as SET FROM
+// CURRENT. A wrapper may run one in each ResetSession, and no Connect makes so many settings.
+const maxOpaqueSetup = 64
 
 // applySetup makes the handle's settings on the session's connection, unless it has them.
 func (s *Session) applySetup(ctx context.Context) error {
@@ -84,7 +117,7 @@ func (s *Session) applySetup(ctx context.Context) error {
 		return nil
 	}
 	s.setup.refused = s.setup.refused || pgerr.Code(err) != "" && !s.conn.PG.IsClosed()
-	return fmt.Errorf("repeat the settings that a wrapper has made in Connect: %w", err)
+	return fmt.Errorf("repeat the settings that a wrapper has made: %w", err)
 }
 
 // setupToRepeat returns the settings that must precede each transaction behind a pooler. Once the
@@ -155,20 +188,52 @@ func (c *Cluster) warnOfUnusedSetting() {
 }
 
 // SessionUse returns the argument for KeepSettings.
-func (driverAPI) SessionUse(s *Session) sessionUse { return sessionUse{bound: s.bound, dirty: s.dirty} }
+func (driverAPI) SessionUse(s *Session) sessionUse { return sessionUse{Bound: s.bound, Dirty: s.dirty} }
 
-// ChangedSession reports whether the text of the last statement shows a change of the server session.
-func (driverAPI) ChangedSession(s *Session) bool { return s.lastStatement().Dirties(false) }
-
-// KeepSettings calls Session.keepSettings. The wrapper's Connect is still running, so the handle's
-// age begins anew.
-func (driverAPI) KeepSettings(ctx context.Context, s *Session, sql string, args [][]byte, before sessionUse) error {
-	s.handle = s.cluster.topology.Follower().Reopen(s.handle, s.lease.Conn)
-	return s.keepSettings(ctx, sql, args, before)
+// SessionChange returns how the last statement may have changed the server session, as far as its
+// text shows. A statement that has failed may not have been classified, so sql is its text then.
+func (driverAPI) SessionChange(s *Session, sql string, failed bool) (changesSettings, changesAnything bool) {
+	var info stmtclass.Info
+	switch {
+	case !failed:
+		info = *s.lastStatement()
+	case s.setup.commands != nil:
+		info = stmtclass.Classify(sql)
+	}
+	return info.Dirt&(stmtclass.DirtSetting|stmtclass.DirtDiscard) != 0, info.Dirties(false)
 }
 
-// SetupRefused reports whether a server has refused the settings of KeepSettings.
-func (driverAPI) SetupRefused(s *Session) bool { return s.setup.refused }
+// KeepInitialSettings calls Session.keepSettings for a statement of a wrapper's Connect. That is
+// still running, so the handle's age begins anew.
+func (driverAPI) KeepInitialSettings(ctx context.Context, s *Session, sql string, args [][]byte, before sessionUse) error {
+	s.handle = s.cluster.topology.Follower().Reopen(s.handle, s.lease.Conn)
+	keptAll, err := s.keepSettings(ctx, sql, args, before)
+	if !keptAll {
+		s.cluster.warnOfLostSetup()
+	}
+	return err
+}
+
+// KeepSettings calls Session.keepSettings for a statement of a wrapper's ResetSession.
+func (driverAPI) KeepSettings(ctx context.Context, s *Session, sql string, args [][]byte, before sessionUse) error {
+	_, err := s.keepSettings(ctx, sql, args, before)
+	return err
+}
+
+// HasSetup reports whether the session keeps any settings of a wrapper.
+func (driverAPI) HasSetup(s *Session) bool { return s.setup.commands != nil }
+
+// NoteOverride calls handleSetup.noteOverride.
+func (driverAPI) NoteOverride(s *Session, sql string, args [][]byte) bool {
+	return s.setup.noteOverride(sql, args)
+}
+
+// NoteUnseenOverride records that the kept settings may be changed by statements that bypass the session.
+func (driverAPI) NoteUnseenOverride(s *Session) { s.setup.overridden = true }
+
+// SetupOutdated reports whether another checkout must not get the kept settings, because a server
+// has refused them or a statement has overridden them.
+func (driverAPI) SetupOutdated(s *Session) bool { return s.setup.refused || s.setup.overridden }
 
 // WarnOfLostSetup calls Cluster.warnOfLostSetup.
 func (driverAPI) WarnOfLostSetup(c *Cluster) { c.warnOfLostSetup() }

@@ -77,7 +77,7 @@ func (s *Session) begin(ctx context.Context, opts *pgx.TxOptions, key string) er
 		return errTxOpen
 	case s.openOp != nil:
 		return errBusy
-	case s.lease.Held() && s.conn.PG.TxStatus() != 'I':
+	case s.inServerTx():
 		// The server would take BEGIN for the transaction that is open already, and
 		// the end of this one would be the end of that.
 		return &OpError{Node: s.Node(), Outcome: NotSent, Attempts: 1, Err: errTxByHand}
@@ -167,7 +167,7 @@ func (s *Session) commit(ctx context.Context) error {
 	s.endAttempt(ctx, o)
 	err = o.Result.Err
 	*o = operation{}
-	if err != nil && s.lease.Held() && s.conn.PG.TxStatus() != 'I' {
+	if err != nil && s.inServerTx() {
 		_ = s.sendRollback() // the error that counts is COMMIT's
 	}
 	return err

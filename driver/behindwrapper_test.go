@@ -1,6 +1,7 @@
 package driver_test
 
 import (
+	"cmp"
 	"database/sql"
 	"fmt"
 	"math/rand/v2"
@@ -115,7 +116,7 @@ func TestSessionStaysBehindWrappers(t *testing.T) {
 
 // TestHandlesRecoverBehindWrappers restarts the node under handles that have changed
 // their sessions. A wrapper that forwards neither of the two methods leaves it to each
-// handle to say once that its session is lost.
+// handle to find the loss, and to be closed by its next call.
 func TestHandlesRecoverBehindWrappers(t *testing.T) {
 	t.Parallel()
 	for _, f := range []forwards{forwardsAll, forwardsAll &^ forwardsValid, forwardsAll &^ forwardsReset, forwardsAll &^ (forwardsReset | forwardsValid)} {
@@ -139,8 +140,9 @@ func TestHandlesRecoverBehindWrappers(t *testing.T) {
 				time.Sleep(30 * time.Second)
 				var failed atomic.Int32
 				for range 4 {
-					together(t, db, handles, func(conn *sql.Conn) {
-						if _, err := conn.ExecContext(t.Context(), "select 1"); err != nil {
+					onConns(t, db, handles, func(conn *sql.Conn) {
+						_, err := conn.ExecContext(t.Context(), "select 1")
+						if err := cmp.Or(err, conn.Close()); err != nil {
 							t.Log(err)
 							failed.Add(1)
 						}
@@ -158,6 +160,15 @@ func TestHandlesRecoverBehindWrappers(t *testing.T) {
 // together uses n handles at the same time.
 func together(t *testing.T, db *sql.DB, n int, use func(*sql.Conn)) {
 	t.Helper()
+	onConns(t, db, n, func(conn *sql.Conn) {
+		use(conn)
+		assert.NoError(t, conn.Close())
+	})
+}
+
+// onConns is together for a function that closes its connection.
+func onConns(t *testing.T, db *sql.DB, n int, use func(*sql.Conn)) {
+	t.Helper()
 	conns := make([]*sql.Conn, n)
 	for i := range conns {
 		var err error
@@ -166,10 +177,7 @@ func together(t *testing.T, db *sql.DB, n int, use func(*sql.Conn)) {
 	}
 	var all sync.WaitGroup
 	for _, conn := range conns {
-		all.Go(func() { // ends with use
-			use(conn)
-			assert.NoError(t, conn.Close())
-		})
+		all.Go(func() { use(conn) }) // ends with use
 	}
 	all.Wait()
 }
@@ -207,11 +215,6 @@ func TestLostTransactionBehindWrappers(t *testing.T) {
 					assert.NoError(t, tx.Rollback())
 
 					tx, err = db.Begin()
-					if failures == 1 && f&(forwardsValid|forwardsReset) == 0 {
-						// This could be a sql.Conn, which hasn't been told of the loss yet.
-						require.ErrorIs(t, err, driver.ErrSessionLost)
-						tx, err = db.Begin()
-					}
 					require.NoError(t, err)
 					var leaked bool
 					require.NoError(t, tx.QueryRow("select to_regclass('leaked') is not null").Scan(&leaked))

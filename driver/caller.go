@@ -12,14 +12,44 @@ const (
 	opensForWaiter = "(*DB).openNewConnection"
 )
 
-// calledInConnect reports whether the caller runs inside a Connect that database/sql has called. In
-// doubt, as on another goroutine or after a renaming in database/sql, the result is false.
-func calledInConnect() bool {
-	name := sqlCaller()
-	return name == opensForCaller || name == opensForWaiter
+// resetsSession is the function of database/sql that calls ResetSession.
+const resetsSession = "(*driverConn).resetSession"
+
+// caller says in which of a wrapper's methods a call of the driver is made.
+type caller uint8
+
+const (
+	// inCheckout is any other method. It is also the result in doubt, as on another goroutine or
+	// after a renaming in database/sql.
+	inCheckout caller = iota
+	inConnect
+	inResetSession
+)
+
+// findCaller reads the call stack.
+func findCaller() caller {
+	switch sqlCaller() {
+	case opensForCaller, opensForWaiter:
+		return inConnect
+	case resetsSession:
+		return inResetSession
+	default:
+		return inCheckout
+	}
 }
 
-// openedForWaiter is like calledInConnect, but true only if callers of the DB wait for a handle.
+// calledBySQL reports whether database/sql itself has called its caller. If so, there is no wrapper
+// in between.
+func calledBySQL() bool {
+	var pc [1]uintptr
+	if runtime.Callers(3, pc[:]) == 0 { // skip Callers, this function and its caller
+		return false
+	}
+	frame, _ := runtime.CallersFrames(pc[:]).Next()
+	return strings.HasPrefix(frame.Function, "database/sql.")
+}
+
+// openedForWaiter reports whether the caller runs inside a Connect for a caller of the DB that waits.
 func openedForWaiter() bool { return sqlCaller() == opensForWaiter }
 
 // sqlCaller returns the innermost function of database/sql on the call stack, or "". The outer ones

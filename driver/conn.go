@@ -18,12 +18,11 @@ type conn struct {
 	session *cluster.Session
 	// connector is kept reachable, because its cleanup closes the cluster.
 	connector *Connector
-	// onClose is set only for the handles of Driver.Open.
-	onClose func()
-	closed  bool
-	// isNew is set while the caller may be a wrapper that sets the handle up; see calledInConnect.
-	isNew   bool
-	wrapper wrapperState
+	// shared is set only for the handles of Driver.Open.
+	shared *sharedConnector
+	closed bool
+	// wrapper is nil if database/sql itself has called Connect.
+	wrapper *wrapperState
 	// checkoutCtx is the context with which the checkout began. It is never nil.
 	checkoutCtx context.Context
 
@@ -52,25 +51,22 @@ func (c *conn) ResetSession(ctx context.Context) error {
 	if c.connector.closed.Load() {
 		return driver.ErrBadConn // the application has closed the connector, but not the DB
 	}
-	if internals.SetupRefused(c.session) {
-		return driver.ErrBadConn // the wrapper may give a new handle other settings
-	}
-	if c.wrapper.lacksValidator {
-		c.endPreviousCheckout()
+	if c.wrapper != nil && !c.wrapper.beginCheckout(ctx) {
+		return driver.ErrBadConn
 	}
 	internals.CheckOut(c.session)
-	c.checkoutCtx, c.isNew = ctx, false
+	c.checkoutCtx = ctx
 	return nil
 }
 
-// IsValid is called when a checkout ends. It gives the server connection back. A handle never goes
-// bad, but it is reported as invalid if it would take the idle place of an older one (ADR 1).
+// IsValid is called when a checkout ends. It gives the server connection back. A handle is invalid
+// if it would take the idle place of an older one (ADR 1), or if a wrapper's Connect must run again.
 func (c *conn) IsValid() bool {
-	if c.wrapper.lacksValidator {
-		c.wrapper.sawIsValid()
-	}
 	c.session.Release()
-	c.checkoutCtx, c.isNew = context.Background(), false
+	c.checkoutCtx = context.Background()
+	if c.wrapper != nil && !c.wrapper.endCheckout() {
+		return false
+	}
 	return internals.Return(c.session)
 }
 
@@ -78,17 +74,18 @@ func (c *conn) IsValid() bool {
 // IsValid.
 func (c *conn) Close() error {
 	c.session.Release()
-	if c.wrapper.lacksValidator {
-		c.wrapper.yielder.Close()
-	}
 	if c.closed { // wrappers may close twice
 		return nil
 	}
 	c.closed = true
-	internals.CloseHandle(c.session, c.wrapper.lacksValidator)
+	returnsHidden := false
+	if c.wrapper != nil {
+		returnsHidden = c.wrapper.close()
+	}
+	internals.CloseHandle(c.session, returnsHidden)
 	c.connector.removeHandle()
-	if c.onClose != nil {
-		c.onClose()
+	if c.shared != nil {
+		sharedConnectors.release(c.shared)
 	}
 	return nil
 }
@@ -123,22 +120,22 @@ func (c *conn) argValues(named []driver.NamedValue) []any {
 // ExecContext runs a statement.
 func (c *conn) ExecContext(ctx context.Context, query string, named []driver.NamedValue) (_ driver.Result, err error) {
 	defer c.recoverPanic("executing a statement", &err)
-	if c.wrapper.lacksValidator {
-		if err := c.beforeStatement(query); err != nil {
+	if c.wrapper != nil {
+		if err := c.wrapper.beforeCall(query); err != nil {
 			return nil, err
 		}
-		defer c.yieldConn(&err)
+		defer c.wrapper.afterCall(&err)
 	}
 	before := internals.SessionUse(c.session)
 	tag, err := c.session.Exec(ctx, query, c.argValues(named))
 	clear(c.args)
+	if c.wrapper != nil {
+		if keep := c.wrapper.settings.observe(ctx, statement{query, named, before}, err); keep != nil {
+			err = keep(nil)
+		}
+	}
 	if err != nil {
 		return nil, err
-	}
-	if c.isNew && c.wrapperChangedSession() {
-		if err := internals.KeepSettings(ctx, c.session, query, textArgs(named), before); err != nil {
-			return nil, err
-		}
 	}
 	if tag.String() == cluster.TagResolved {
 		return resolvedResult{}, nil
@@ -149,11 +146,11 @@ func (c *conn) ExecContext(ctx context.Context, query string, named []driver.Nam
 // QueryContext runs a statement that returns rows.
 func (c *conn) QueryContext(ctx context.Context, query string, named []driver.NamedValue) (_ driver.Rows, err error) {
 	defer c.recoverPanic("executing a query", &err)
-	if c.wrapper.lacksValidator {
-		if err := c.beforeStatement(query); err != nil {
+	if c.wrapper != nil {
+		if err := c.wrapper.beforeCall(query); err != nil {
 			return nil, err
 		}
-		defer c.yieldConn(&err)
+		defer c.wrapper.afterCall(&err)
 	}
 	r, values := &c.rows, &c.scratch
 	if r.inUse { // its rows were all read ahead, or this query is going to fail
@@ -163,17 +160,17 @@ func (c *conn) QueryContext(ctx context.Context, query string, named []driver.Na
 	before := internals.SessionUse(c.session)
 	err = internals.QueryInto(ctx, c.session, &r.rows, query, c.argValues(named))
 	clear(c.args)
+	var keep keepFunc
+	if c.wrapper != nil {
+		keep = c.wrapper.settings.observe(ctx, statement{query, named, before}, err)
+	}
 	if err != nil {
 		*r = rows{}
 		return nil, err
 	}
 	r.fields = r.rows.Fields()
-	if c.isNew && c.wrapperChangedSession() {
-		args := textArgs(named)
-		return &setupRows{r, c, func() error { return internals.KeepSettings(ctx, c.session, query, args, before) }}, nil
-	}
-	if c.wrapper.lacksValidator {
-		return &yieldingRows{rows: r, conn: c}, nil
+	if keep != nil || c.wrapper != nil && c.wrapper.hidesReturns() {
+		return &wrappedRows{rows: r, wrapper: c.wrapper, keep: keep}, nil
 	}
 	return r, nil
 }
@@ -190,11 +187,11 @@ func (c *conn) PrepareContext(ctx context.Context, query string) (_ driver.Stmt,
 		return nil, err
 	}
 	defer c.recoverPanic("preparing a statement", &err)
-	if c.wrapper.lacksValidator {
-		if err := c.beforeStatement(""); err != nil { // "": the first execution checks the query
+	if c.wrapper != nil {
+		if err := c.wrapper.beforeCall(""); err != nil { // "": the first execution checks the query
 			return nil, err
 		}
-		defer c.yieldConn(&err)
+		defer c.wrapper.afterCall(&err)
 	}
 	if err := c.session.Prepare(ctx, query); err != nil {
 		return nil, err
@@ -209,7 +206,7 @@ func (c *conn) Begin() (driver.Tx, error) {
 
 // BeginTx opens a transaction. Nothing is sent: BEGIN travels with the first
 // statement, so the snapshot starts there, and a transaction without
-// statements costs nothing.
+// statements costs nothing. See logInEarly for the exception.
 func (c *conn) BeginTx(ctx context.Context, opts driver.TxOptions) (_ driver.Tx, err error) {
 	defer c.recoverPanic("beginning a transaction", &err)
 	if c.runConnFunc(ctx) {
@@ -222,8 +219,11 @@ func (c *conn) BeginTx(ctx context.Context, opts driver.TxOptions) (_ driver.Tx,
 	if err != nil {
 		return nil, err
 	}
-	if c.wrapper.lacksValidator {
-		defer c.yieldConn(&err)
+	if c.wrapper != nil {
+		if err := c.wrapper.beforeTx(ctx); err != nil {
+			return nil, err
+		}
+		defer c.wrapper.afterCall(&err)
 	}
 	if err := c.session.Begin(ctx, cluster.TxOptions{Isolation: level, ReadOnly: opts.ReadOnly}); err != nil {
 		return nil, err
@@ -239,8 +239,11 @@ func (c *conn) Ping(ctx context.Context) (err error) {
 	if c.runConnFunc(ctx) {
 		return nil
 	}
-	if c.wrapper.lacksValidator {
-		defer c.yieldConn(&err)
+	if c.wrapper != nil {
+		if err := c.wrapper.beforeCall(""); err != nil {
+			return err
+		}
+		defer c.wrapper.afterCall(&err)
 	}
 	return c.session.Ping(ctx)
 }
@@ -269,15 +272,17 @@ var _ PgxConn = (*conn)(nil)
 
 // PgxConn implements PgxConn.
 func (c *conn) PgxConn(ctx context.Context) (_ *pgx.Conn, err error) {
-	if c.wrapper.lacksValidator {
-		defer c.yieldConn(&err)
+	ownCheckout := true
+	if c.wrapper != nil {
+		if err := c.wrapper.beforeCall(""); err != nil {
+			return nil, err
+		}
+		defer c.wrapper.afterCall(&err)
+		c.wrapper.settings.observeRawUse(c.cluster)
+		ownCheckout = !c.wrapper.hidesReturns() // otherwise checkoutCtx may be an earlier user's
 	}
-	// Behind a wrapper that hides the ends of checkouts, checkoutCtx may be an earlier user's.
-	if err := internals.RecordRawUse(c.checkoutCtx, ctx, c.session); err != nil && !c.wrapper.lacksValidator {
+	if err := internals.RecordRawUse(c.checkoutCtx, ctx, c.session); err != nil && ownCheckout {
 		return nil, err
-	}
-	if c.calledByWrapper() {
-		internals.WarnOfLostSetup(c.cluster)
 	}
 	return c.session.Conn(ctx)
 }

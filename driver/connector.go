@@ -57,8 +57,11 @@ func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) {
 		// open DB is never garbage, so the cluster is closed in time.
 		c.cleanup = runtime.AddCleanup(c, func(cluster *cluster.Cluster) { go cluster.Close() }, opened) // ends within seconds: no lease is left
 	})
-	session := internals.OpenHandle(opened, openedForWaiter)
-	return &conn{cluster: opened, session: session, connector: c, isNew: true, checkoutCtx: ctx, wrapper: c.forwarded.detectWrapper()}, nil
+	handle := &conn{cluster: opened, session: internals.OpenHandle(opened, openedForWaiter), connector: c, checkoutCtx: ctx}
+	if !calledBySQL() {
+		handle.wrapper = newWrapperState(handle.session, &c.forwarded)
+	}
+	return handle, nil
 }
 
 // Driver returns a driver that knows this connector.

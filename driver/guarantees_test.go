@@ -81,6 +81,7 @@ var promiseTests = map[string][]string{
 	"A wrapper's settings hold for its connection, and for no other.": {
 		"TestWrapperSettingsHold", "TestWrapperSettingsReachNoOtherHandle", "TestUsersSettingsAreNoWrapperSettings",
 		"TestWrapperSettingsHoldInRetriesAndHedges", "TestWrapperWritesAreNotRepeated", "TestWrapperSettingsHoldBehindBouncer",
+		"TestWrapperThatRemembersTenants",
 	},
 	"BEGIN costs no round trip, and neither does COMMIT with `WithCommit`.": {
 		"TestRoundTrips", "TestWithCommit", "TestEmptyTransactionTakesNoConnection",

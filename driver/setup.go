@@ -1,25 +1,112 @@
 package driver
 
 import (
+	"context"
 	"database/sql/driver"
+	"errors"
 	"fmt"
+
+	"github.com/anywriter/anywriter/cluster"
 )
 
-// A wrapper of Driver.Open or Connector.Connect may run SET on a new handle before database/sql gets
-// it. Such settings must last as long as the handle, but those of its first user must not. Nothing
-// tells a driver when database/sql takes a handle over, so the call stack decides. It is read only
-// in a handle's first checkout, after a statement that has changed the session.
-
-// calledByWrapper is calledInConnect for a handle. Once a user has had the handle, it stays false.
-func (c *conn) calledByWrapper() bool {
-	c.isNew = c.isNew && calledInConnect()
-	return c.isNew
+// settingWatcher tells the settings of a wrapper from those of a handle's users.
+//
+// A wrapper may run SET in Connect or in ResetSession. Such settings must last as long as the
+// handle, but those of a user must not. Nothing tells a driver when these methods of a wrapper
+// begin or end, so the call stack decides. It is read only after a statement that has changed the
+// session.
+type settingWatcher struct {
+	session *cluster.Session
+	// mayBeInConnect is set until a user is known to have had the handle.
+	mayBeInConnect bool
+	// unknown is set if a change of a kept parameter has failed, and the present checkout may go on
+	// in the belief that it has succeeded.
+	unknown bool
 }
 
-// wrapperChangedSession reports whether the last statement has changed the session for a wrapper.
-func (c *conn) wrapperChangedSession() bool {
-	return internals.ChangedSession(c.session) && c.calledByWrapper()
+// statement is a statement that has run. before is the session's use before it.
+type statement struct {
+	query  string
+	named  []driver.NamedValue
+	before struct{ Bound, Dirty bool }
 }
+
+// keepFunc keeps the settings of a wrapper's statement when its result has been read. It takes the
+// error of that reading, and returns the error to report.
+type keepFunc func(error) error
+
+// observe is called after each statement. It returns nil unless the statement is a wrapper's
+// setting, and has succeeded so far.
+func (w *settingWatcher) observe(ctx context.Context, st statement, err error) keepFunc {
+	changesSettings, changesAnything := internals.SessionChange(w.session, st.query, err != nil)
+	if !changesSettings && (!changesAnything || !w.mayBeInConnect) {
+		return nil
+	}
+	switch from := w.findCaller(); {
+	case err != nil, from == inCheckout:
+		w.noteOverride(st, from, err)
+		return nil
+	default:
+		return w.keeper(ctx, st, from)
+	}
+}
+
+func (w *settingWatcher) keeper(ctx context.Context, st statement, from caller) keepFunc {
+	args := textArgs(st.named) // the caller may reuse the arguments before it closes the rows
+	return func(err error) error {
+		switch {
+		case err != nil:
+			w.noteOverride(st, from, err)
+			return err
+		case from == inConnect:
+			return internals.KeepInitialSettings(ctx, w.session, st.query, args, st.before)
+		default:
+			return internals.KeepSettings(ctx, w.session, st.query, args, st.before)
+		}
+	}
+}
+
+// noteOverride is called for a statement whose settings aren't kept. err is its error.
+func (w *settingWatcher) noteOverride(st statement, from caller, err error) {
+	overrides := internals.HasSetup(w.session) && internals.NoteOverride(w.session, st.query, textArgs(st.named))
+	if !overrides || err == nil {
+		return
+	}
+	// database/sql ignores an error of ResetSession. And with another driver, a session doesn't
+	// outlive a SET that no server has answered.
+	var op *OpError
+	refusedByServer := errors.As(err, &op) && op.SQLState != "" && op.Outcome != NotSent
+	w.unknown = w.unknown || from == inResetSession || !refusedByServer
+}
+
+// observeRawUse is called when a caller takes the server connection, whose statements aren't seen.
+func (w *settingWatcher) observeRawUse(c *cluster.Cluster) {
+	if !w.mayBeInConnect && !internals.HasSetup(w.session) {
+		return
+	}
+	switch w.findCaller() {
+	case inConnect:
+		internals.WarnOfLostSetup(c)
+	case inResetSession:
+		internals.NoteUnseenOverride(w.session)
+	}
+}
+
+// findCaller reads the call stack. A handle that a user has had is never in Connect again, even if
+// another handle's Connect uses it.
+func (w *settingWatcher) findCaller() caller {
+	from := findCaller()
+	w.mayBeInConnect = w.mayBeInConnect && from == inConnect
+	if from == inConnect && !w.mayBeInConnect {
+		return inCheckout
+	}
+	return from
+}
+
+// settingsLostError says why a handle has ended.
+func settingsLostError() error { return &OpError{Outcome: NotSent, Attempts: 1, Err: errSettingsLost} }
+
+var errSettingsLost = errors.New("the connection no longer has the settings that a wrapper of the driver has made for it")
 
 // textArgs returns the arguments of set_config in text format, or nil if one has no such form.
 func textArgs(named []driver.NamedValue) [][]byte {
@@ -38,26 +125,4 @@ func textArgs(named []driver.NamedValue) [][]byte {
 		}
 	}
 	return args
-}
-
-// setupRows are the rows of a wrapper's query that changes the session.
-type setupRows struct {
-	*rows
-	conn *conn
-	// keepSettings is nil once the rows are closed.
-	keepSettings func() error
-}
-
-// Close closes the rows, and keeps the query's settings if it has succeeded.
-func (r *setupRows) Close() (err error) {
-	keep := r.keepSettings
-	if keep == nil {
-		return nil
-	}
-	r.keepSettings = nil
-	defer r.conn.yieldConn(&err)
-	if err := r.rows.Close(); err != nil {
-		return err
-	}
-	return keep()
 }

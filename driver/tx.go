@@ -42,17 +42,17 @@ func isolation(level sql.IsolationLevel) (pgx.TxIsoLevel, error) {
 // commit, or that nothing had been sent.
 func (t *tx) Commit() (err error) {
 	defer t.conn.recoverPanic("committing", &err)
-	if t.conn.wrapper.lacksValidator {
-		defer t.conn.yieldConn(&err)
+	if t.conn.wrapper != nil {
+		defer t.conn.wrapper.yieldConn()
 	}
 	return t.conn.session.Commit(t.ctx)
 }
 
 // Rollback ends the transaction without effect, also after its context has
 // been cancelled.
-func (t *tx) Rollback() (err error) {
-	if t.conn.wrapper.lacksValidator {
-		defer t.conn.yieldConn(&err)
+func (t *tx) Rollback() error {
+	if t.conn.wrapper != nil {
+		defer t.conn.wrapper.yieldConn()
 	}
 	return t.conn.session.Rollback()
 }

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -78,16 +79,16 @@ var (
 // driver. f must not keep the connection. Changes to the session's state are undone when the
 // sql.Conn is closed.
 func WithPgx(ctx context.Context, on *sql.Conn, f func(*pgx.Conn) error) error {
-	var failed error
+	var noConn, failed error
 	err := withConn(ctx, on, func(c *conn) {
 		var pc *pgx.Conn
-		pc, failed = c.PgxConn(ctx)
-		if failed == nil {
+		pc, noConn = c.PgxConn(ctx)
+		if noConn == nil {
 			failed = f(pc)
 		}
 	})
-	if err != nil {
-		return err
+	if errors.As(noConn, new(badConnError)) {
+		_ = on.Raw(func(any) error { return noConn }) // database/sql closes the handle
 	}
-	return failed
+	return cmp.Or(err, noConn, failed)
 }

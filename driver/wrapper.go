@@ -1,32 +1,43 @@
 package driver
 
 import (
+	"context"
+	"database/sql/driver"
 	"errors"
 	"fmt"
-	"runtime"
-	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
-// wrapperState adapts a handle to a wrapper between database/sql and this driver.
+// wrapperState adapts a handle to a wrapper between database/sql and this driver. Such a wrapper
+// expects a handle to be one server session, as it is with other drivers.
 //
 // database/sql calls IsValid at the end of a checkout, and ResetSession at the start of the next.
 // Both methods are optional, and many wrappers, such as those for tracing, don't forward them.
 // Without IsValid, the handle keeps its server connection between calls, but yields it when other
 // handles need it. The next ResetSession ends the previous checkout.
+//
+// Where the handle can't go on as that session, it ends, and database/sql calls Connect for another.
+// That must stay rare: a handle for a waiting caller gets neither its context nor ResetSession.
 type wrapperState struct {
-	// lacksValidator is true if there is a wrapper and it hasn't forwarded IsValid yet. The
-	// other fields are zero otherwise.
-	lacksValidator bool
-	forwarded      *forwardedCalls
-	yielder        yielder
-	// connChanged is true if the session has yielded the connection on which it wrote.
+	session   *cluster.Session
+	forwarded *forwardedCalls
+	// shared is set only for the handles of Driver.Open.
+	shared   *sharedConnector
+	settings settingWatcher
+
+	// yielder is nil once the wrapper is known to forward IsValid for this handle.
+	yielder yielder
+	// connChanged is set if the session has yielded the connection on which it wrote.
 	connChanged bool
-	// lossReported is true if a call has returned ErrSessionLost, and the session isn't released yet.
-	lossReported bool
+
+	// used is set once the handle has had a call.
+	used bool
+	// endedBy is why the handle runs nothing more outside a sql.Tx, or nil.
+	endedBy error
 }
 
 // yielder lets other handles use the server connection of an idle session.
@@ -43,47 +54,75 @@ type forwardedCalls struct {
 	isValid, resetSession atomic.Bool
 }
 
-// detectWrapper returns the state of a new handle. Connect must call it directly.
-func (f *forwardedCalls) detectWrapper() wrapperState {
-	if f.isValid.Load() || calledBySQL(3) {
-		return wrapperState{}
+func newWrapperState(session *cluster.Session, forwarded *forwardedCalls) *wrapperState {
+	w := &wrapperState{session: session, forwarded: forwarded, settings: settingWatcher{session: session, mayBeInConnect: true}}
+	if !forwarded.isValid.Load() {
+		w.yielder = internals.NewYielder()
 	}
-	return wrapperState{lacksValidator: true, forwarded: f, yielder: internals.NewYielder()}
+	return w
 }
 
-// calledBySQL reports whether database/sql itself called the function that is skip
-// levels above runtime.Callers. If so, there is no wrapper in between.
-func calledBySQL(skip int) bool {
-	var pc [1]uintptr
-	if runtime.Callers(skip+1, pc[:]) == 0 {
+// hidesReturns reports whether any call may be the last of its checkout. That is so until the
+// wrapper has forwarded IsValid for some handle.
+func (w *wrapperState) hidesReturns() bool { return w.yielder != nil && !w.forwarded.isValid.Load() }
+
+// beginCheckout is called by ResetSession, and reports whether the handle may have the checkout.
+func (w *wrapperState) beginCheckout(ctx context.Context) (reusable bool) {
+	w.used, w.settings.mayBeInConnect = true, false
+	if !w.forwarded.resetSession.Load() {
+		w.forwarded.resetSession.Store(true)
+	}
+	if w.yielder != nil { // the previous checkout has ended without IsValid
+		w.connChanged = false
+		w.session.Release()
+	}
+	if w.reusable() {
+		_ = w.endIfRefused(w.logInEarly(ctx))
+	}
+	return w.endedBy == nil
+}
+
+// endCheckout is called by IsValid, and reports whether the handle may have another checkout.
+func (w *wrapperState) endCheckout() (reusable bool) {
+	w.settings.mayBeInConnect = false
+	if w.yielder != nil {
+		w.forwarded.isValid.Store(true)
+		w.yielder.Close()
+		w.yielder, w.connChanged = nil, false
+	}
+	return w.reusable()
+}
+
+// reusable reports whether the handle may have another checkout. If not, it ends the handle, in
+// case the wrapper doesn't pass that result on.
+func (w *wrapperState) reusable() bool {
+	if w.endedBy == nil && internals.SetupOutdated(w.session) {
+		w.endedBy = settingsLostError()
+	}
+	return w.endedBy == nil
+}
+
+// close reports whether the handle may have been returned unseen, and closed by database/sql's own choice.
+func (w *wrapperState) close() (returnHidden bool) {
+	if w.yielder == nil {
 		return false
 	}
-	caller, _ := runtime.CallersFrames(pc[:]).Next()
-	return strings.HasPrefix(caller.Function, "database/sql.")
-}
-
-// sawIsValid records that the wrapper forwards IsValid.
-func (w *wrapperState) sawIsValid() {
-	w.forwarded.isValid.Store(true)
 	w.yielder.Close()
-	*w = wrapperState{}
+	return w.endedBy == nil
 }
 
-// endPreviousCheckout releases the session of a checkout that ended without IsValid.
-func (c *conn) endPreviousCheckout() {
-	c.wrapper.forwarded.resetSession.Store(true)
-	c.wrapper.connChanged, c.wrapper.lossReported = false, false
-	c.session.Release()
-}
-
-// beforeStatement prepares the session for a statement that may be the first one of a checkout.
-func (c *conn) beforeStatement(query string) error {
+// beforeCall prepares the session for a call that may be the first one of a checkout. query is the
+// statement that the call runs, or "". After an error the call must send nothing.
+func (w *wrapperState) beforeCall(query string) error {
+	if err := w.checkEnded(); err != nil {
+		return err
+	}
 	// In another server session, currval and lastval could return a wrong value instead of an error.
-	if c.wrapper.connChanged && stmtclass.Classify(query).UsesSequenceState {
+	if w.connChanged && stmtclass.Classify(query).UsesSequenceState {
 		return fmt.Errorf("%w: %w", ErrSessionLost, errConnChanged)
 	}
-	if !c.wrapper.forwarded.resetSession.Load() {
-		internals.ReleaseIfBroken(c.session)
+	if w.hidesReturns() && !w.forwarded.resetSession.Load() {
+		internals.ReleaseIfBroken(w.session)
 	}
 	return nil
 }
@@ -91,35 +130,123 @@ func (c *conn) beforeStatement(query string) error {
 var errConnChanged = errors.New("something between database/sql and this driver doesn't forward driver.Validator, so that " +
 	"the connection on which currval and lastval would have an answer had to be left to others; use RETURNING")
 
+// checkEnded returns a badConnError if the handle has ended.
+//
+// A lost session ends it if the call may be that of a new checkout, which database/sql then runs on
+// another handle. A new session in its place would let a sql.Conn go on without its locks.
+func (w *wrapperState) checkEnded() error {
+	switch lost := internals.LostError(w.session); {
+	case w.session.InTx(), lost != nil && !w.hidesReturns():
+		return nil // the session reports its own errors
+	case lost != nil:
+		w.endedBy = lost
+	case w.settings.unknown && w.endedBy == nil:
+		w.endedBy = settingsLostError()
+	case w.endedBy == nil:
+		return nil
+	}
+	return badConnError{w.endedBy}
+}
+
+// afterCall is deferred by each call that beforeCall has admitted. err points to the call's error.
+func (w *wrapperState) afterCall(err *error) {
+	*err = w.endIfRefused(*err)
+	w.used = true
+	w.yieldConn()
+}
+
+// endIfRefused ends the handle if a server has refused its credentials, because the wrapper's
+// Connect may have newer ones. err may be nil. The result is the error to report.
+func (w *wrapperState) endIfRefused(err error) error {
+	if err == nil {
+		return nil
+	}
+	refusal, unsent := internals.RefusedLogin(err)
+	if refusal == nil {
+		return err
+	}
+	w.endedBy = refusal
+	if w.shared != nil {
+		refusedNames.add(w.shared.name)
+	}
+	// A Connect that has just returned would repeat its credentials, unless Driver.Open fails.
+	mayHelp := w.used || w.shared != nil
+	if unsent && mayHelp && !w.session.InTx() {
+		return badConnError{err}
+	}
+	return err
+}
+
+// beforeTx is beforeCall for BeginTx.
+func (w *wrapperState) beforeTx(ctx context.Context) error {
+	if err := w.beforeCall(""); err != nil {
+		return &OpError{Outcome: NotSent, Attempts: 1, Err: err} // RunTx must not try this handle again
+	}
+	if w.forwarded.resetSession.Load() {
+		return nil // beginCheckout has logged in
+	}
+	err := w.endIfRefused(w.logInEarly(ctx))
+	if w.endedBy == nil && ctx.Err() == nil {
+		return nil
+	}
+	return err
+}
+
+// earlyLoginTimeout bounds logInEarly. The first statement then waits for the same login.
+const earlyLoginTimeout = time.Second
+
+// logInEarly logs in if the handle has come from Driver.Open, and its cluster has no connection left.
+// The token in its name may have expired. database/sql takes another handle if ResetSession or
+// BeginTx says so, but not for a Ping, a sql.Conn or a transaction's first statement. The caller
+// leaves other errors to that statement.
+func (w *wrapperState) logInEarly(ctx context.Context) error {
+	if w.shared == nil || !internals.NeedsLogin(w.session) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, earlyLoginTimeout)
+	defer cancel()
+	return internals.CheckLogin(ctx, w.session)
+}
+
 // yieldConn lets other handles use the server connection after a call that may have been the
-// last of its checkout. err points to the call's error.
-func (c *conn) yieldConn(err *error) {
-	if !c.wrapper.lacksValidator {
-		return // a wrapper may close rows after the end of the checkout
-	}
-	if !c.wrapper.forwarded.resetSession.Load() && errors.Is(*err, ErrSessionLost) {
-		c.wrapper.lossReported = true
-	}
-	// The next checkout must begin afresh. An open transaction keeps its lost session, or else its
-	// later statements would each be committed on a new connection.
-	if c.wrapper.lossReported && !c.session.InTx() {
-		c.wrapper.lossReported = false
-		c.session.Release()
-		return
-	}
-	if c.wrapper.yielder.Yield(c.session) {
-		c.wrapper.connChanged = true
+// last of its checkout.
+func (w *wrapperState) yieldConn() {
+	if w.hidesReturns() {
+		moved := w.yielder.Yield(w.session)
+		w.connChanged = w.connChanged || moved
 	}
 }
 
-// yieldingRows are rows whose Close may be the last call of a checkout.
-type yieldingRows struct {
+// badConnError is the error of a call that has sent nothing. It matches driver.ErrBadConn, so
+// database/sql closes the handle, and repeats a call of the DB on another one.
+type badConnError struct{ error }
+
+// Unwrap returns why the handle has ended.
+func (e badConnError) Unwrap() error { return e.error }
+
+// Is implements errors.Is.
+func (badConnError) Is(target error) bool { return target == driver.ErrBadConn }
+
+// wrappedRows are rows whose Close may be the last call of a checkout, or completes a wrapper's setting.
+type wrappedRows struct {
 	*rows
-	conn *conn
+	// wrapper is nil once the rows are closed.
+	wrapper *wrapperState
+	// keep may be nil.
+	keep keepFunc
 }
 
-// Close closes the rows.
-func (r *yieldingRows) Close() (err error) {
-	defer r.conn.yieldConn(&err)
-	return r.rows.Close()
+// Close closes the rows, and keeps the query's settings if it has succeeded.
+func (r *wrappedRows) Close() error {
+	w := r.wrapper
+	if w == nil {
+		return nil
+	}
+	r.wrapper = nil
+	defer w.yieldConn()
+	err := r.rows.Close()
+	if r.keep != nil {
+		return r.keep(err)
+	}
+	return err
 }

@@ -54,8 +54,8 @@ type ServerConn struct {
 	backendPID string
 	// timelineCheck precedes the present autocommit statement if it is due; see checkTimeline.
 	timelineCheck topology.TimelineCheck
-	// stmtsSetup is the key of the Setup under which Stmts was filled.
-	stmtsSetup string
+	// builtInSetup is the builtInKey of the connection's Setup, and stmtsSetup that under which Stmts was filled.
+	builtInSetup, stmtsSetup string
 	// setupRepeatedAt is the socket's position after the last RepeatSetup.
 	setupRepeatedAt topology.Mark
 	// names maps the names of the checkout's Prepare tasks to their texts.

@@ -14,26 +14,79 @@ import (
 // Setup is the settings that all sessions of one handle of database/sql must have. It is
 // immutable, and nil has none.
 type Setup struct {
-	commands []Setting
+	commands []setupCommand
 	// key is equal for setups with the same commands. It has their values, so it must not be shown.
-	key          string
+	key string
+	// builtInKey is key without the commands that only set the application's own parameters, whose
+	// names have a dot. Those can't change what a statement's text means.
+	builtInKey   string
 	setsReadOnly bool
 }
 
-// Setting is a command for which stmtclass.IsSetting is true, with its arguments in text format.
+// Setting is one command, with its arguments in text format.
 type Setting struct {
 	SQL  string
 	Args [][]byte
 }
 
-// With returns a setup that has one more command.
+func (c Setting) key() string { return fmt.Sprintf("%q%#v", c.SQL, c.Args) }
+
+// setupCommand is a Setting for which stmtclass.IsSetting is true.
+type setupCommand struct {
+	Setting
+	change stmtclass.ParameterChange
+}
+
+// With returns a setup that has one more command, and lacks those that it replaces. stmtclass.IsSetting
+// must be true for the command.
 func (s *Setup) With(command Setting) *Setup {
-	next := &Setup{key: fmt.Sprintf("%s%q%#v", s.Key(), command.SQL, command.Args), setsReadOnly: command.setsReadOnly() || s.SetsReadOnly()}
-	if s != nil {
-		next.commands = slices.Clone(s.commands)
+	added := setupCommand{command, stmtclass.ChangeOf(command.SQL, command.Args)}
+	next, later := &Setup{commands: []setupCommand{added}}, []stmtclass.ParameterChange{added.change}
+	for _, c := range slices.Backward(s.list()) {
+		replaced := c.change.ReplacedBy(later...)
+		if c.change.ChangesPrivileges() { // the commands after it may need its privileges
+			replaced = c.change.ReplacedBy(later[len(later)-1])
+		}
+		if !replaced {
+			next.commands, later = append(next.commands, c), append(later, c.change)
+		}
 	}
-	next.commands = append(next.commands, command)
+	slices.Reverse(next.commands)
+	for _, c := range next.commands {
+		next.key += c.key()
+		if !c.change.OnlyCustom() {
+			next.builtInKey += c.key()
+		}
+		next.setsReadOnly = next.setsReadOnly || c.setsReadOnly()
+	}
 	return next
+}
+
+// OverriddenBy reports whether a command may change a parameter to which the setup gives a value.
+func (s *Setup) OverriddenBy(command Setting) bool {
+	change, isLatest := stmtclass.ChangeOf(command.SQL, command.Args), true
+	for _, c := range slices.Backward(s.list()) {
+		switch {
+		case !c.change.Overlaps(change):
+			continue
+		case isLatest && !change.Opaque && c.key() == command.key():
+			return false
+		case !c.change.ToDefault:
+			return true
+		}
+		isLatest = false
+	}
+	return false
+}
+
+// Len returns the number of commands.
+func (s *Setup) Len() int { return len(s.list()) }
+
+func (s *Setup) list() []setupCommand {
+	if s == nil {
+		return nil
+	}
+	return s.commands
 }
 
 // Key returns the value of topology.Conn.Setup for a connection with these settings.
@@ -77,6 +130,7 @@ func (sc *ServerConn) ApplySetup(ctx context.Context, s *Setup) error {
 // RecordSetup records that the commands of a setup have run on the connection.
 func (sc *ServerConn) RecordSetup(s *Setup) {
 	sc.Setup, sc.SetupSetsReadOnly = s.key, s.setsReadOnly
+	sc.builtInSetup = s.builtInKey
 	for _, command := range s.commands {
 		for _, text := range command.texts() {
 			x := Exchange{Conn: sc, Request: Request{SQL: text, Info: stmtclass.Info{Configures: true}}}
@@ -86,12 +140,19 @@ func (sc *ServerConn) RecordSetup(s *Setup) {
 	}
 }
 
+// DisownSetup records that the connection's settings are no longer those of its setup. It is reset
+// before its next use, whatever session_reset says.
+func (sc *ServerConn) DisownSetup() { sc.Setup = "disowned" } // a key begins with a quote
+
 // DropOtherStatements forgets the statements that were described under another setup, where their
 // names may have meant objects of other types. A request that makes settings keeps them, because
 // it is often followed by the rest of their setup.
 func (sc *ServerConn) DropOtherStatements(next *Request) {
-	if sc.stmtsSetup != sc.Setup && next.Class().Dirt != stmtclass.DirtSetting {
-		sc.stmtsSetup = sc.Setup
+	if sc.Setup == "" {
+		sc.builtInSetup = "" // the topology may have reset the connection
+	}
+	if sc.stmtsSetup != sc.builtInSetup && next.Class().Dirt != stmtclass.DirtSetting {
+		sc.stmtsSetup = sc.builtInSetup
 		sc.Stmts.Forget()
 	}
 }
@@ -110,7 +171,11 @@ func (sc *ServerConn) RepeatSetup(ctx context.Context, s *Setup) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := sc.runUnsynced(ctx, slices.Concat([]Setting{{SQL: "begin"}}, s.commands, []Setting{{SQL: "commit"}})); err != nil {
+	commands := []Setting{{SQL: "begin"}}
+	for _, command := range s.commands {
+		commands = append(commands, command.Setting)
+	}
+	if err := sc.runUnsynced(ctx, append(commands, Setting{SQL: "commit"})); err != nil {
 		sc.Destroy()
 		return err
 	}

@@ -191,6 +191,14 @@ func (t *Topology) awaitStartup(ctx context.Context) error {
 	return nil
 }
 
+// NeedsLogin reports whether the next operation will have to log in, and a server may answer that.
+// It sends nothing.
+func (t *Topology) NeedsLogin() bool {
+	members := t.Members()
+	mayAnswer := func(n *Node) bool { return n.state().Health.State != health.Down || n.state().Refusal() != nil }
+	return !slices.ContainsFunc(members, (*Node).hasLiveConn) && slices.ContainsFunc(members, mayAnswer)
+}
+
 // Unavailable returns an *UnavailableError that describes every node.
 func (t *Topology) Unavailable() error { return t.unavailable(0, nil, nil) }
 

@@ -292,6 +292,17 @@ func (n *Node) lease(ctx context.Context, l *Lease, r connRequest) error {
 	return err
 }
 
+// hasLiveConn reports whether the pool has a connection that is in use, or idle and not known to be dead.
+func (n *Node) hasLiveConn() bool {
+	now := n.topology.clock.Nanos()
+	conn := n.pool.TryAcquire(now)
+	if conn == nil {
+		return n.pool.openConns() > 0
+	}
+	defer n.pool.release(conn, conn.Value.answeredAt)
+	return !conn.Value.Unusable(now)
+}
+
 // Borrow returns a server connection for a query of the driver's own: an idle one of the pool, or
 // a new one if all are in use, since their operations may take long.
 func (n *Node) Borrow(ctx context.Context) (conn *pgconn.PgConn, release func(), err error) {
