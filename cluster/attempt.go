@@ -125,7 +125,7 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 		o.Info.Dirt = 0 // it hasn't run
 		return s.failAttempt(ctx, o, err)
 	}
-	if s.setup.commands != nil {
+	if s.handle.setup.commands != nil {
 		o.Setup = s.setupToRepeat()
 		if err := s.applySetup(ctx); err != nil {
 			o.Class()
@@ -515,7 +515,7 @@ func (s *Session) newFailure(ctx context.Context, o *operation, err error) *fail
 // read-only: by its options, by a statement of the session, or by the connection's settings.
 func (s *Session) mayBeReadOnlyByChoice(o *operation) bool {
 	byOptions := s.tx.active() && (s.tx.readOnly() || s.accessModeSet)
-	byStatement := s.bound || s.dirty || o.Info.ControlsTx || s.setup.commands.SetsReadOnly()
+	byStatement := s.bound || s.dirty || o.Info.ControlsTx || s.handle.setup.commands.SetsReadOnly()
 	return byOptions || byStatement || s.cluster.config.readsOnly() || o.Conn.Node.Role().ClientReadOnly
 }
 

@@ -37,18 +37,18 @@ func (driverAPI) KeepIdle(c *Cluster, keep bool) { c.topology.KeepIdle(keep) }
 // such handles in number and in age. The caller must pass it to CloseHandle, once. forWaiter is that
 // of Follower.Open.
 func (driverAPI) OpenHandle(c *Cluster, forWaiter func() bool) *Session {
-	return &Session{cluster: c, handle: c.topology.Follower().Open(forWaiter)}
+	return &Session{cluster: c, handle: handleState{followed: c.topology.Follower().Open(forWaiter)}}
 }
 
 // CheckOut calls Follower.CheckOut for the handle of a session.
-func (driverAPI) CheckOut(s *Session) { s.cluster.topology.Follower().CheckOut(s.handle) }
+func (driverAPI) CheckOut(s *Session) { s.cluster.topology.Follower().CheckOut(s.handle.followed) }
 
 // Return calls Follower.Return for the handle of a session.
-func (driverAPI) Return(s *Session) bool { return s.cluster.topology.Follower().Return(s.handle) }
+func (driverAPI) Return(s *Session) bool { return s.cluster.topology.Follower().Return(s.handle.followed) }
 
 // CloseHandle calls Follower.Close for the handle of a session.
 func (driverAPI) CloseHandle(s *Session, returnsHidden bool) {
-	s.cluster.topology.Follower().Close(s.handle, returnsHidden)
+	s.cluster.topology.Follower().Close(s.handle.followed, returnsHidden)
 }
 
 // Busy reports whether Close would wait for an operation.

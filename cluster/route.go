@@ -108,7 +108,7 @@ func (s *Session) leaseExcept(ctx context.Context, o *operation, except balancer
 
 // acquire gets a server connection for a session that holds none.
 func (s *Session) acquire(ctx context.Context, work *workload, r *topology.Request) (err error) {
-	r.Work, r.Handle, r.Setup = work, s.handle, s.setup.commands.Key()
+	r.Work, r.Handle, r.Setup = work, s.handle.followed, s.handle.setup.commands.Key()
 	s.lease, err = s.cluster.topology.Acquire(ctx, r, &s.route.choice)
 	if err == nil {
 		s.conn, s.route.wasOnLockNode = exchange.Checkout(s.lease.Conn), false

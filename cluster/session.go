@@ -26,9 +26,8 @@ import (
 // belongs to one goroutine at a time.
 type Session struct {
 	cluster *Cluster
-	// handle is nil unless the session is a connection of database/sql. It and setup outlive Release.
-	handle *topology.Handle
-	setup  handleSetup
+	// handle is zero unless the session is a connection of database/sql. It outlives Release.
+	handle handleState
 
 	// lease is the server connection, and conn its state. Both are zero while none is held.
 	lease topology.Lease
@@ -68,6 +67,13 @@ type Session struct {
 	last trail
 }
 
+// handleState is what a connection of database/sql keeps from one checkout to the next.
+type handleState struct {
+	// followed is the handle as the topology's Follower knows it.
+	followed *topology.Handle
+	setup    handleSetup
+}
+
 // Exec runs a statement and returns its command tag. An autocommit statement
 // is tried again, on another node if need be, when that is certain to be safe.
 // The error is an *OpError, *OutcomeUnknownError, *NoNodeError or one of the
@@ -101,7 +107,7 @@ func (s *Session) queryInto(ctx context.Context, r *Rows, sql string, args []any
 
 // run executes a statement, with retries. rows is nil if the caller wants none.
 func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result error) {
-	if err := s.checkReady(); err != nil {
+	if err := s.resume(); err != nil {
 		return err
 	}
 	if s.cluster.events.calls.Load() {
@@ -109,7 +115,6 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result err
 		ctx, c = s.cluster.beginCall(ctx, o)
 		defer func() { c.finish(result, s.openOp) }()
 	}
-	s.observeRawTxEnd()
 	onlySettings := s.onlySettings || !s.used
 	s.onlySettings = false
 	o.Mode, o.effects = s.cluster.execMode, effectsOf(ctx)
@@ -177,10 +182,12 @@ func (s *Session) reuseOperation() *operation {
 // execution reports mistakes then.
 func (s *Session) Prepare(ctx context.Context, sql string) error {
 	s.onlySettings = false
-	if s.cluster.settings.Prepare == dsn.PrepareLazy || s.checkReady() != nil || s.cluster.checked.Has(sql) {
+	if s.cluster.settings.Prepare == dsn.PrepareLazy || s.cluster.checked.Has(sql) {
 		return nil
 	}
-	s.observeRawTxEnd()
+	if err := s.resume(); err != nil {
+		return nil
+	}
 	o := &operation{purpose: toPrepare}
 	o.SQL, o.Mode = sql, s.cluster.execMode
 	if o.Class().CopyIn {
@@ -193,13 +200,13 @@ func (s *Session) Prepare(ctx context.Context, sql string) error {
 	if !s.lease.Held() {
 		// The first execution chooses the node and begins the transaction, not this check.
 		checker = &Session{
-			cluster: s.cluster, handle: s.handle, setup: s.setup,
+			cluster: s.cluster, handle: s.handle,
 			route: route{node: s.route.node}, tokens: s.tokens.Fork(), contention: s.contention.Fork(),
 		}
 		defer checker.Release()
 	}
 	err := statementCheck{checker, o}.run(ctx)
-	s.setup.refused = checker.setup.refused
+	s.handle.setup.refused = checker.handle.setup.refused
 	if err != nil && s.tx.pending() {
 		s.tx.markLost(err)
 	}
@@ -210,7 +217,7 @@ func (s *Session) Prepare(ctx context.Context, sql string) error {
 // connection, whether any node answers.
 func (s *Session) Ping(ctx context.Context) error {
 	if !s.lease.Held() && s.lost == nil {
-		return s.cluster.ping(ctx, s.handle)
+		return s.cluster.ping(ctx, s.handle.followed)
 	}
 	_, err := s.Exec(ctx, pingSQL, nil)
 	return err
@@ -220,11 +227,10 @@ func (s *Session) Ping(ctx context.Context) error {
 // acquiring one and sending a pending BEGIN first. It must not be used after
 // Release. Whatever is done with it, the session's state is undone afterwards.
 func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
-	if err := s.checkReady(); err != nil {
+	if err := s.resume(); err != nil {
 		return nil, err
 	}
-	s.observeRawTxEnd()
-	if err := s.prepareForRawUse(ctx); err != nil {
+	if err := s.acquireForRawUse(ctx); err != nil {
 		return nil, s.tx.unsentError(s.Node(), err)
 	}
 	conn := s.conn
@@ -241,8 +247,8 @@ func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
 	return conn.Pgx, nil
 }
 
-// prepareForRawUse gets a server connection that the application may use directly.
-func (s *Session) prepareForRawUse(ctx context.Context) error {
+// acquireForRawUse gets a server connection that the application may use directly.
+func (s *Session) acquireForRawUse(ctx context.Context) error {
 	if err := s.ensureLease(ctx, nil); err != nil {
 		return err
 	}
@@ -272,16 +278,16 @@ func (s *Session) Release() {
 		s.afterTxEnd(w, how, err)
 	}
 	if s.lease.Held() {
-		if s.setup.overridden {
+		if s.handle.setup.overridden {
 			s.conn.DisownSetup()
 		}
 		s.lease.Release(s.dirty)
 	}
 	s.contention.Release()
 	s.tokens.Release()
-	cluster, exec, handle, setup, unused := s.cluster, s.spareOp, s.handle, s.setup, s.onlySettings
+	cluster, exec, handle, unused := s.cluster, s.spareOp, s.handle, s.onlySettings
 	*s = Session{}
-	s.cluster, s.spareOp, s.handle, s.setup = cluster, exec, handle, setup
+	s.cluster, s.spareOp, s.handle = cluster, exec, handle
 	if unused {
 		cluster.warnOfUnusedSetting()
 	}
@@ -348,6 +354,16 @@ func (s *Session) recordFailure(o *operation, err error) error {
 	return err
 }
 
+// resume is called before the session uses a connection for its caller. It returns the error of
+// checkReady, or else catches up with what the caller has done on the connection itself.
+func (s *Session) resume() error {
+	if err := s.checkReady(); err != nil {
+		return err
+	}
+	s.observeRawTxEnd()
+	return nil
+}
+
 // checkReady returns an error if the session can't run a statement now.
 func (s *Session) checkReady() error {
 	switch {
@@ -356,7 +372,7 @@ func (s *Session) checkReady() error {
 	case s.tx.state == txEnded:
 		return errTxOver
 	case s.lost != nil:
-		return s.tx.unsentError(s.Node(), s.lostError())
+		return s.unsentLostError()
 	case s.tx.state == txLost:
 		return s.tx.abortedError(nil)
 	case s.refusedByClose():
@@ -374,6 +390,9 @@ func (s *Session) refusedByClose() bool {
 func (s *Session) lostError() error {
 	return fmt.Errorf("%w: %w", ErrSessionLost, s.lost)
 }
+
+// unsentLostError is the error of a statement that isn't sent because the connection is lost.
+func (s *Session) unsentLostError() error { return s.tx.unsentError(s.Node(), s.lostError()) }
 
 // discardConn closes the server connection after a panic has left its protocol state unknown.
 // An open transaction is lost.
@@ -406,7 +425,7 @@ func (s *Session) yieldConn(extra *extraConns) (moved bool) {
 		return false
 	}
 	if !s.dirty && l.Conn.Reusable() {
-		next := Session{cluster: c, handle: s.handle, setup: s.setup, spareOp: s.spareOp, last: s.last, route: route{choice: s.route.choice}} // Explain may still need them
+		next := Session{cluster: c, handle: s.handle, spareOp: s.spareOp, last: s.last, route: route{choice: s.route.choice}} // Explain may still need them
 		if s.bound {
 			next.route.node = l.Node.Addr()
 		}
@@ -435,7 +454,7 @@ func (s *Session) releaseIfBroken() {
 
 // checkLogin gets a connection to any node and gives it back. It returns the error of Exec if there is none.
 func (s *Session) checkLogin(ctx context.Context) error {
-	checker, o := &Session{cluster: s.cluster, handle: s.handle, setup: s.setup}, new(operation)
+	checker, o := &Session{cluster: s.cluster, handle: s.handle}, new(operation)
 	defer checker.Release()
 	o.SQL = pingSQL
 	return checker.leaseFor(ctx, o, hintsOf(ctx))
@@ -519,7 +538,7 @@ func (k statementCheck) attempt(ctx context.Context) error {
 			conn.Stmts.Drop(o.SQL) // it is executed without a description
 		}
 		s.cluster.checked.Add(o.SQL)
-	case !o.Tx.Open() && !s.bound && s.setup.commands == nil:
+	case !o.Tx.Open() && !s.bound && s.handle.setup.commands == nil:
 		s.cluster.checked.Add(o.SQL)
 	case conn.Stmts.Capacity() > 0: // other sessions may lack the objects that it names
 		conn.Stmts.Put(o.SQL, entry)

@@ -60,7 +60,7 @@ func (s *Session) keepSettings(ctx context.Context, sql string, args [][]byte, b
 	s.onlySettings = false
 	info := s.lastStatement()
 	if args == nil || info.ControlsTx || info.Ambiguous || !s.isIdle() {
-		s.setup.noteOverride(sql, args)
+		s.handle.setup.noteOverride(sql, args)
 		return false, nil
 	}
 	keptAll = true
@@ -90,15 +90,15 @@ func (s *Session) isIdle() bool { return s.lease.Held() && !s.tx.active() && s.c
 func (s *Session) keepCommand(command exchange.Setting) bool {
 	change := stmtclass.ChangeOf(command.SQL, command.Args)
 	switch {
-	case stmtclass.IsSetting(command.SQL) && (!change.Opaque || s.setup.commands.Len() < maxOpaqueSetup):
-		s.setup.add(command)
-		s.conn.RecordSetup(s.setup.commands)
+	case stmtclass.IsSetting(command.SQL) && (!change.Opaque || s.handle.setup.commands.Len() < maxOpaqueSetup):
+		s.handle.setup.add(command)
+		s.conn.RecordSetup(s.handle.setup.commands)
 		return true
 	case change.All && change.ChangesPrivileges(): // DISCARD ALL, which also undoes the work of the login hooks
-		s.setup.commands, s.conn.Setup = nil, ""
+		s.handle.setup.commands, s.conn.Setup = nil, ""
 		return false
 	default:
-		s.setup.noteOverride(command.SQL, command.Args)
+		s.handle.setup.noteOverride(command.SQL, command.Args)
 		return !stmtclass.Classify(command.SQL).Dirties(false)
 	}
 }
@@ -109,14 +109,14 @@ const maxOpaqueSetup = 64
 
 // applySetup makes the handle's settings on the session's connection, unless it has them.
 func (s *Session) applySetup(ctx context.Context) error {
-	if s.conn.Setup == s.setup.commands.Key() {
+	if s.conn.Setup == s.handle.setup.commands.Key() {
 		return nil
 	}
-	err := s.conn.ApplySetup(ctx, s.setup.commands)
+	err := s.conn.ApplySetup(ctx, s.handle.setup.commands)
 	if err == nil {
 		return nil
 	}
-	s.setup.refused = s.setup.refused || pgerr.Code(err) != "" && !s.conn.PG.IsClosed()
+	s.handle.setup.refused = s.handle.setup.refused || pgerr.Code(err) != "" && !s.conn.PG.IsClosed()
 	return fmt.Errorf("repeat the settings that a wrapper has made: %w", err)
 }
 
@@ -126,7 +126,7 @@ func (s *Session) setupToRepeat() *exchange.Setup {
 	if s.dirty {
 		return nil
 	}
-	return s.setup.commands
+	return s.handle.setup.commands
 }
 
 // setUpNextFlush gives the handle's settings to a flush that isn't sent by Exchange.Send.
@@ -156,7 +156,7 @@ func (s *Session) setUpForRawUse(ctx context.Context) error {
 
 // releaseSetupSession is called when an attempt has failed, possibly before it has sent anything.
 func (s *Session) releaseSetupSession(ctx context.Context) {
-	if s.setup.commands == nil || !s.lease.Held() {
+	if s.handle.setup.commands == nil || !s.lease.Held() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
@@ -166,7 +166,7 @@ func (s *Session) releaseSetupSession(ctx context.Context) {
 
 // maySetAccessMode reports whether a statement or the handle's settings may have changed whether
 // transactions are read-only.
-func (s *Session) maySetAccessMode() bool { return s.accessModeSet || s.setup.commands.SetsReadOnly() }
+func (s *Session) maySetAccessMode() bool { return s.accessModeSet || s.handle.setup.commands.SetsReadOnly() }
 
 // settingWarnings records which mistakes with settings a cluster has reported. The messages show
 // nothing of the statement, whose values may be secret.
@@ -197,7 +197,7 @@ func (driverAPI) SessionChange(s *Session, sql string, failed bool) (changesSett
 	switch {
 	case !failed:
 		info = *s.lastStatement()
-	case s.setup.commands != nil:
+	case s.handle.setup.commands != nil:
 		info = stmtclass.Classify(sql)
 	}
 	return info.Dirt&(stmtclass.DirtSetting|stmtclass.DirtDiscard) != 0, info.Dirties(false)
@@ -206,7 +206,7 @@ func (driverAPI) SessionChange(s *Session, sql string, failed bool) (changesSett
 // KeepInitialSettings calls Session.keepSettings for a statement of a wrapper's Connect. That is
 // still running, so the handle's age begins anew.
 func (driverAPI) KeepInitialSettings(ctx context.Context, s *Session, sql string, args [][]byte, before sessionUse) error {
-	s.handle = s.cluster.topology.Follower().Reopen(s.handle, s.lease.Conn)
+	s.handle.followed = s.cluster.topology.Follower().Reopen(s.handle.followed, s.lease.Conn)
 	keptAll, err := s.keepSettings(ctx, sql, args, before)
 	if !keptAll {
 		s.cluster.warnOfLostSetup()
@@ -221,19 +221,19 @@ func (driverAPI) KeepSettings(ctx context.Context, s *Session, sql string, args 
 }
 
 // HasSetup reports whether the session keeps any settings of a wrapper.
-func (driverAPI) HasSetup(s *Session) bool { return s.setup.commands != nil }
+func (driverAPI) HasSetup(s *Session) bool { return s.handle.setup.commands != nil }
 
 // NoteOverride calls handleSetup.noteOverride.
 func (driverAPI) NoteOverride(s *Session, sql string, args [][]byte) bool {
-	return s.setup.noteOverride(sql, args)
+	return s.handle.setup.noteOverride(sql, args)
 }
 
 // NoteUnseenOverride records that the kept settings may be changed by statements that bypass the session.
-func (driverAPI) NoteUnseenOverride(s *Session) { s.setup.overridden = true }
+func (driverAPI) NoteUnseenOverride(s *Session) { s.handle.setup.overridden = true }
 
 // SetupOutdated reports whether another checkout must not get the kept settings, because a server
 // has refused them or a statement has overridden them.
-func (driverAPI) SetupOutdated(s *Session) bool { return s.setup.refused || s.setup.overridden }
+func (driverAPI) SetupOutdated(s *Session) bool { return s.handle.setup.refused || s.handle.setup.overridden }
 
 // WarnOfLostSetup calls Cluster.warnOfLostSetup.
 func (driverAPI) WarnOfLostSetup(c *Cluster) { c.warnOfLostSetup() }

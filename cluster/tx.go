@@ -48,7 +48,7 @@ func (s *Session) InTx() bool { return s.tx.active() }
 // TxError returns the first error of the open transaction, or nil.
 func (s *Session) TxError() error {
 	if s.tx.err == nil && s.tx.active() && s.lost != nil {
-		return s.tx.unsentError(s.Node(), s.lostError())
+		return s.unsentLostError()
 	}
 	return s.tx.err
 }
