@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -106,6 +107,8 @@ type environment struct {
 	ctx context.Context
 	// running counts the goroutines that serve connections.
 	running sync.WaitGroup
+	// refusedAsFull counts the logins that the servers and poolers have refused because of maxClients.
+	refusedAsFull atomic.Int64
 
 	mu        sync.Mutex
 	servers   []*fakeServer
@@ -123,8 +126,6 @@ type environment struct {
 	// lastDisruption is when a change has last ended connections or changed a role.
 	lastDisruption time.Time
 	lastPID        uint32
-	// refusedAsFull counts the logins that a server has refused because of maxClients.
-	refusedAsFull int
 	// statements caches the results of parse.
 	statements map[string]*fakeStatement
 	// rows counts the rows of the table by ID. It is nil while the database is dropped.
@@ -170,6 +171,7 @@ func newEnvironment(t *testing.T, s setup) *environment {
 
 func (e *environment) newPooler(a *address) *pooler {
 	p := &pooler{transactionMode: e.setup.front.transactionMode(), maxClients: e.setup.maxClients, fullCode: e.setup.fullCode}
+	p.refusedAsFull = &e.refusedAsFull
 	p.primary = func() (net.Conn, error) { return e.dialServer(a, false) }
 	if e.setup.front.splits() {
 		p.standby = func() (net.Conn, error) { return e.dialServer(a, true) }
@@ -359,19 +361,6 @@ func (e *environment) poolerMixesServers() bool {
 		}
 		return len(servers) > 1
 	})
-}
-
-// fullRefusals returns how many logins the servers and poolers have refused because of maxClients.
-func (e *environment) fullRefusals() (n int) {
-	e.locked(func() { n = e.refusedAsFull })
-	for _, a := range e.addresses {
-		if p := a.pooler; p != nil {
-			p.mu.Lock()
-			n += p.refusedAsFull
-			p.mu.Unlock()
-		}
-	}
-	return n
 }
 
 // source is the kind of server that has run a statement.

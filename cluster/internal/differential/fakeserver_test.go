@@ -136,7 +136,7 @@ func (s *fakeSession) login(conn net.Conn) bool {
 		sendFatal(conn, "3D000", `database "shop" does not exist`)
 		return false
 	case e.setup.front == noPooler && limit > 0 && len(s.server.sessions) >= limit:
-		e.refusedAsFull++
+		e.refusedAsFull.Add(1)
 		sendFatal(conn, e.setup.fullCode, "sorry, too many clients already")
 		return false
 	}

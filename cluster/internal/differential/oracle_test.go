@@ -159,7 +159,7 @@ func (c *comparison) runOps(kinds []opKind) *violation {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	start, refusalsBefore := time.Now(), c.driverEnv.fullRefusals()
+	start, refusalsBefore := time.Now(), c.driverEnv.refusedAsFull.Load()
 	var driver sync.WaitGroup
 	driver.Go(func() { // ends with the operations
 		r.driver = c.runAll(ctx, c.driver, c.driverEnv, r.ops)
@@ -173,7 +173,7 @@ func (c *comparison) runOps(kinds []opKind) *violation {
 	c.log[len(c.log)-1] += fmt.Sprintf("  [pgx: %s; anywriter: %s]", summarize(r.referee), summarize(r.driver))
 	c.remember(r)
 	r.handlesHeld = c.mentions("default_transaction_read_only is turned on") && r.waitingWritesTakeAllHandles(c.scenario.program.maxOpen) ||
-		c.wasFull && c.scenario.program.lacksValidator() && c.driverEnv.fullRefusals() > refusalsBefore
+		c.wasFull && c.scenario.program.lacksValidator() && c.driverEnv.refusedAsFull.Load() > refusalsBefore
 	r.mixedServers = c.driverEnv.poolerMixesServers()
 	if found := c.checkStandbyReads(r); found != nil {
 		return found

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,6 +33,8 @@ type pooler struct {
 	// maxClients limits the clients, unless it is 0. Further logins fail with fullCode.
 	maxClients int
 	fullCode   string
+	// refusedAsFull counts those logins. It must be set with maxClients.
+	refusedAsFull *atomic.Int64
 
 	// running counts the goroutines that read from servers.
 	running sync.WaitGroup
@@ -39,8 +42,6 @@ type pooler struct {
 	mu sync.Mutex
 	// clients is the number of clients that are logged in.
 	clients int
-	// refusedAsFull counts the logins beyond maxClients.
-	refusedAsFull int
 	// lastPID is the process ID that the latest client was told. No server has it.
 	lastPID uint32
 	// idle holds the server connections that no client is using, in transaction mode.
@@ -159,7 +160,7 @@ func (p *pooler) admit() (pid uint32, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.maxClients > 0 && p.clients >= p.maxClients {
-		p.refusedAsFull++
+		p.refusedAsFull.Add(1)
 		return 0, false
 	}
 	p.clients++

@@ -3,6 +3,7 @@ package differential_test
 import (
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -67,7 +68,7 @@ func TestFullPooler(t *testing.T) {
 	for _, seconds := range []string{"0.01", "0.03", "0.1"} { // the race for the last slot depends on the length
 		t.Run("statements of "+seconds+" s", func(t *testing.T) {
 			withBothPools(t, func(t *testing.T, open openFunc) {
-				full := &pooler{primary: dialTCP(server.Addr()), maxClients: 15, fullCode: "XX000"}
+				full := &pooler{primary: dialTCP(server.Addr()), maxClients: 15, fullCode: "XX000", refusedAsFull: new(atomic.Int64)}
 				p := open(t, full.listen(t), nil)
 				var burst sync.WaitGroup
 				for range 24 {
