@@ -10,5 +10,8 @@
 // TestDifferentialLoad, in loadoracle_test.go, has no faults. It takes the programs of
 // sqlprogram_test.go through the phases of load_test.go, and also compares sessions and logins.
 //
+// TestDifferentialCallers, in calleroracle_test.go, runs the callers of callers_test.go, which go
+// on after errors, behind the wrappers of tenantwrapper_test.go.
+//
 // The other tests each cover one situation, most of them on real servers.
 package differential

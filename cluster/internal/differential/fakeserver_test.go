@@ -84,6 +84,10 @@ type sessionFacts struct {
 	loggedInAt time.Time
 	// hasPath is set while setPathSQL is in effect.
 	hasPath bool
+	// hasTimeout and hasLock are set while setTimeoutSQL and lockSQL are in effect.
+	hasTimeout, hasLock bool
+	// tenant is the value of the last setTenantSQL, or "".
+	tenant string
 }
 
 // portal is a statement with its arguments.

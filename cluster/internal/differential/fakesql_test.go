@@ -30,6 +30,12 @@ const (
 	setPathSQL       = "set search_path = shop"
 	allowWritesSQL   = "set default_transaction_read_only = off"
 	resetReadOnlySQL = "reset default_transaction_read_only"
+	setTimeoutSQL    = "set lock_timeout = '1s'"
+	// setTenantSQL is followed by a name.
+	setTenantSQL = "set app.tenant = "
+	// lockSQL never waits.
+	lockSQL   = "select pg_advisory_lock(1)"
+	unlockSQL = "select pg_advisory_unlock_all()"
 )
 
 // slowReadTime is long enough for a burst to fill a pool. It is so short that a single
@@ -130,6 +136,11 @@ func (s *fakeSession) commit() {
 
 func (s *fakeSession) rollback() { s.status, s.inserted, s.txReadOnly = 'I', nil, "" }
 
+func (s *fakeSession) resetAll() {
+	s.sessionReadOnly = ""
+	s.sessionFacts = sessionFacts{loggedInAt: s.loggedInAt, hasLock: s.hasLock}
+}
+
 // profileStatement knows the queries of the driver's profile for PostgreSQL.
 func profileStatement(sql string) *fakeStatement {
 	profile, _ := engine.ByName("postgres")
@@ -148,7 +159,9 @@ func profileStatement(sql string) *fakeStatement {
 	case timelineCheckPattern.MatchString(sql):
 		return timelineCheck(timelineCheckPattern.FindStringSubmatch(sql))
 	case sql == "reset all":
-		return command("RESET", func(s *fakeSession) { s.sessionReadOnly, s.hasPath = "", false })
+		return command("RESET", (*fakeSession).resetAll)
+	case strings.Contains(sql, "pg_advisory_unlock_all()"):
+		return command("SELECT 0", func(s *fakeSession) { s.hasLock = false })
 	case slices.Contains(strings.Split(profile.Reset, "; "), sql):
 		return command("RESET", func(*fakeSession) {})
 	default:
@@ -245,6 +258,12 @@ func sessionStatement(sql string) *fakeStatement {
 		return command("ROLLBACK", (*fakeSession).rollback)
 	case sql == setPathSQL:
 		return command("SET", func(s *fakeSession) { s.hasPath = true })
+	case sql == setTimeoutSQL:
+		return command("SET", func(s *fakeSession) { s.hasTimeout = true })
+	case strings.HasPrefix(sql, setTenantSQL):
+		return command("SET", func(s *fakeSession) { s.tenant = sql[len(setTenantSQL):] })
+	case sql == lockSQL:
+		return command("SELECT 0", func(s *fakeSession) { s.hasLock = true })
 	case sql == allowWritesSQL:
 		return command("SET", func(s *fakeSession) { s.sessionReadOnly = "off" })
 	case sql == resetReadOnlySQL:

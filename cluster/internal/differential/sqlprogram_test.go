@@ -85,6 +85,11 @@ func (p sqlProgram) open(connector driver.Connector) *sql.DB {
 	if p.wrapper != noWrapper {
 		connector = wrappingConnector{connector, p}
 	}
+	return p.openUnwrapped(connector)
+}
+
+// openUnwrapped is open without the program's wrapper.
+func (p sqlProgram) openUnwrapped(connector driver.Connector) *sql.DB {
 	db := sql.OpenDB(connector)
 	db.SetMaxOpenConns(p.maxOpen)
 	if p.maxIdle != 0 {
