@@ -5,5 +5,5 @@
 // Open truth_test.go first. scenario_test.go draws a scenario from a seed: the settings and
 // the pooler of environment_test.go, and writes that combine the texts of statements_test.go,
 // the application code of shapes_test.go and the faults of faults_test.go. oracle_test.go
-// judges the results.
+// judges the results. callers_test.go has the programs that go on after errors, behind wrappers.
 package truth

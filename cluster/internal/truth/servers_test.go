@@ -33,6 +33,7 @@ const (
 const schema = `
 create table marks (mark bigint not null);
 create index on marks (mark);
+create table session_marks (mark bigint not null, locked bool not null, owner text);
 create table traps (mark bigint, stage text, action text, times int, counter regclass, primary key (mark, stage));
 
 create function spring(m bigint, at_stage text) returns text language plpgsql as $$

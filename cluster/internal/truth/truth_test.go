@@ -26,7 +26,8 @@ const (
 )
 
 // TestOutcomes runs generated writes under faults. Afterwards no mark may exist twice,
-// NotSent and DefinitelyAborted must have left none, and Committed all.
+// NotSent and DefinitelyAborted must have left none, and Committed all. Each seed ends with
+// callers that go on after errors; see caller.
 func TestOutcomes(t *testing.T) {
 	first, count := max(*seedFlag, 1), cmp.Or(*seedsFlag, longtest.Sample(t, quickSeeds, longtest.Count(longSeeds, fullSeeds)))
 	if *seedFlag != 0 && *seedsFlag == 0 {
@@ -52,6 +53,7 @@ func TestOutcomes(t *testing.T) {
 					results := s.run(t, servers[s.setup.server])
 					s.judge(t, results, count == 1)
 					total.add(s, results)
+					total.addNames(s.runCallers(t, servers[s.setup.server], count == 1))
 				})
 			}
 		})
@@ -153,6 +155,14 @@ func (c *tally) add(s scenario, results []result) {
 	}
 }
 
+func (c *tally) addNames(names []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, name := range names {
+		c.counts[name]++
+	}
+}
+
 // checkCoverage fails a run that has proved little. It asks only for what happens many times
 // in a run of that size, also on an overloaded machine.
 func (c *tally) checkCoverage(t *testing.T) {
@@ -160,6 +170,7 @@ func (c *tally) checkCoverage(t *testing.T) {
 		"outcome: nil, written", "outcome: Committed, written", "outcome: CommitSent, written", "outcome: CommitSent, not written",
 		"outcome: NotSent, not written", "outcome: DefinitelyAborted, not written", "calls that succeeded despite a fault",
 		"fired: reset", "fired: cut reply", "fired: hold", "fired: late cancel at the commit",
+		"caller: went on after a lost session", "caller: stored a write with its lock",
 	}
 	if c.counts["scenarios"] >= longSeeds {
 		want = append(want, "fired: cut", "fired: drop reply", "fired: error at the commit", "fired: sleep at the commit",
