@@ -36,12 +36,12 @@ func (s *Session) attempt(ctx context.Context, o *operation, rows *Rows) error {
 	o.began = s.cluster.attemptStart()
 	before := s.conn
 	if err := s.ensureLease(ctx, o); err != nil {
-		return s.cluster.reportUnsent(ctx, o, err)
+		return s.reportUnsent(ctx, o, err)
 	}
 	o.acquired = s.conn != before
 	if o.acquired {
 		if err := s.requeueIfContended(ctx, o); err != nil {
-			return s.cluster.reportUnsent(ctx, o, err)
+			return s.reportUnsent(ctx, o, err)
 		}
 	}
 	if read := (hedgedRead{s, o}); s.cluster.hedges && read.eligible(ctx) {
@@ -433,6 +433,17 @@ func (s *Session) endAttachedCommit(ctx context.Context, o *operation) {
 	s.last.record(commit, o.Conn.Node, s.contention.Waited(), now, err)
 	s.last.attach(err, &s.route.choice)
 	o.Conn.CountFailure(&topology.Result{Started: o.Result.Started, Ended: now, Failed: true, Verdict: nodeVerdict(d)})
+}
+
+// reportUnsent reports an attempt that got no connection, and returns its error. The event has the
+// outcome that the caller will get from recordFailure.
+func (s *Session) reportUnsent(ctx context.Context, o *operation, err error) error {
+	if now := s.cluster.attemptStart(); now != 0 {
+		a, start := o.event(), cmp.Or(o.began, now)
+		a.Err, a.Waited = s.tx.unsentError(s.Node(), err), time.Duration(now-start)
+		s.cluster.attempted(ctx, start, nil, a)
+	}
+	return err
 }
 
 // reportAttempt reports an attempt whose exchange has been judged.

@@ -410,13 +410,3 @@ func (c *Cluster) completeEvent(start int64, n *topology.Node, a AttemptEvent) A
 	}
 	return a
 }
-
-// reportUnsent reports an attempt that got no connection, and returns its error.
-func (c *Cluster) reportUnsent(ctx context.Context, o *operation, err error) error {
-	if now := c.attemptStart(); now != 0 {
-		a, start := o.event(), cmp.Or(o.began, now)
-		a.Err, a.Waited = err, time.Duration(now-start)
-		c.attempted(ctx, start, nil, a)
-	}
-	return err
-}

@@ -77,6 +77,14 @@ func TestUnsentStatementAfterPartialCommit(t *testing.T) {
 			node.Reset()
 			return s.Prepare(t.Context(), "select id from fenced")
 		}, nil, cluster.CommitSent},
+		"raw connection twice, with a COMMIT on the first": {write, func(t *testing.T, node *simnode.Node, s *cluster.Session) error {
+			raw, err := s.Conn(t.Context())
+			require.NoError(t, err)
+			require.NoError(t, errorOnly(raw.Exec(t.Context(), "commit; begin")))
+			var foreign cluster.Token
+			require.NoError(t, foreign.UnmarshalText([]byte("v1.1.1.1")))
+			return errorOnly(s.Conn(cluster.WithCausality(t.Context(), &foreign)))
+		}, cluster.ErrForeignToken, cluster.CommitSent},
 		"idle connection is lost":                    {commit, loseIdleConn, cluster.ErrSessionLost, cluster.CommitSent},
 		"idle connection is lost, nothing committed": {write, loseIdleConn, cluster.ErrSessionLost, cluster.NotSent},
 		"rewriter fails":                             {commit, failRewrite, errRewrite, cluster.CommitSent},
@@ -85,7 +93,12 @@ func TestUnsentStatementAfterPartialCommit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
-				db := openFenced(t, sim, true, 1, cluster.EventListener{})
+				var failed []cluster.Outcome
+				db := openFenced(t, sim, true, 1, cluster.EventListener{Attempted: func(_ context.Context, a cluster.AttemptEvent) {
+					if a.Err != nil {
+						failed = append(failed, a.Outcome)
+					}
+				}})
 				defer func() { require.NoError(t, db.Close()) }()
 				require.NoError(t, errorOnly(db.Exec("create table fenced (id int)")))
 				node, s := sim.Node(1), drivertest.ClusterOf(t, db).NewSession()
@@ -99,6 +112,7 @@ func TestUnsentStatementAfterPartialCommit(t *testing.T) {
 				}
 				assert.Equal(t, c.want, cluster.OutcomeOf(err), "%v", err)
 				if c.want != cluster.NotSent {
+					assert.NotContains(t, failed, cluster.NotSent, "the attempts' events")
 					assert.False(t, cluster.IsRetryable(err), "IsRetryable")
 					assert.False(t, pgconn.SafeToRetry(err), "SafeToRetry")
 				}

@@ -123,11 +123,11 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result err
 	}
 	defer func() { s.contention.EndStatement(s.openOp != nil) }()
 	if err := s.waitForTurn(ctx, o); err != nil {
-		return s.recordFailure(o, s.cluster.reportUnsent(ctx, o, err))
+		return s.recordFailure(o, s.reportUnsent(ctx, o, err))
 	}
 	if rewriter := o.takeOptions(); rewriter != nil {
 		if err := s.rewrite(ctx, o, rewriter); err != nil {
-			return s.recordFailure(o, s.cluster.reportUnsent(ctx, o, asNotSent(s.Node(), err)))
+			return s.recordFailure(o, s.reportUnsent(ctx, o, asNotSent(s.Node(), err)))
 		}
 	}
 	s.cluster.retrier.budget.Deposit()
@@ -509,7 +509,7 @@ func (k statementCheck) attempt(ctx context.Context) error {
 	o.attempts++
 	o.began = s.cluster.attemptStart()
 	if err := s.ensureLease(ctx, o); err != nil {
-		return s.cluster.reportUnsent(ctx, o, err)
+		return s.reportUnsent(ctx, o, err)
 	}
 	conn := s.conn
 	if conn.PG.TxStatus() == 'E' || conn.Stmts.Get(o.SQL) != nil {

@@ -147,7 +147,7 @@ func (s *Session) commit(ctx context.Context) error {
 	o.attempts, o.effects = 1, effectsOf(ctx)
 	s.guard(o, hintsOf(ctx))
 	if !s.verifyLease(ctx, o) {
-		return s.cluster.reportUnsent(ctx, o, s.tx.abortedError(s.dropDeadLease(ctx)))
+		return s.reportUnsent(ctx, o, s.tx.abortedError(s.dropDeadLease(ctx)))
 	}
 	o.Result.Started = s.lease.Ready
 	s.tokens.Include(hintsOf(ctx).token)
