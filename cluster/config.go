@@ -453,7 +453,8 @@ func convertSlice[From, To any](list []From, convert func(From) To) []To {
 //
 // # TLS
 //
-// With sslmode=verify-full, a node's certificate must have this name:
+// With sslmode=verify-full, or verify-ca without a root certificate, a node's certificate must
+// have this name:
 //   - for a node from an A or AAAA record, the host that was looked up;
 //   - for an SRV target, the target if it is inside the record's domain, and otherwise the domain;
 //   - for a node from a query or a function, its server name if one is given, otherwise its host.

@@ -32,7 +32,10 @@ type Node struct {
 	// the same host without or with TLS, as sslmode asks.
 	Conn *pgx.ConnConfig
 
-	captured capturedConfig
+	// parsedHost is the host for which pgx has made Conn, if that is known. Conn.Host differs from
+	// it with hostaddr, and after At.
+	parsedHost string
+	captured   capturedConfig
 	// credentials and roots are the files that Reload reads. Either may be nil.
 	credentials *credentialFiles
 	roots       *rootCerts

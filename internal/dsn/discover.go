@@ -51,14 +51,18 @@ func discoverKeys() []Key {
 // certificate must have serverName. If that is empty it must have the new host, unless n
 // asks for another name than that of its own host: such a name stays.
 func (n Node) At(host string, port uint16, serverName string) Node {
+	former := n.ServerName()
+	if serverName == "" && former == n.Conn.Host {
+		serverName = host
+	}
 	rename := func(c *tls.Config) {
-		switch {
-		case c == nil:
-		case serverName != "":
-			c.ServerName = serverName
-		case c.ServerName == n.Conn.Host:
-			c.ServerName = host
+		if c == nil || serverName == "" || serverName == former {
+			return
 		}
+		if verifiesFixedName(c) {
+			c.InsecureSkipVerify, c.VerifyPeerCertificate = false, nil // verify-full makes the same check
+		}
+		c.ServerName = serverName
 	}
 	conn := n.Conn.Copy()
 	conn.Host, conn.Port = host, port
@@ -68,19 +72,26 @@ func (n Node) At(host string, port uint16, serverName string) Node {
 		rename(f.TLSConfig)
 	}
 	n.Name, n.Conn = address(host, port), conn
+	n.parsedHost = cmp.Or(n.parsedHost, former)
 	return n
 }
 
-// ServerName returns the name that the node's TLS connections ask for, if there is one.
+// ServerName returns the name that the node's TLS connections ask for or verify, if there is one.
 func (n Node) ServerName() string {
-	config := n.Conn.TLSConfig
-	for _, f := range n.Conn.Fallbacks {
-		config = cmp.Or(config, f.TLSConfig)
-	}
-	if config == nil {
+	switch all := tlsConfigs(n.Conn); {
+	case len(all) == 0:
 		return ""
+	case verifiesFixedName(all[0]):
+		return cmp.Or(all[0].ServerName, n.parsedHost, n.Conn.Host)
+	default:
+		return all[0].ServerName
 	}
-	return config.ServerName
+}
+
+// VerifiesName reports whether the node's certificate must have its ServerName.
+func (n Node) VerifiesName() bool {
+	c := n.Conn.TLSConfig
+	return c != nil && (!c.InsecureSkipVerify || verifiesFixedName(c))
 }
 
 // Addresses returns host:port for each TCP host in the connection string of another

@@ -7,8 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"reflect"
+	"runtime"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // rootCerts is the file of sslrootcert. It is safe for concurrent use.
@@ -29,12 +33,27 @@ func watchRootCerts(config *pgx.ConnConfig, pairs []pair) *rootCerts {
 	}
 	c := all[0] // a single host has no other
 	r := &rootCerts{file: newRenewableFile(path, ""), parsed: c.RootCAs, original: c.RootCAs.Clone()}
-	if c.VerifyPeerCertificate != nil {
-		c.VerifyPeerCertificate = func(chain [][]byte, _ [][]*x509.Certificate) error {
+	if verifyByPgx := c.VerifyPeerCertificate; verifyByPgx != nil {
+		c.VerifyPeerCertificate = func(chain [][]byte, verified [][]*x509.Certificate) error {
+			if c.RootCAs == nil { // the application has removed them, so the name must be verified too
+				return verifyByPgx(chain, verified)
+			}
 			return verifyChain(chain, r.current(c.RootCAs))
 		}
 	}
 	return r
+}
+
+// verifiesFixedName reports whether c has the check of sslmode=verify-ca, and no authorities. pgx
+// then verifies the host name too, but a copy of c keeps verifying the name of the original.
+func verifiesFixedName(c *tls.Config) bool {
+	if c.RootCAs != nil || c.VerifyPeerCertificate == nil {
+		return false
+	}
+	// The application may have put its own function there, and functions can't be compared.
+	function := runtime.FuncForPC(reflect.ValueOf(c.VerifyPeerCertificate).Pointer()).Name()
+	declaredWith := func(t reflect.Type) bool { return strings.HasPrefix(function, t.PkgPath()+".") }
+	return declaredWith(reflect.TypeFor[pgconn.Config]()) || declaredWith(reflect.TypeFor[rootCerts]())
 }
 
 // current returns the authorities that the file holds now, in place of the configured ones. It

@@ -94,7 +94,7 @@ func targets(seed entry, domain string, records []*net.SRV) []Node {
 	for _, r := range records {
 		maxRecordWeight = max(maxRecordWeight, int(r.Weight))
 	}
-	verified := seed.Conn.TLSConfig != nil && !seed.Conn.TLSConfig.InsecureSkipVerify && seed.ServerName() == seed.Conn.Host
+	verified := seed.VerifiesName() && seed.ServerName() == seed.Conn.Host
 	var out []Node
 	for _, r := range records {
 		host := strings.ToLower(strings.TrimSuffix(r.Target, "."))
