@@ -2,6 +2,7 @@ package copystream
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"sync/atomic"
@@ -17,6 +18,12 @@ const header = "PGCOPY\n\xff\r\n\x00" + "\x00\x00\x00\x00" + "\x00\x00\x00\x00"
 
 // chunkBytes is the size from which encoded rows are sent.
 const chunkBytes = 64 << 10
+
+// maxChunkBytes is the most that fits a CopyData message, whose limit is just below 1 GiB. It also
+// keeps the length of a value within its 32 bits.
+const maxChunkBytes = 1<<30 - 8
+
+var errRowTooLarge = errors.New("the row is too large: PostgreSQL's limit is 1 GiB")
 
 // Progress says how far a stream was sent.
 type Progress struct {
@@ -87,6 +94,9 @@ func (s *Stream) addRow() error {
 		s.buffer = binary.BigEndian.AppendUint32(s.buffer, math.MaxUint32) // NULL
 		start := len(s.buffer)
 		longer, err := s.encode(s.fields[i].DataTypeOID, v)
+		if len(longer) > maxChunkBytes {
+			err = errRowTooLarge
+		}
 		if err != nil {
 			return fmt.Errorf("column %s: %w", s.fields[i].Name, err)
 		}
