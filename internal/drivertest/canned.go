@@ -21,6 +21,8 @@ type Canned struct {
 	// Commit, if set, is what COMMIT is answered with. If ReadyForQuery isn't the
 	// last message, the session ends there.
 	Commit []pgproto3.BackendMessage
+	// Ignored, if set, is a simple query that is answered with ReadyForQuery alone.
+	Ignored string
 	// Rows has the row that a SELECT of this text returns instead.
 	Rows map[string][][]byte
 	// Running counts the sessions that Dial has begun.
@@ -57,7 +59,7 @@ func (s *Canned) Serve(conn net.Conn) {
 		return
 	}
 	session := cannedSession{
-		b: b, kill: s.End, commit: s.Commit, given: s.Rows,
+		b: b, kill: s.End, commit: s.Commit, given: s.Rows, ignored: s.Ignored,
 		texts: map[string]string{}, statements: map[string]bool{}, params: map[string]int{}, status: 'I',
 	}
 	for {
@@ -72,6 +74,7 @@ type cannedSession struct {
 	b          *pgproto3.Backend
 	kill       func(string) string
 	commit     []pgproto3.BackendMessage
+	ignored    string
 	given      map[string][][]byte
 	sql        string            // of the portal
 	texts      map[string]string // name → text
@@ -123,7 +126,11 @@ func (s *cannedSession) answer(m pgproto3.FrontendMessage) bool {
 		if s.commit != nil && m.String == "commit" {
 			return s.answerCommit()
 		}
-		s.simple(m.String)
+		if s.ignored != "" && m.String == s.ignored {
+			s.b.Send(&pgproto3.ReadyForQuery{TxStatus: s.status})
+		} else {
+			s.simple(m.String)
+		}
 		return s.b.Flush() == nil
 	case *pgproto3.Sync:
 		s.b.Send(&pgproto3.ReadyForQuery{TxStatus: s.status})

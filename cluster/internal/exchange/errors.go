@@ -33,6 +33,8 @@ var ErrServerSessionChanged = errors.New("a pooler has given it another server s
 // requested when its columns had other types. A read that fails with it is retried.
 var ErrResultTypeChanged = errors.New("a table was changed since the statement was last run: the rows that it returns can't be read")
 
+var errNoResult = errors.New("the server has sent no result for the query")
+
 var errNoCommitTag = errors.New("the server ended the exchange without saying how COMMIT went")
 
 // EncodePanic is a panic in the application's code during the encoding of arguments.

@@ -137,6 +137,9 @@ func (x *Exchange) Finish() {
 	case x.multi != nil:
 		x.SkipResults()
 		x.Result.Err = x.multi.Close()
+		if x.completed == 0 {
+			x.Result.Err = x.Conn.closeWithoutResult(x.multi)
+		}
 	case x.rr != nil:
 		x.Result.Tag, x.Result.Err = x.rr.Close()
 		if x.Result.Err != nil && pgerr.Code(x.Result.Err) != "" {

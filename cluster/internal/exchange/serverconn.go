@@ -155,10 +155,21 @@ func (sc *ServerConn) encode(desc *pgconn.StatementDescription, args []any) (err
 // its tag with the error.
 func (sc *ServerConn) execSimple(ctx context.Context, sql string) (tag pgconn.CommandTag, err error) {
 	results := sc.PG.Exec(ctx, sql)
-	if results.NextResult() {
-		tag, _ = results.ResultReader().Close() // repeats the error, if any
+	if !results.NextResult() {
+		return tag, sc.closeWithoutResult(results)
 	}
+	tag, _ = results.ResultReader().Close() // repeats the error, if any
 	return tag, results.Close()
+}
+
+// closeWithoutResult returns the error of a simple query that has had no result. If the server has
+// sent no error either, its ReadyForQuery may belong to an earlier query, so the connection is closed.
+func (sc *ServerConn) closeWithoutResult(results *pgconn.MultiResultReader) error {
+	if err := results.Close(); err != nil {
+		return err
+	}
+	sc.Destroy()
+	return errNoResult
 }
 
 // runUnsynced runs commands that end with Flush instead of Sync, so a pooler keeps their session for
