@@ -97,6 +97,7 @@ func openCluster(config Config, forOperation bool) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	config.Events.watchNodes(c.topology)
 	c.fence.topology, c.overloads = c.topology, catalog.NewOverloads(c.topology, c.clock)
 	s := &c.settings
 	c.hedges = s.Hedges()
@@ -268,7 +269,9 @@ func (c *Cluster) checkOnlyNodesDiffer(next Config) error {
 // while that function runs.
 func (c *Cluster) Listen(l EventListener) (stop func()) {
 	c.events.updateListeners(func(old []*EventListener) []*EventListener { return append(old, &l) })
+	stopWatching := l.watchNodes(c.topology)
 	return func() {
+		stopWatching()
 		c.events.updateListeners(func(old []*EventListener) []*EventListener {
 			return slices.DeleteFunc(old, func(x *EventListener) bool { return x == &l })
 		})

@@ -24,6 +24,9 @@ import (
 // the node monitor that calls one waits for it, and so does [Cluster.Close]. Callbacks must therefore
 // return quickly and must not use the cluster. A panic in a callback is recovered, and logged the
 // first time for each callback.
+//
+// An unused cluster with one address stops probing after 30 s, unless a listener has StateChanged
+// or RoleChanged.
 type EventListener struct {
 	// StateChanged is called when a node's state has changed.
 	StateChanged func(node string, to health.State, reason health.Reason)
@@ -49,6 +52,14 @@ type EventListener struct {
 	// context, which must be derived from ctx. end is called once, when the operation has ended.
 	// Both results may be nil.
 	Calling func(ctx context.Context, call CallEvent) (_ context.Context, end func(CallEvent))
+}
+
+// watchNodes keeps the probes of t going until stop is called, if the listener wants their findings.
+func (l *EventListener) watchNodes(t *topology.Topology) (stop func()) {
+	if l.StateChanged == nil && l.RoleChanged == nil {
+		return func() {}
+	}
+	return t.Watch()
 }
 
 // CallEvent describes an operation with all its attempts, as its caller sees it. It has no

@@ -20,6 +20,7 @@ import (
 // leaseFor is ensureLease without regard to WithCausality.
 func (s *Session) leaseFor(ctx context.Context, o *operation, h *hints) error {
 	if s.lease.Held() {
+		s.lease.Unpark()
 		if keep, err := s.keepsLease(ctx, o, h); keep || err != nil {
 			return err
 		}

@@ -419,6 +419,9 @@ func (s *Session) yieldConn(extra *extraConns) (moved bool) {
 	if !l.Held() || s.tx.active() || s.openOp != nil {
 		return false
 	}
+	if !s.dirty { // otherwise the application may be using the connection itself
+		l.Park()
+	}
 	// Idle sessions hold at most half of the slots, since each of them has found no more
 	// than that in use. Working sessions hold the others, and soon free them.
 	if !l.Contended() {

@@ -169,8 +169,12 @@ type DiscoveryStats struct {
 }
 
 // Stats returns a snapshot. It may be called at any time, also after Close.
+//
+// An unused cluster with one address stops probing after 30 s, and Stats then shows the last known
+// state. The call makes the probes go on, for as long as further calls come at least every five minutes.
 func (c *Cluster) Stats() Stats {
 	t := c.topology.Stats()
+	c.topology.Poll()
 	out := Stats{
 		Leases: t.Leases, Queue: t.Queue, NoNode: t.NoNode, Stalls: t.Stalls, LastStall: t.LastStall,
 		Keys: KeyStats(c.contention.Stats()), LearnedRows: c.contention.LearnedStatements(),

@@ -100,6 +100,7 @@ func (f *Follower) Close(h *Handle, returnsHidden bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.set.Close(h, returnsHidden, now)
+	signal(f.topology.idle.handleClosedCh)
 	f.publishLocked()
 }
 
@@ -210,7 +211,7 @@ func (f *Follower) closeSurplus() {
 				f.reviewSlots() // long leases may have ended
 			}
 		}
-		t.AwaitUse(t.Context())
+		f.awaitSurplus()
 	}
 }
 

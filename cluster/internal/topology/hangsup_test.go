@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
@@ -78,7 +79,8 @@ func TestServerHangsUp(t *testing.T) {
 				cfg.Seed, cfg.DialFunc = 1, h.Dial
 				db := sql.OpenDB(driver.NewConnector(cfg))
 				defer func() { require.NoError(t, db.Close()) }()
-				drivertest.ClusterOf(t, db) // opens it
+				// The listener keeps a DB with one node from resting.
+				drivertest.ClusterOf(t, db).Listen(cluster.EventListener{StateChanged: func(string, health.State, health.Reason) {}})
 				if late {
 					drivertest.WaitState(t, db, 0, health.Up)
 					time.Sleep(5 * time.Second)

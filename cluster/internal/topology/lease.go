@@ -29,6 +29,8 @@ type Lease struct {
 	slotAt int64
 	// movable is set while the lease's only work may be a read, and hasn't had a response.
 	movable bool
+	// parked is set from Park until Unpark or Release.
+	parked bool
 }
 
 // Held reports whether the lease has a connection.
@@ -122,6 +124,7 @@ func (l *Lease) FreeSlot() {
 // transaction. A dirty connection is reset first, in the background, or else closed.
 func (l *Lease) Release(dirty bool) {
 	t := l.Node.topology
+	l.endParking()
 	l.Node.load.End()
 	t.shutdown.notifyWorkEnded()
 	l.setMovable(Movable{})

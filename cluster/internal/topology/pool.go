@@ -60,7 +60,7 @@ func (p *connPool) start(dial DialFunc) {
 		Constructor: p.connect, Destructor: (*Conn).close, Limiter: p.limiter, Now: t.clock.Nanos, ShouldShrink: t.wantsNoIdleConns,
 		MaxConns: t.settings.MaxConnsPerNode, MinIdleConns: min(t.settings.MinIdle, t.settings.MaxConnsPerNode), WarmupDelay: warmupDelay,
 		MaxConnLifetime: lifetime, MaxConnLifetimeJitter: jitter, MaxConnIdleTime: cmp.Or(t.settings.MaxConnIdleTime, defaultConnIdleTime),
-		WantedConns: n.wantedConns, OpenTime: func() time.Duration { return n.logins().ExpectedDuration() },
+		WantedConns: n.wantedConns, RefillPaused: t.idle.asleep, OpenTime: func() time.Duration { return n.logins().ExpectedDuration() },
 	})
 	p.Start()
 }

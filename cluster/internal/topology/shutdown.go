@@ -125,6 +125,16 @@ func (s *shutdownState) init() {
 // closed reports whether Close has begun to close connections.
 func (s *shutdownState) closed() bool { return s.running.Err() != nil }
 
+// hasCalls reports whether any Calls has a call.
+func (s *shutdownState) hasCalls() bool {
+	for i := range s.calls {
+		if s.calls[i].running.Load() > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // notifyWorkEnded wakes Close if it waits for work.
 func (s *shutdownState) notifyWorkEnded() {
 	if s.begun.Load() {

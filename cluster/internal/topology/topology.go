@@ -215,12 +215,7 @@ func (t *Topology) Closing() bool { return t.shutdown.begun.Load() }
 
 // Busy reports whether there is a call or a lease.
 func (t *Topology) Busy() bool {
-	for i := range t.shutdown.calls {
-		if t.shutdown.calls[i].running.Load() > 0 {
-			return true
-		}
-	}
-	return t.findNode(func(n *Node) bool { return n.load.InFlight() > 0 }) != nil
+	return t.shutdown.hasCalls() || t.findNode(func(n *Node) bool { return n.load.InFlight() > 0 }) != nil
 }
 
 // Reset replaces all connections, and forgets the timelines of servers that are out of reach.

@@ -56,6 +56,9 @@ func (p *Pool[T]) sleep(d time.Duration) {
 // refill starts to open the connections that are missing to MinIdleConns. It doesn't wait,
 // because Constructor may ignore its context. The next refill retries a failure.
 func (p *Pool[T]) refill() {
+	if p.config.RefillPaused != nil && p.config.RefillPaused() {
+		return
+	}
 	for range p.config.MinIdleConns - p.Stat().Idle {
 		p.wg.Go(func() { // ends with Constructor, which Close and the timeout cancel
 			ctx, cancel := context.WithTimeout(p.ctx, refillTimeout)

@@ -35,6 +35,9 @@ type Config[T any] struct {
 	// ShouldShrink reports whether idle connections are unwanted at the moment. The pool then
 	// ignores MinIdleConns and closes unused connections soon. It must not block.
 	ShouldShrink func() bool
+	// RefillPaused, if not nil, reports whether the maintenance must open no connections for
+	// MinIdleConns at the moment. It must not block.
+	RefillPaused func() bool
 	// OpenTime returns how long Constructor may be expected to take. For that long, a caller waits
 	// for a connection whose own caller has left, and opens no other. It must not block.
 	OpenTime func() time.Duration
