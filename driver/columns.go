@@ -34,8 +34,11 @@ type column struct {
 	take   func(*scratch) (driver.Value, error)
 }
 
-// value makes a value of the column's bytes.
+// value makes a value of the column's bytes, which are nil for NULL.
 func (c *column) value(s *scratch, src []byte) (driver.Value, error) {
+	if src == nil {
+		return nil, nil
+	}
 	if err := c.plan.Scan(src, c.target); err != nil {
 		return nil, err
 	}

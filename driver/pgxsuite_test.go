@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"go/build"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,7 +23,8 @@ import (
 // TestPgxSuite runs pgx's own tests of its database/sql package through this
 // driver, with session_reset=off, on PostgreSQL. They are read from the module
 // cache and changed only in what they open. The set of those that fail must be
-// the one of testdata/pgxsuite/exceptions.txt, which has a reason for each.
+// the one of testdata/pgxsuite/exceptions.txt, which has a reason for each. Go 1.27 adds
+// the tests of scanning, and exceptions_go1.27.txt.
 func TestPgxSuite(t *testing.T) {
 	longtest.Skip(t)
 	if os.Getenv(pgtest.RequireEnv) == "" {
@@ -32,13 +34,19 @@ func TestPgxSuite(t *testing.T) {
 	_, err := drivertest.OpenPgx(t).Exec("create database pgxsuite") // its tables have names that others use, too
 	require.NoError(t, err)
 	plain := strings.Replace(drivertest.SharedDSN(t), "/postgres?", "/pgxsuite?", 1)
-	source, err := os.ReadFile(filepath.Join(pgxDir(t), "stdlib", "sql_test.go"))
-	require.NoError(t, err, "the source of pgx must be in the module cache")
+	sources := map[string][]byte{}
+	var want []string
+	for _, suffix := range suiteSuffixes() {
+		name := "sql" + suffix + "_test.go"
+		sources[name], err = os.ReadFile(filepath.Join(pgxDir(t), "stdlib", name))
+		require.NoError(t, err, "the source of pgx must be in the module cache")
+		want = append(want, exceptions(t, "exceptions"+suffix+".txt")...)
+	}
 	dir := t.TempDir()
 	binary := filepath.Join(dir, "pgxsuite.test")
-	build := exec.Command("go", "test", "-c", "-vet=off", "-o", binary, "-overlay="+overlay(t, rewriteSuite(source)), "./pgxsuite")
-	build.Env = append(os.Environ(), "GOPROXY=off")
-	text, err := build.CombinedOutput()
+	compile := exec.Command("go", "test", "-c", "-vet=off", "-o", binary, "-overlay="+overlay(t, sources), "./pgxsuite")
+	compile.Env = append(os.Environ(), "GOPROXY=off")
+	text, err := compile.CombinedOutput()
 	require.NoError(t, err, "%s", text)
 	cmd := exec.Command("go", "tool", "test2json", binary, "-test.v=test2json", "-test.count=1", "-test.timeout=5m")
 	cmd.Dir = dir
@@ -49,8 +57,10 @@ func TestPgxSuite(t *testing.T) {
 	cmd.Stderr = &stderr
 	out, runErr := cmd.Output() // fails, since some tests do
 	results := readResults(t, out)
-	for _, name := range regexp.MustCompile(`(?m)^func (Test\w+)\(`).FindAllSubmatch(source, -1) {
-		require.Contains(t, results, string(name[1]), "it has ended: %v\n%s\n%s", runErr, stderr.Bytes(), out)
+	for _, source := range sources {
+		for _, name := range regexp.MustCompile(`(?m)^func (Test\w+)\(`).FindAllSubmatch(source, -1) {
+			require.Contains(t, results, string(name[1]), "it has ended: %v\n%s\n%s", runErr, stderr.Bytes(), out)
+		}
 	}
 	var failed, passed []string
 	for name, result := range results {
@@ -64,12 +74,20 @@ func TestPgxSuite(t *testing.T) {
 		}
 	}
 	slices.Sort(failed)
-	want := exceptions(t)
+	slices.Sort(want)
 	if !slices.Equal(failed, want) {
 		t.Logf("%s", failureTexts(out))
 	}
 	require.Equal(t, want, failed, "the tests that fail")
 	t.Logf("%d passed, %d failed as expected", len(passed), len(failed))
+}
+
+// suiteSuffixes returns what follows "sql" in the names of the test files for this version of Go.
+func suiteSuffixes() []string {
+	if slices.Contains(build.Default.ReleaseTags, "go1.27") {
+		return []string{"", "_go1.27"}
+	}
+	return []string{""}
 }
 
 func failures(results map[string]string) []string {
@@ -96,6 +114,7 @@ func pgxDir(t *testing.T) string {
 func rewriteSuite(source []byte) []byte {
 	s := string(source)
 	s = strings.ReplaceAll(s, `"github.com/jackc/pgx/v5/stdlib"`, `"github.com/anywriter/anywriter/driver/pgxsuite/stdlib"`)
+	s = strings.ReplaceAll(s, `"github.com/jackc/pgx/v5/internal/pgmock"`, `"github.com/anywriter/anywriter/driver/pgxsuite/pgmock"`)
 	s = strings.ReplaceAll(s, `driverConn.(*stdlib.Conn)`, `driverConn.(interface{ Conn() *pgx.Conn })`)
 	s = regexp.MustCompile(`sql\.Open\(([^,]+), os\.Getenv\("PGX_TEST_DATABASE"\)\)`).
 		ReplaceAllString(s, `sql.Open($1, os.Getenv("ANYWRITER_TEST_DSN"))`)
@@ -103,19 +122,21 @@ func rewriteSuite(source []byte) []byte {
 	return []byte(s)
 }
 
-// overlay lays the tests and the stand-in over this checkout, as packages that
+// overlay lays the tests, their mock server and the stand-in over this checkout, as packages that
 // exist for one run of the go command only.
-func overlay(t *testing.T, suite []byte) string {
+func overlay(t *testing.T, sources map[string][]byte) string {
 	t.Helper()
 	here, err := os.Getwd()
 	require.NoError(t, err)
 	dir := t.TempDir()
-	tests, list := filepath.Join(dir, "sql_test.go"), filepath.Join(dir, "overlay.json")
-	require.NoError(t, os.WriteFile(tests, suite, 0o600))
-	text, err := json.Marshal(map[string]map[string]string{"Replace": {
-		filepath.Join(here, "pgxsuite", "sql_test.go"):         tests,
-		filepath.Join(here, "pgxsuite", "stdlib", "stdlib.go"): filepath.Join(here, "testdata", "pgxsuite", "stdlib.go"),
-	}})
+	files := map[string]string{filepath.Join(here, "pgxsuite", "stdlib", "stdlib.go"): filepath.Join(here, "testdata", "pgxsuite", "stdlib.go")}
+	files[filepath.Join(here, "pgxsuite", "pgmock", "pgmock.go")] = filepath.Join(pgxDir(t), "internal", "pgmock", "pgmock.go")
+	for name, source := range sources {
+		files[filepath.Join(here, "pgxsuite", name)] = filepath.Join(dir, name)
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), rewriteSuite(source), 0o600))
+	}
+	list := filepath.Join(dir, "overlay.json")
+	text, err := json.Marshal(map[string]map[string]string{"Replace": files})
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(list, text, 0o600))
 	return list
@@ -162,9 +183,9 @@ func failureTexts(out []byte) string {
 }
 
 // exceptions reads the names of the tests that are meant to fail.
-func exceptions(t *testing.T) []string {
+func exceptions(t *testing.T, file string) []string {
 	t.Helper()
-	f, err := os.Open(filepath.Join("testdata", "pgxsuite", "exceptions.txt"))
+	f, err := os.Open(filepath.Join("testdata", "pgxsuite", file))
 	require.NoError(t, err)
 	defer f.Close()
 	var names []string
@@ -173,10 +194,9 @@ func exceptions(t *testing.T) []string {
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
-		name, reason, _ := strings.Cut(line, ":")
+		name, reason, _ := strings.Cut(line, ": ")
 		require.NotEmpty(t, strings.TrimSpace(reason), "the reason for %s", name)
 		names = append(names, name)
 	}
-	slices.Sort(names)
 	return names
 }

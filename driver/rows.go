@@ -23,6 +23,7 @@ type rows struct {
 	fields  []pgconn.FieldDescription
 	names   []string
 	columns []column // columns describes the current result, once a row of it has been read.
+	values  [][]byte // values is the current row as the server has sent it, or nil.
 	scratch *scratch
 	inUse   bool // inUse is set until Close.
 }
@@ -53,10 +54,26 @@ func (r *rows) Close() error {
 	return err
 }
 
-// Next puts the next row into dest. io.EOF is returned only after the server
-// has said that the statement is complete.
+// Next puts the next row into dest.
 func (r *rows) Next(dest []driver.Value) error {
+	if err := r.advance(); err != nil {
+		return err
+	}
+	for i, src := range r.values {
+		v, err := r.columns[i].value(r.scratch, src)
+		if err != nil {
+			return fmt.Errorf("column %d (%s): %w", i, r.fields[i].Name, err)
+		}
+		dest[i] = v
+	}
+	return nil
+}
+
+// advance moves to the next row. It returns io.EOF only after the server has said that the
+// statement is complete.
+func (r *rows) advance() error {
 	if !r.rows.Next() {
+		r.values = nil
 		if err := r.rows.Err(); err != nil {
 			return err
 		}
@@ -65,17 +82,7 @@ func (r *rows) Next(dest []driver.Value) error {
 	if r.columns == nil {
 		r.columns = r.scratch.plan(r.rows.TypeMap(), r.fields)
 	}
-	for i, src := range r.rows.Values() {
-		if src == nil {
-			dest[i] = nil
-			continue
-		}
-		v, err := r.columns[i].value(r.scratch, src)
-		if err != nil {
-			return fmt.Errorf("column %d (%s): %w", i, r.fields[i].Name, err)
-		}
-		dest[i] = v
-	}
+	r.values = r.rows.Values()
 	return nil
 }
 
@@ -86,6 +93,7 @@ func (r *rows) HasNextResultSet() bool { return r.rows.HasNextResult() }
 // NextResultSet advances to it, or returns io.EOF or the error of a command
 // before it.
 func (r *rows) NextResultSet() error {
+	r.values = nil
 	if !r.rows.NextResult() {
 		if err := r.rows.Err(); err != nil {
 			return err
