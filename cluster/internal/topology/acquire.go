@@ -204,6 +204,11 @@ func (t *Topology) Unavailable() error { return t.unavailable(0, nil, nil) }
 
 // unavailable returns the error with one line for each node.
 func (t *Topology) unavailable(waited time.Duration, cause error, causes []error) *UnavailableError {
+	return t.unavailableWith((*Node).describe, waited, cause, causes)
+}
+
+// unavailableWith is unavailable with a function that returns a node's line.
+func (t *Topology) unavailableWith(describe func(*Node) string, waited time.Duration, cause error, causes []error) *UnavailableError {
 	e := &UnavailableError{Waited: waited, Cause: cause, Causes: slices.Clone(causes)}
 	if err := t.DiscoveryError(); err != nil {
 		e.Nodes, e.Causes = append(e.Nodes, NodeReason{Addr: "discover=" + t.settings.Discover, Reason: err.Error()}), append(e.Causes, err)
@@ -214,7 +219,7 @@ func (t *Topology) unavailable(waited time.Duration, cause error, causes []error
 		if s.Membership == nodestate.Leaving || s.Membership == nodestate.Joining && !discovers {
 			continue
 		}
-		e.Nodes = append(e.Nodes, NodeReason{Addr: n.addr, Reason: n.describe()})
+		e.Nodes = append(e.Nodes, NodeReason{Addr: n.addr, Reason: describe(n)})
 		if refusal := s.Refusal(); refusal != nil {
 			e.Denied = cmp.Or(e.Denied, refusal.Err)
 		}

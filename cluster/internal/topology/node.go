@@ -574,7 +574,9 @@ func (n *Node) describeWith(waitedForSlot bool) string {
 	if err := n.logins().WaitTimeoutErr(t.clock.Nanos()); err != nil {
 		add(true, err.Error())
 	}
-	if failure := n.logins().LastFailure().Err; failure != nil && n.pool.limiter.ServerFull() && r.State.Serving() {
+	failure := n.logins().LastFailure().Err
+	servesButIsFull := failure != nil && n.logins().ServerFull() && r.State.Serving()
+	if servesButIsFull {
 		add(true, "it accepts no further connection: "+pgerr.Text(failure))
 	} else {
 		limit := n.slots()

@@ -707,13 +707,16 @@ func (s *search) reconfiguration() (longest time.Duration) {
 
 // recordFailure records why a node gave no connection.
 func (s *search) recordFailure(n *Node, err error) {
-	if last := n.logins().LastFailure().For(s.seq); errors.Is(err, context.DeadlineExceeded) && last != nil && isDenial(last) {
+	last := n.logins().LastFailure().For(s.seq)
+	justDenied := last != nil && isDenial(last)
+	if justDenied && errors.Is(err, context.DeadlineExceeded) {
 		err = last // the login takes longer than one node is waited for, and will fail as the last one did
 	}
 	s.failed, s.errs = s.failed.With(n.index), append(s.errs, nodeError{n, err})
+	busyOrSlow := isSaturated(err) || errors.Is(err, logins.ErrStalled) || errors.Is(err, context.DeadlineExceeded)
 	var broken balancer.Set
 	for _, o := range s.view.nodes {
-		if o != n && s.broken.Has(o.index) || o == n && !isSaturated(err) && !errors.Is(err, logins.ErrStalled) && !errors.Is(err, context.DeadlineExceeded) {
+		if o != n && s.broken.Has(o.index) || o == n && !busyOrSlow {
 			broken = broken.With(o.index)
 		}
 	}
@@ -781,10 +784,15 @@ func (s *search) absent(n *Node) bool {
 	return !s.topology.settings.AcquireLimited() && !state.Identified && n.prober.sockets.TotalOpened() == 0 && state.Health.State == health.Down
 }
 
-// causes returns the errors of this round.
+// causes returns the errors of this round, and those of the poolers that have no server session.
 func (s *search) causes() (errs []error) {
 	for _, e := range s.errs {
 		errs = append(errs, fmt.Errorf("node %s: %w", e.node.addr, e.err))
+	}
+	for _, n := range s.suitable() {
+		if err := s.poolerRefusal(n); err != nil {
+			errs = append(errs, err)
+		}
 	}
 	return errs
 }
@@ -797,26 +805,26 @@ func (s *search) waitedForSlot(n *Node) bool {
 		s.anyAvailable(func(o *Node) bool { return o == n })
 }
 
+// describe is Node.describe with what the search has seen of the node.
+func (s *search) describe(n *Node) string {
+	if !slices.Contains(s.suitable(), n) {
+		return n.describe()
+	}
+	text := n.describeWith(s.waitedForSlot(n))
+	if err := s.poolerRefusal(n); err != nil {
+		text += "; its pooler has no server connection: " + pgerr.Text(err)
+	}
+	return text
+}
+
 // unavailable returns the error of a search that has ended without a connection.
 func (s *search) unavailable(ctx context.Context) error {
 	t, causes := s.topology, s.causes()
-	if s.anyAvailable(s.waitedForSlot) || slices.ContainsFunc(causes, isSaturated) {
+	foundSaturated := slices.ContainsFunc(s.errs, func(e nodeError) bool { return isSaturated(e.err) })
+	if s.anyAvailable(s.waitedForSlot) || foundSaturated {
 		causes = append(causes, errInUse)
 	}
-	e := t.unavailable(s.elapsed(), ctx.Err(), causes)
-	for _, n := range s.suitable() {
-		i := slices.IndexFunc(e.Nodes, func(r NodeReason) bool { return r.Addr == n.addr })
-		if i < 0 {
-			continue
-		}
-		if s.waitedForSlot(n) {
-			e.Nodes[i].Reason = n.describeWith(true)
-		}
-		if err := s.poolerRefusal(n); err != nil {
-			e.Nodes[i].Reason += "; its pooler has no server connection: " + pgerr.Text(err)
-			e.Causes = append(e.Causes, err)
-		}
-	}
+	e := t.unavailableWith(s.describe, s.elapsed(), ctx.Err(), causes)
 	named := &s.view.routes[nodestate.Named]
 	e.Writes = s.kind.Access != nodestate.Read && named[nodestate.Read] != named[nodestate.Write]
 	if s.kind.Scope == nodestate.Coordinator {
