@@ -892,6 +892,12 @@ type waitFacts struct {
 	trialInterval time.Duration
 }
 
+// waitsForStall reports whether an operation waits up to stallTimeout for a silent node: that has
+// worked, and the application has set no limit of its own.
+func (f waitFacts) waitsForStall() bool {
+	return f.stalled && f.everWorked && !f.hasDeadline && !f.timeoutSet
+}
+
 // next returns the limit after some facts, and how long the search may wait before it must ask
 // again. The search gives up if left isn't positive. limited is false if only the context limits
 // the wait.
@@ -916,7 +922,7 @@ func (l waitLimit) next(f waitFacts) (_ waitLimit, left time.Duration, limited b
 		return l, serverFullTimeout - waited, true
 	case f.reconfiguration > 0 && !f.ping:
 		return l, f.reconfiguration - waited, true
-	case f.stalled && f.everWorked && !f.hasDeadline && login <= stallTimeout-waited:
+	case f.waitsForStall() && login <= stallTimeout-waited:
 		return l, stallTimeout - min(f.elapsed, waited+stallDetectionTime), true
 	}
 	// A node that has just recovered may not be available yet, so it gets the default time.

@@ -274,8 +274,11 @@ func (t *Topology) Ping(ctx context.Context, r Request) error {
 			if err == nil {
 				return nil
 			}
-			if _, hasDeadline := ctx.Deadline(); !limited && !hasDeadline && l.Node.state().Stalled() && t.clock.Since(began) < stallTimeout {
-				r.waitingSince, deadline = began, time.Now().Add(t.settings.AcquireTimeout) // the next acquire waits for it
+			_, hasDeadline := ctx.Deadline()
+			facts := waitFacts{timeoutSet: limited, hasDeadline: hasDeadline, everWorked: true, stalled: l.Node.state().Stalled()}
+			if facts.waitsForStall() && t.clock.Since(began) < stallTimeout {
+				r.waitingSince = began // the next search continues this wait, and its waitLimit ends it
+				deadline = time.Now().Add(t.settings.AcquireTimeout)
 			}
 			if old && broken { // a new connection may work, and the old ones run out
 				pause = 0
