@@ -56,3 +56,31 @@ func TestServerThatIsGoneIsNotFull(t *testing.T) {
 		})
 	}
 }
+
+// The error of a search has a pooler's refusal if the wait for that session began after the search.
+func TestUnavailableNamesPoolerRefusal(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		top := open(t, "postgres://u@127.0.0.1:1,127.0.0.1:2/db?sslmode=disable", func(ctx context.Context, _, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+		defer top.Close()
+		refusal := &pgconn.PgError{Severity: "FATAL", Code: "08P01", Message: "query_wait_timeout"}
+		top.Members()[1].pool.recordSession(7, refusal)
+		unavailable := func(seq uint64) (e *UnavailableError) {
+			s := search{topology: top, seq: seq, beganAt: top.clock.Nanos()}
+			s.beginRound(s.beganAt)
+			require.ErrorAs(t, s.unavailable(t.Context()), &e)
+			return e
+		}
+
+		e := unavailable(7)
+		require.ErrorIs(t, e, refusal)
+		require.NotContains(t, e.Nodes[0].Reason, "pooler")
+		require.Regexp(t, "; its pooler has no server connection: .*query_wait_timeout", e.Nodes[1].Reason)
+
+		e = unavailable(8)
+		require.NotErrorIs(t, e, refusal)
+		require.NotContains(t, e.Nodes[1].Reason, "pooler")
+	})
+}
