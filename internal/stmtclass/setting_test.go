@@ -17,9 +17,9 @@ func TestIsSetting(t *testing.T) {
 		"set search_path = app, public;":                       true,
 		"SET SESSION AUTHORIZATION app":                        true,
 		"set session characteristics as transaction read only": true,
-		"reset role":                               true,
-		"set cluster.setting = 1":                  true,
-		"select set_config('a.b', 1::text, false)": true,
+		"reset role":              true,
+		"set cluster.setting = 1": true,
+		"select set_config('a.b', 1::text, false)":                                                   true,
 		"select set_config($1, null, $2::boolean) as x, pg_catalog.set_config('c.d', $$e$$, false);": true,
 
 		"":                                                           false,
