@@ -42,15 +42,14 @@ type Conn struct {
 	// It is by the topology's clock, and the only field that others than the connection's user may read.
 	leasedAt atomic.Int64
 
-	connectedAt time.Time
-	// openedAt is connectedAt by the topology's clock.
+	// openedAt is when the login ended, by the topology's clock.
 	openedAt int64
 	// ageShare is the part of a known lifetime that the connection lasts.
 	ageShare float64
-	// lastUser is the handle of the last request, or nil. users is 1 while that handle is the first
-	// to use the connection, and no other request has followed it.
+	// lastUser is the handle of the last request, or nil.
 	lastUser *Handle
-	users    int64
+	// shared is set once another request has followed that of the first handle.
+	shared bool
 
 	generation int32
 	tally      *tally
@@ -106,6 +105,14 @@ func (n *Node) observeErrors(next pgconn.PgErrorHandler) pgconn.PgErrorHandler {
 			n.apply(nodestate.NotOnline{Err: err})
 		}
 		return next == nil || next(pg, err)
+	}
+}
+
+// recordUser records the handle of a request that has got the connection. h may be nil.
+func (c *Conn) recordUser(h *Handle) {
+	if c.lastUser != h {
+		c.shared = c.shared || c.lastUser != nil
+		c.lastUser = h
 	}
 }
 

@@ -71,7 +71,7 @@ func (f *Follower) Reopen(h *Handle, c *Conn) *Handle {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := f.topology.clock.Nanos()
-	if c == nil || c.users > 1 {
+	if c == nil || c.shared {
 		return f.set.Reopen(h, now, now)
 	}
 	c.lastUser = f.set.Reopen(h, c.openedAt, now)

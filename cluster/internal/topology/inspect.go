@@ -317,7 +317,7 @@ func (n *Node) probePoolConn(ctx context.Context, conn *Conn, mode probeMode) er
 	}
 	s := n.state()
 	other := !s.HasServer(c.identity)
-	if !s.Identified || other && !n.prober.connected.Load() && !conn.connectedAt.Before(s.IdentifiedAt) {
+	if !s.Identified || other && !n.prober.connected.Load() && conn.openedAt >= n.topology.clock.At(s.IdentifiedAt) {
 		n.adoptServer(c, !n.behindPooler())
 		conn.renewGeneration()
 		other = false

@@ -56,7 +56,7 @@ func TestRequestSteersTheChoice(t *testing.T) {
 		since := time.Now()
 		renewed := visit(t, top, Request{Renew: Renewal{Node: nodes[0], Since: since}})
 		require.Same(t, nodes[0], renewed.Node)
-		require.False(t, renewed.connectedAt.Before(since))
+		require.GreaterOrEqual(t, renewed.openedAt, top.clock.At(since))
 
 		_, err := top.Acquire(t.Context(), &Request{Node: "unknown:1"}, nil)
 		require.ErrorAs(t, err, new(*RefusedError))

@@ -150,8 +150,8 @@ type connRequest struct {
 	beganAt int64
 	// handle, if not nil, excludes the connections that are too old for its checkout.
 	handle *Handle
-	// notBefore excludes the connections that were opened earlier.
-	notBefore time.Time
+	// notBefore excludes the connections that were opened earlier by that clock, unless it is 0.
+	notBefore int64
 	// caller is Operation, WaitingOperation or Trial. The last two wait for a connection in use if
 	// the server accepts no new one.
 	caller logins.Caller
@@ -196,7 +196,7 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 			continue
 		}
 		c := conn.Value
-		alive := !c.dead(r.beganAt) && !c.connectedAt.Before(r.notBefore)
+		alive := !c.dead(r.beganAt) && c.openedAt >= r.notBefore
 		if alive && !conn.HasPoolerSession() && c.Pooled() {
 			alive, err = p.awaitSession(ctx, conn)
 			if err != nil {
@@ -216,9 +216,7 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 			readyAt = clock.Nanos()
 		}
 		if alive {
-			if c.lastUser != r.handle {
-				c.lastUser, c.users = r.handle, c.users+1
-			}
+			c.recordUser(r.handle)
 			return conn, readyAt, nil
 		}
 		c.Destroy()
@@ -556,7 +554,8 @@ func (p *connPool) prepare(ctx context.Context, conn *pgx.Conn, connectedAt time
 	if c.socket != nil {
 		c.socket.MarkEstablished()
 	}
-	c.connectedAt, c.openedAt, c.answeredAt = connectedAt, p.node.topology.clock.At(connectedAt), c.AnsweredAt(0)
+	c.openedAt = p.node.topology.clock.At(connectedAt)
+	c.answeredAt = c.AnsweredAt(0)
 	if err := p.connector.AfterConnect(ctx, conn); err != nil {
 		return nil, err
 	}

@@ -111,7 +111,7 @@ func (s *search) leaseFrom(ctx context.Context, n *Node) error {
 		r.caller = logins.WaitingOperation
 	}
 	if n == s.Renew.Node {
-		r.notBefore = s.Renew.Since
+		r.notBefore = s.topology.clock.At(s.Renew.Since)
 	}
 	if err := n.lease(ctx, l, r); err != nil {
 		return s.leaseFailed(ctx, &Lease{Node: n, reportToBreaker: report}, err)

@@ -161,13 +161,13 @@ func (n *Node) probeOnPool(ctx context.Context, r connRequest, mode probeMode) (
 		c := conn.Value
 		err = n.probeAndRelease(ctx, conn, mode)
 		if !errors.As(err, new(brokenConnError)) {
-			return c.connectedAt, err
+			return n.topology.clock.Time(c.openedAt), err
 		}
 		if isDenial(err) { // a pooler may refuse a client at its first query
 			_ = n.pool.recordLogin(ctx, seq, errors.Unwrap(err), n.pool.openConns() > 0)
 		}
 		if c.openedAt >= r.beganAt || ctx.Err() != nil || health.KindOf(err) == health.EventProbeTimeout {
-			return c.connectedAt, err
+			return n.topology.clock.Time(c.openedAt), err
 		}
 	}
 }
