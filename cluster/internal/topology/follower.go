@@ -21,6 +21,8 @@ type Follower struct {
 	active atomic.Bool
 	// maxAge and expectedAge are the last handles.AgeLimits of set, and demand its last Demand.
 	maxAge, expectedAge, demand atomic.Int64
+	// sawExpiry is the SawExpiry of those limits.
+	sawExpiry atomic.Bool
 	// otherCaller is set by NoteOtherCaller, and cleared by closeSurplus.
 	otherCaller atomic.Bool
 	// reviewCh wakes adjustSlots.
@@ -116,6 +118,9 @@ func (f *Follower) publishLocked() {
 	store(&f.maxAge, int64(limits.Max))
 	store(&f.expectedAge, int64(limits.Expected))
 	store(&f.demand, int64(f.set.Demand()))
+	if f.sawExpiry.Load() != limits.SawExpiry {
+		f.sawExpiry.Store(limits.SawExpiry)
+	}
 }
 
 // ageLimits returns the result of handles.Set.AgeLimits, and publishes it.
@@ -158,6 +163,9 @@ func (f *Follower) tooOldForProber(n *Node, connectedAt time.Time) bool {
 	openedAt := f.topology.clock.At(connectedAt)
 	if n.state().Diverted.Found() && openedAt < n.pool.emptiedAt.Load() {
 		return true // it alone keeps the node from following its address to another cluster
+	}
+	if !f.sawExpiry.Load() { // only Close can show an expiry, so the handles needn't be read
+		return false
 	}
 	limits, lastCheckout := f.ageLimits()
 	return limits.SawExpiry && time.Duration(lastCheckout-openedAt) > limits.Max
