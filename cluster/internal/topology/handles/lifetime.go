@@ -73,7 +73,10 @@ type AgeLimits struct {
 func (l lifetime) limits(proven time.Duration) (limits AgeLimits) {
 	limits.Max, limits.SawExpiry = defaultMinAge, l.certain
 	switch {
-	case l.below > defaultMinAge: // database/sql looks for expired idle handles at least once in each lifetime
+	case l.below > defaultMinAge:
+		// database/sql looks for expired idle handles at least once in each lifetime. A close that may
+		// have been for a surplus counts too: a wrong guess at most doubles the logins until the next
+		// proof, and the opposite one would let a connection outlive the lifetime.
 		limits.Max = min(l.below/2, defaultMinAge)
 	case l.below != 0:
 		limits.Max = max(l.atLeast, leastMinAge)

@@ -112,6 +112,13 @@ func TestMaxAge(t *testing.T) {
 			s.wait(2400 * ms)
 			s.close(h)
 		}, 1200 * ms},
+		"that holds for a close that may be for a surplus, too": {func(s *script) {
+			h := s.idleHandle()
+			s.useAfter(10*ms, h)
+			s.wait(2390 * ms)
+			s.idleHandle()
+			s.Close(h, true, s.now)
+		}, 1200 * ms},
 		"it rises with the proofs": {func(s *script) {
 			s.expire(500 * ms)
 			s.useAfter(600*ms, s.idleHandle())
