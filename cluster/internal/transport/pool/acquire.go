@@ -158,7 +158,7 @@ func (p *Pool[T]) request(now int64, waitIfFull bool) (*Conn[T], *waiter[T], err
 	switch {
 	case fullErr != nil && (!waitIfFull || len(p.conns) == 0):
 		return nil, nil, fullErr
-	case fullErr == nil && p.total < p.config.MaxConns && p.waiters.Len() >= p.abandoned+p.unclaimedLocked(now):
+	case fullErr == nil && p.total < p.config.MaxConns && p.waiters.Len() >= p.unclaimedLocked(now):
 		p.total++
 		p.constructing++
 		return nil, nil, nil

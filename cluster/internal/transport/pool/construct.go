@@ -13,13 +13,13 @@ var errGoexit = errors.New("opening a connection has ended its goroutine (runtim
 func (p *Pool[T]) constructAsync(ctx context.Context) (*Conn[T], error) {
 	var c *Conn[T]
 	err := errGoexit
-	done := make(chan struct{})                        // unbuffered, so exactly one side gets the connection
-	due := p.config.Now() + int64(p.config.OpenTime()) // guarded by p.mu, and 0 once Constructor has ended
+	done := make(chan struct{}) // unbuffered, so exactly one side gets the connection
+	login := &pending{dueAt: p.config.Now() + int64(p.config.OpenTime())}
 
 	p.wg.Go(func() { // ends with Constructor, which Close cancels
 		defer func() {
 			p.mu.Lock()
-			due, p.unclaimed = 0, slices.DeleteFunc(p.unclaimed, func(d *int64) bool { return d == &due })
+			p.endLocked(login)
 			p.mu.Unlock()
 			select {
 			case done <- struct{}{}:
@@ -35,19 +35,38 @@ func (p *Pool[T]) constructAsync(ctx context.Context) (*Conn[T], error) {
 	case <-done:
 		return c, err
 	case <-ctx.Done():
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if due != 0 {
-			p.unclaimed = append(p.unclaimed, &due)
-		}
+		p.abandon(login)
 		return nil, ctx.Err()
 	}
 }
 
-// unclaimedLocked returns how many connections without a caller are being opened, and aren't overdue.
+// pending is a connection that is being opened for a caller, or awaits a pooler session. If the caller
+// leaves, the next one waits for that connection and opens no other. Pool.mu guards it.
+type pending struct {
+	// dueAt is the time from which no caller waits for it.
+	dueAt int64
+	ended bool
+}
+
+// abandon records that the caller of a pending connection has left.
+func (p *Pool[T]) abandon(c *pending) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !c.ended {
+		p.unclaimed = append(p.unclaimed, c)
+	}
+}
+
+// endLocked records that a connection is no longer pending.
+func (p *Pool[T]) endLocked(c *pending) {
+	c.ended = true
+	p.unclaimed = slices.DeleteFunc(p.unclaimed, func(other *pending) bool { return other == c })
+}
+
+// unclaimedLocked returns how many pending connections have no caller, and aren't overdue.
 func (p *Pool[T]) unclaimedLocked(now int64) (n int) {
-	for _, due := range p.unclaimed {
-		if now < *due {
+	for _, c := range p.unclaimed {
+		if now < c.dueAt {
 			n++
 		}
 	}

@@ -92,8 +92,7 @@ type Pool[T any] struct {
 	conns         []*Conn[T] // conns holds the open connections, idle or acquired.
 	total         int        // total counts conns, and the connections being opened or closed.
 	constructing  int        // constructing counts the connections being opened.
-	abandoned     int        // abandoned counts the connections that await a pooler session without a caller.
-	unclaimed     []*int64   // unclaimed has the times by which the connections are due that are being opened without a caller.
+	unclaimed     []*pending // unclaimed has the pending connections whose caller has left.
 	counts        counts
 	warmupPending bool      // warmupPending is set until WarmupDelay has passed.
 	waiters       list.List // waiters holds *waiter[T], oldest first.

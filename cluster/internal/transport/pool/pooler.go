@@ -2,6 +2,7 @@ package pool
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 )
@@ -35,15 +36,13 @@ func (c *Conn[T]) HasPoolerSession() bool { return c.poolerSession }
 func (p *Pool[T]) AwaitPoolerSession(ctx context.Context, c *Conn[T], ping func(context.Context, T) bool) (bool, error) {
 	result := make(chan bool) // unbuffered, so exactly one side gets the connection
 	began := p.config.Now()
-	var done, abandoned bool // guarded by p.mu
+	session := &pending{dueAt: math.MaxInt64} // another connection would wait for a session too
 
 	p.wg.Go(func() { // ends with ping, which Close cancels
 		ok := ping(p.ctx, c.Value)
 		p.mu.Lock()
-		c.poolerSession, done = ok, true
-		if abandoned {
-			p.abandoned--
-		}
+		c.poolerSession = ok
+		p.endLocked(session)
 		p.claimRotation(p.config.Now()) // the new connection replaces a rotation that is due
 		p.mu.Unlock()
 		select {
@@ -58,12 +57,7 @@ func (p *Pool[T]) AwaitPoolerSession(ctx context.Context, c *Conn[T], ping func(
 		p.setRotation(now, now-began > int64(contentionThreshold))
 		return ok, nil
 	case <-ctx.Done():
-		p.mu.Lock()
-		if !done {
-			abandoned = true
-			p.abandoned++
-		}
-		p.mu.Unlock()
+		p.abandon(session)
 		if now := p.config.Now(); now-began > int64(contentionThreshold) {
 			p.setRotation(now, true)
 		}
