@@ -11,8 +11,6 @@ import (
 type waiter[T any] struct {
 	elem    *list.Element // elem is nil once the waiter has left the queue.
 	granted chan *Conn[T] // granted receives a connection, or nil to open one. Close closes it.
-	// backsOff is set if the caller waits because the limiter has kept it from dialing.
-	backsOff bool
 }
 
 // localReuseWindow is how long a released connection is preferred by its P. Under load the
@@ -110,7 +108,7 @@ func (p *Pool[T]) Acquire(ctx context.Context, now int64, waitIfFull bool) (*Con
 
 // AcquireOpen is like Acquire, but never opens a connection. It returns nil if the pool has
 // no connection, or if none is released before ctx ends. It also returns nil if the pool offers
-// it the slot for a new connection, after one was closed or a backoff has ended.
+// it the slot for a new connection, after one was closed or opened, or MaxConns has risen.
 func (p *Pool[T]) AcquireOpen(ctx context.Context, now int64) *Conn[T] {
 	c, w := p.requestOpen(now)
 	if w == nil {
@@ -154,32 +152,39 @@ func (p *Pool[T]) request(now int64, waitIfFull bool) (*Conn[T], *waiter[T], err
 	if c != nil {
 		return c, nil, nil
 	}
-	fullErr := p.config.Limiter.BackoffErr(now, p.constructing)
+	mayDial, fullErr := p.mayDialLocked(p.waiters.Len(), now)
 	switch {
+	case mayDial:
+		p.reserveLocked()
+		return nil, nil, nil
 	case fullErr != nil && (!waitIfFull || len(p.conns) == 0):
 		return nil, nil, fullErr
-	case fullErr == nil && p.total < p.config.MaxConns && p.waiters.Len() >= p.unclaimedLocked(now):
-		p.total++
-		p.constructing++
-		return nil, nil, nil
 	}
-	w := p.enqueueLocked()
-	w.backsOff = fullErr != nil
-	return nil, w, nil
+	return nil, p.enqueueLocked(), nil
 }
 
-// resumeDialLocked gives the queue a slot for a new connection if a backoff has kept any waiter from
-// dialing. It is called after each successful login, so the waiters dial one at a time.
-func (p *Pool[T]) resumeDialLocked() {
-	if p.total >= p.config.MaxConns {
-		return
-	}
-	for elem := p.waiters.Front(); elem != nil; elem = elem.Next() {
-		if elem.Value.(*waiter[T]).backsOff {
-			p.total++
-			p.freeSlotLocked()
+// mayDialLocked reports whether a caller may open a connection while a number of others wait ahead of it.
+// They get the unclaimed connections first. fullErr is the refusal of a server that must not be dialed yet.
+func (p *Pool[T]) mayDialLocked(ahead int, now int64) (ok bool, fullErr error) {
+	fullErr = p.config.Limiter.BackoffErr(now, p.constructing)
+	return fullErr == nil && p.total < p.config.MaxConns && ahead >= p.unclaimedLocked(now), fullErr
+}
+
+// reserveLocked reserves a slot for a new connection.
+func (p *Pool[T]) reserveLocked() {
+	p.total++
+	p.constructing++
+}
+
+// resumeDialsLocked gives the queue up to n slots for new connections, as far as its last waiter would
+// get one if it came now.
+func (p *Pool[T]) resumeDialsLocked(n int) {
+	for ; n > 0 && p.waiters.Len() > 0; n-- {
+		if ok, _ := p.mayDialLocked(p.waiters.Len()-1, p.config.Now()); !ok {
 			return
 		}
+		p.reserveLocked()
+		p.grantLocked(nil)
 	}
 }
 

@@ -114,7 +114,7 @@ func (p *Pool[T]) finishConstruct(value T, err error, acquire bool) (*Conn[T], e
 	default:
 		p.releaseLocked(c, now)
 	}
-	p.resumeDialLocked()
+	p.resumeDialsLocked(1) // after a backoff, the waiters dial one at a time
 	return c, nil
 }
 
@@ -128,8 +128,7 @@ func (p *Pool[T]) AcquireNew(ctx context.Context) (*Conn[T], error) {
 		p.mu.Unlock()
 		return nil, errNoRoom
 	}
-	p.total++
-	p.constructing++
+	p.reserveLocked()
 	p.mu.Unlock()
 	return p.constructAsync(ctx)
 }
@@ -144,8 +143,7 @@ func (p *Pool[T]) CreateIdle(ctx context.Context) error {
 		p.mu.Unlock()
 		return nil
 	}
-	p.total++
-	p.constructing++
+	p.reserveLocked()
 	p.mu.Unlock()
 	_, err := p.construct(ctx, false)
 	return err

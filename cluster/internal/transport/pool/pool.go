@@ -206,10 +206,7 @@ func (p *Pool[T]) AddMaxConns(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.config.MaxConns += n
-	for ; n > 0 && p.waiters.Len() > 0 && p.total < p.config.MaxConns; n-- {
-		p.total++
-		p.freeSlotLocked()
-	}
+	p.resumeDialsLocked(n)
 }
 
 // SetMaxConnLifetime changes MaxConnLifetime and its jitter, also for the open connections.

@@ -113,6 +113,21 @@ func TestLastConnectionOfFullServerBreaks(t *testing.T) {
 	})
 }
 
+func TestHigherLimitEndsNoBackoff(t *testing.T) {
+	s := &server{delay: time.Millisecond}
+	inBubble(t, s, crowds, func(t *testing.T, p *Pool[int]) {
+		held := acquire(t, p)
+		s.full(true)
+		_, err := p.Acquire(t.Context(), nanos(), true)
+		require.ErrorIs(t, err, errCrowded)
+		time.AfterFunc(time.Millisecond, func() { p.AddMaxConns(1) })
+		time.AfterFunc(10*time.Millisecond, func() { p.Release(held, nanos()) })
+		c, err := p.Acquire(t.Context(), nanos(), true)
+		require.NoError(t, err, "the server isn't asked again")
+		p.Release(c, nanos())
+	})
+}
+
 // A caller that waits behind the one dial of a backoff dials as soon as that has succeeded.
 func TestWaitersDialOnceTheServerHasRoom(t *testing.T) {
 	t.Run("first in the queue", func(t *testing.T) { testWaitersDial(t, false) })
