@@ -147,6 +147,9 @@ func (c *Conn) Reusable() bool {
 	return !c.hijacked && !c.PG.IsClosed() && !c.PG.IsBusy() && c.PG.TxStatus() == 'I'
 }
 
+// fitForPool reports whether the pool may keep a connection that is released.
+func (c *Conn) fitForPool() bool { return c.Reusable() && !c.obsolete() && !c.notOnline }
+
 // peekAfter is how long after a response an idle connection's socket isn't checked. The check is
 // a system call, a fortieth of what a statement over loopback costs this process. Over a network
 // the news of a server's end takes about as long to arrive.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/topology/handles"
+	"github.com/anywriter/anywriter/cluster/internal/transport/retire"
 )
 
 // Handle is a connection of database/sql.
@@ -138,16 +139,17 @@ const maxAgeJitter = 0.2
 // tooOld reports whether a checkout of a handle, which may be nil, must not use a connection.
 // sawExpiry is false if the application may have set no lifetime at all.
 func (f *Follower) tooOld(h *Handle, c *Conn, now int64) (tooOld, sawExpiry bool) {
-	exceeds := func(limits handles.AgeLimits) bool {
-		age := time.Duration(now - c.openedAt)
-		return age > limits.Max && !h.AllowsConn(c.openedAt) ||
-			limits.Expected != 0 && float64(age) > float64(limits.Expected)*c.ageShare
-	}
-	if h == nil || !exceeds(handles.AgeLimits{Max: time.Duration(f.maxAge.Load()), Expected: time.Duration(f.expectedAge.Load())}) {
+	if h == nil {
 		return false, false
 	}
-	limits, _ := f.ageLimits()
-	return exceeds(limits), limits.SawExpiry
+	checkout := retire.Checkout{Age: time.Duration(now - c.openedAt), OlderThanHandle: !h.AllowsConn(c.openedAt), Share: c.ageShare}
+	checkout.MaxAge, checkout.Lifetime = time.Duration(f.maxAge.Load()), time.Duration(f.expectedAge.Load())
+	if retire.Decide(retire.Facts{Checkout: &checkout}) == retire.Keep {
+		return false, false
+	}
+	limits, _ := f.ageLimits() // the published ones may be too strict
+	checkout.MaxAge, checkout.Lifetime = limits.Max, limits.Expected
+	return retire.Decide(retire.Facts{Checkout: &checkout}) != retire.Keep, limits.SawExpiry
 }
 
 // minProberAge keeps a tiny lifetime from adding a login to every probe.
@@ -181,15 +183,6 @@ func (f *Follower) NoteOtherCaller() {
 // otherCallerTime is how long after a call of pgx's interface the pools don't shrink to the handles.
 const otherCallerTime = time.Minute
 
-const (
-	// surplusIdleTime is how long a connection beyond the handles' demand must be unused before it is
-	// closed. A hedged read needs a second connection for one handle.
-	surplusIdleTime = 2 * time.Second
-	// extraIdleTime is that time for a connection beyond its node's slots. Bursts of slow work that
-	// come more often cause no logins.
-	extraIdleTime = 30 * time.Second
-)
-
 // closeSurplus shrinks the pools to the handles' demand and to the slots, until the topology is closed.
 func (f *Follower) closeSurplus() {
 	t := f.topology
@@ -204,23 +197,27 @@ func (f *Follower) closeSurplus() {
 			f.otherCaller.Store(false)
 			pausedUntil = time.Now().Add(otherCallerTime)
 		}
+		var need retire.Need
 		if t.settings.MaxConnIdleTime == 0 && time.Now().After(pausedUntil) { // that key says when to close them
-			keep := int(f.demand.Load())
+			need.Handles = int(f.demand.Load())
 			if t.idle.keepWarm { // those are idle while the handles use theirs
-				keep += t.settings.MinIdle
-			}
-			for _, n := range t.all() {
-				n.pool.CloseSurplus(keep, surplusIdleTime)
+				need.Handles += t.settings.MinIdle
 			}
 		}
 		for _, n := range t.all() {
-			if n.extraConns.Load() > 0 {
-				n.pool.CloseSurplus(n.slots(), extraIdleTime)
-				f.reviewSlots() // long leases may have ended
-			}
+			f.closeSurplusOf(n, need)
 		}
 		f.awaitSurplus()
 	}
+}
+
+// closeSurplusOf shrinks one node's pool, and also to its slots if it has been enlarged.
+func (f *Follower) closeSurplusOf(n *Node, need retire.Need) {
+	if n.extraConns.Load() > 0 {
+		need.Slots = n.slots()
+		defer f.reviewSlots() // long leases may have ended
+	}
+	n.pool.CloseSurplus(need)
 }
 
 // openHandles returns the number of open handles.

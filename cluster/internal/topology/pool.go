@@ -232,11 +232,7 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 
 // release returns a connection to the pool, or closes it if it can't be used again.
 func (p *connPool) release(conn *pool.Conn[*Conn], now int64) {
-	if c := conn.Value; c.Reusable() && !c.obsolete() && !c.notOnline {
-		p.Release(conn, now)
-	} else {
-		p.Destroy(conn)
-	}
+	p.ReleaseOrDestroy(conn, now, conn.Value.fitForPool())
 }
 
 // await gets a connection that the pool has to open or to wait for, within poolWait. While no dial is

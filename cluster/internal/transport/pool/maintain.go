@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/anywriter/anywriter/cluster/internal/transport/retire"
 )
 
 const (
@@ -16,8 +18,6 @@ const (
 	refillDelay = 500 * time.Millisecond
 	// refillTimeout bounds one attempt to open a connection in the background.
 	refillTimeout = time.Minute
-	// shrinkIdleTime replaces MaxConnIdleTime under ShouldShrink. It spares ongoing work.
-	shrinkIdleTime = time.Second
 )
 
 // Start starts the background maintenance. Call it once, before any other method.
@@ -78,31 +78,16 @@ func (p *Pool[T]) minIdleLocked() int {
 	return min(p.config.MinIdleConns, conns-acquired)
 }
 
-// CloseSurplus closes connections that have been idle for idleTime, until at most keep and MaxConns
-// are open. It begins with the one that has been idle for longest, and leaves those that the pool
-// would replace.
-func (p *Pool[T]) CloseSurplus(keep int, idleTime time.Duration) {
-	before := p.config.Now() - int64(idleTime)
+// CloseSurplus closes the unused connections that the pool doesn't need. MaxConns bounds the need of
+// the handles.
+func (p *Pool[T]) CloseSurplus(need retire.Need) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	surplus := min(len(p.conns)-min(keep, p.config.MaxConns), p.idleCountLocked()-p.minIdleLocked())
-	if surplus <= 0 {
-		return
-	}
-	var unused []idleConn[T]
-	for _, c := range p.conns {
-		if since := c.idleSince.Load(); since != 0 && since <= before {
-			unused = append(unused, idleConn[T]{c, since})
-		}
-	}
-	slices.SortFunc(unused, func(a, b idleConn[T]) int { return cmp.Compare(a.since, b.since) })
-	for _, c := range unused[:min(surplus, len(unused))] {
-		claimed := c.conn.claim(c.since)
-		if claimed {
-			p.destroyLocked(c.conn)
-			p.counts.IdleDestroyed++
-		}
-	}
+	need.Handles = min(need.Handles, p.config.MaxConns)
+	p.retireIdleLocked(p.config.Now(), p.minIdleLocked(), func(_ *Conn[T], idle retire.Idle) retire.Reason {
+		idle.Need = need
+		return retire.Decide(retire.Facts{Idle: &idle})
+	})
 }
 
 // destroyExpired closes the idle connections that are too old or unused for too long.
@@ -110,23 +95,35 @@ func (p *Pool[T]) destroyExpired() {
 	now := p.config.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	surplus := p.idleCountLocked() - p.config.MinIdleConns
-	for _, c := range slices.Clone(p.conns) {
-		maxIdle := p.config.MaxConnIdleTime
-		if p.config.ShouldShrink() {
-			maxIdle = min(maxIdle, shrinkIdleTime)
+	p.retireIdleLocked(now, p.config.MinIdleConns, func(c *Conn[T], idle retire.Idle) retire.Reason {
+		idle.MaxIdleTime = p.config.MaxConnIdleTime
+		idle.Shrinking = p.config.ShouldShrink()
+		idle.SpareSession = c.poolerSession && p.mayGiveUpSessionLocked(c, now)
+		idle.ServerFull = p.config.Limiter.ServerFull()
+		return retire.Decide(retire.Facts{Expired: c.expired(now), Idle: &idle})
+	})
+}
+
+// retireIdleLocked closes the idle connections for which decide has a reason. It begins with the one that
+// has been idle for longest. decide gets the idle time and the counts, and adds its own facts.
+func (p *Pool[T]) retireIdleLocked(now int64, minIdle int, decide func(*Conn[T], retire.Idle) retire.Reason) {
+	var idle []idleConn[T]
+	for _, c := range p.conns {
+		if since := c.idleSince.Load(); since != 0 {
+			idle = append(idle, idleConn[T]{c, since})
 		}
-		if c.poolerSession && p.mayGiveUpSessionLocked(c, now) || surplus > 0 && p.config.Limiter.ServerFull() {
-			maxIdle = min(maxIdle, contendedIdleTime)
-		}
-		since := c.idleSince.Load()
-		claimed := (c.expired(now) || now-since > int64(maxIdle)) && c.claim(since)
+	}
+	slices.SortStableFunc(idle, func(a, b idleConn[T]) int { return cmp.Compare(a.since, b.since) })
+	left := len(idle)
+	for _, c := range idle {
+		reason := decide(c.conn, retire.Idle{For: time.Duration(now - c.since), AboveMinIdle: left > minIdle, Open: len(p.conns)})
+		claimed := reason != retire.Keep && c.conn.claim(c.since)
 		if !claimed {
 			continue
 		}
-		p.destroyLocked(c)
-		surplus--
-		if !c.expired(now) {
+		p.destroyLocked(c.conn)
+		left--
+		if reason.Unused() {
 			p.counts.IdleDestroyed++
 		}
 	}
@@ -173,7 +170,7 @@ func (p *Pool[T]) DestroyIdleIf(dead func(T) bool) {
 	claimed := p.claimIdleLocked(math.MaxInt64)
 	p.mu.Unlock()
 	for _, c := range claimed {
-		p.releaseOrDestroy(c.conn, c.since, !dead(c.conn.Value))
+		p.ReleaseOrDestroy(c.conn, c.since, !dead(c.conn.Value))
 	}
 }
 
@@ -184,14 +181,6 @@ func (p *Pool[T]) CheckIdleAsync(since int64, keep func(T) bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.claimIdleLocked(since) {
-		p.wg.Go(func() { p.releaseOrDestroy(c.conn, c.since, keep(c.conn.Value)) }) // ends with keep
-	}
-}
-
-func (p *Pool[T]) releaseOrDestroy(c *Conn[T], idleSince int64, keep bool) {
-	if keep {
-		p.Release(c, idleSince)
-	} else {
-		p.Destroy(c)
+		p.wg.Go(func() { p.ReleaseOrDestroy(c.conn, c.since, keep(c.conn.Value)) }) // ends with keep
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster/internal/transport/retire"
 )
 
 // An Open that ignores its context, as a hook of the application's may, keeps nobody
@@ -140,17 +142,18 @@ func TestCloseSurplus(t *testing.T) {
 			time.Sleep(time.Second)
 			p.Release(c, nanos())
 		}
-		openAfter := func(keep int, idleTime time.Duration) int {
-			p.CloseSurplus(keep, idleTime)
+		openAfter := func(wait time.Duration, handles int) int {
+			time.Sleep(wait)
+			p.CloseSurplus(retire.Need{Handles: handles})
 			synctest.Wait()
 			return p.Stat().Total
 		}
-		require.Equal(t, 4, openAfter(1, 4*time.Second), "the others were used recently")
-		p.AddMaxConns(-2)
-		require.Equal(t, 3, openAfter(5, 0), "MaxConns applies too")
-		require.Equal(t, 2, openAfter(1, 0), "MinIdleConns stay")
+		require.Equal(t, 5, openAfter(0, 0), "no bound")
+		p.AddMaxConns(-1)
+		require.Equal(t, 4, openAfter(0, 5), "MaxConns applies too")
+		require.Equal(t, 2, openAfter(time.Second, 1), "MinIdleConns stay")
 		wanted.Store(1)
-		require.Equal(t, 1, openAfter(1, 0))
+		require.Equal(t, 1, openAfter(0, 1))
 		time.Sleep(time.Minute)
 		require.Equal(t, Stat{Total: 1, Idle: 1}, p.Stat(), "none is opened again")
 		c := acquire(t, p)

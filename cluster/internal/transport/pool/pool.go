@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
+	"github.com/anywriter/anywriter/cluster/internal/transport/retire"
 )
 
 // ErrClosed is the error of a pool after Close.
@@ -121,11 +122,17 @@ func New[T any](config Config[T]) *Pool[T] {
 func (c *Conn[T]) expired(now int64) bool { return now >= c.expires.Load() }
 
 // Release returns a reusable connection. now may be the time of its last response.
-func (p *Pool[T]) Release(c *Conn[T], now int64) {
-	retire := c.expired(now) || c.poolerSession && p.claimRotation(now) && p.rotate(c, now)
-	if retire {
-		p.Destroy(c)
-		return
+func (p *Pool[T]) Release(c *Conn[T], now int64) { p.ReleaseOrDestroy(c, now, true) }
+
+// ReleaseOrDestroy is Release if the connection is usable, and else Destroy.
+func (p *Pool[T]) ReleaseOrDestroy(c *Conn[T], now int64, usable bool) {
+	facts := retire.Facts{Unusable: !usable, Expired: c.expired(now), RotationDue: c.poolerSession && p.rotationDue(now)}
+	if reason := retire.Decide(facts); reason != retire.Keep {
+		closes := reason != retire.Rotation || p.rotate(c, now)
+		if closes {
+			p.Destroy(c)
+			return
+		}
 	}
 	c.idleSince.Store(now)
 	if p.fastPathOpen() {

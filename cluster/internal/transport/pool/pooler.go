@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/anywriter/anywriter/cluster/internal/transport/retire"
 )
 
 // A pooler in session mode assigns a server session to a connection from its first statement
@@ -20,9 +22,6 @@ const (
 	contendedSessionTime = time.Second
 	// contentionThreshold is the longest response time of a pooler that has a free session.
 	contentionThreshold = 50 * time.Millisecond
-	// contendedIdleTime is how long an unused connection is kept if other clients may need
-	// its session, because it leads to a pooler or because the server is full.
-	contendedIdleTime = 10 * time.Second
 )
 
 // HasPoolerSession reports whether AwaitPoolerSession has succeeded for the connection.
@@ -48,7 +47,7 @@ func (p *Pool[T]) AwaitPoolerSession(ctx context.Context, c *Conn[T], ping func(
 		select {
 		case result <- ok:
 		case <-ctx.Done():
-			p.releaseOrDestroy(c, p.config.Now(), ok)
+			p.ReleaseOrDestroy(c, p.config.Now(), ok)
 		}
 	})
 	select {
@@ -89,7 +88,12 @@ func (p *Pool[T]) setRotation(now int64, contended bool) {
 // PoolerContended reports whether a connection has recently waited for a pooler session.
 func (p *Pool[T]) PoolerContended(now int64) bool {
 	last := p.lastContended.Load()
-	return last != 0 && now-last < int64(contendedIdleTime)
+	return last != 0 && now-last < int64(retire.ContendedIdleTime)
+}
+
+// rotationDue reports whether it is time to close a pooler's session.
+func (p *Pool[T]) rotationDue(now int64) bool {
+	return p.rotateInterval.Load() > 0 && now >= p.nextRotation.Load()
 }
 
 // claimRotation reports, to one caller only, that a rotation is due, and schedules the next.
@@ -98,9 +102,13 @@ func (p *Pool[T]) claimRotation(now int64) bool {
 	return interval > 0 && now >= next && p.nextRotation.CompareAndSwap(next, now+interval)
 }
 
-// rotate closes an idle session, which unlike the released one isn't known to be alive. If there is
-// none, it reports whether the caller should close the released one.
+// rotate carries out a rotation, unless another caller has claimed it. It closes an idle session, which
+// unlike the released one isn't known to be alive. If there is none, it reports whether the caller
+// should close the released one.
 func (p *Pool[T]) rotate(released *Conn[T], now int64) (closeReleased bool) {
+	if !p.claimRotation(now) {
+		return false
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.conns {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
+	"github.com/anywriter/anywriter/cluster/internal/transport/retire"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
@@ -145,7 +146,7 @@ func TestFullServerShortensIdleTime(t *testing.T) {
 		for _, c := range all {
 			p.Release(c, nanos())
 		}
-		time.Sleep(contendedIdleTime + maintenancePeriod + time.Second)
+		time.Sleep(retire.ContendedIdleTime + maintenancePeriod + time.Second)
 		synctest.Wait()
 		require.Equal(t, Stat{Total: 2, Idle: 2}, p.Stat())
 	})
