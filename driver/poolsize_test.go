@@ -268,14 +268,12 @@ func TestLimitStaysLargerWhileItIsNeeded(t *testing.T) {
 		db := openCounted(t, nil)
 		db.SetMaxIdleConns(100)
 		repeat(t, 24, 5*time.Second, func() { nestedCall(t, db.DB) })
-		load := func() {
-			repeat(t, 24, 35*time.Second, func() { assert.Less(t, nestedCall(t, db.DB), 500*time.Millisecond) })
-		}
-		load()
-		logins := db.sockets.total.Load()
-		require.LessOrEqual(t, logins, int64(2*24+1+16), "the first 16 connections may be older than any handle has proven")
-		load()
-		require.Equal(t, logins, db.sockets.total.Load(), "steady load causes no logins")
+		repeat(t, 24, time.Minute, func() { assert.Less(t, nestedCall(t, db.DB), 500*time.Millisecond) })
+		// The number of nested calls at a time varies, so a few connections may be unused for 30 s.
+		stat := drivertest.ClusterOf(t, db.DB).Stat()
+		require.LessOrEqual(t, stat.MaxIdleDestroyCount(), int64(24/2))
+		require.LessOrEqual(t, stat.MaxLifetimeDestroyCount(), int64(16), "only the first connections are older than the handles")
+		require.LessOrEqual(t, db.sockets.total.Load(), 2*24+1+stat.MaxIdleDestroyCount()+stat.MaxLifetimeDestroyCount())
 		require.LessOrEqual(t, db.sockets.peak.Load(), int64(2*24+1), "a connection for each handle, and the prober's")
 	})
 }
