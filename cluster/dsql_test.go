@@ -411,7 +411,9 @@ func TestDSQLAcceptsTokensAndEvictions(t *testing.T) {
 
 func TestDSQLUnusedPoolSleeps(t *testing.T) {
 	longtest.SkipIfQuick(t)
-	for params, sleeps := range map[string]bool{"": true, "&engine=dsql": true, "&min_idle=1": false, "&pool_max_conn_idle_time=5m": false} {
+	for params, want := range map[string]struct{ connected, probes bool }{
+		"": {}, "&engine=dsql": {}, "&min_idle=1": {connected: true, probes: true}, "&pool_max_conn_idle_time=5m": {connected: true},
+	} {
 		t.Run(params, func(t *testing.T) {
 			onDSQL(t, func(t *testing.T, s *dsqlStandIn) {
 				db := s.openDB(t, tunnelDSN+params)
@@ -421,10 +423,10 @@ func TestDSQLUnusedPoolSleeps(t *testing.T) {
 					virtualtime.Sleep(29 * time.Second)
 					require.NotZero(t, s.open.Load())
 					virtualtime.Sleep(17 * time.Second)
-					require.Equal(t, sleeps, s.open.Load() == 0)
+					require.Equal(t, want.connected, s.open.Load() > 0)
 					sent := s.count("")
 					virtualtime.Sleep(time.Minute)
-					require.Equal(t, sleeps, s.count("") == sent)
+					require.Equal(t, want.probes, s.count("") > sent)
 				}
 			})
 		})

@@ -433,7 +433,7 @@ func TestCallsOfPgxInterfaceKeepTheirConnections(t *testing.T) {
 		}
 		require.EqualValues(t, 16+1, db.sockets.total.Load())
 		time.Sleep(2 * time.Minute)
-		require.EqualValues(t, 1+1, db.sockets.open.Load(), "the calls have ended")
+		require.EqualValues(t, 1, db.sockets.open.Load(), "the calls have ended, and the DB rests")
 	})
 }
 
