@@ -33,6 +33,8 @@ func TestPostgreSQLProblems(t *testing.T) {
 		"doesn't let this user log in": with("postgres@", "absent@"),
 		"no free connection":           with("postgres@", "crowded@"),
 		"or database allows 7":         with("postgres@", "few@"),
+		"one for each handle":          with("postgres@", "few@"),
+		"Call SetMaxOpenConns":         with("postgres@", "few@"),
 		"or database allows 9":         with("/postgres?", "/small?user=plain&"),
 		"database doesn't exist":       with("/postgres?", "/absent?"),
 		"accepts no connections":       with("/postgres?", "/template0?"),
