@@ -44,7 +44,9 @@ func (driverAPI) OpenHandle(c *Cluster, forWaiter func() bool) *Session {
 func (driverAPI) CheckOut(s *Session) { s.cluster.topology.Follower().CheckOut(s.handle.followed) }
 
 // Return calls Follower.Return for the handle of a session.
-func (driverAPI) Return(s *Session) bool { return s.cluster.topology.Follower().Return(s.handle.followed) }
+func (driverAPI) Return(s *Session) bool {
+	return s.cluster.topology.Follower().Return(s.handle.followed)
+}
 
 // CloseHandle calls Follower.Close for the handle of a session.
 func (driverAPI) CloseHandle(s *Session, returnsHidden bool) {

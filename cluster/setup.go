@@ -166,7 +166,9 @@ func (s *Session) releaseSetupSession(ctx context.Context) {
 
 // maySetAccessMode reports whether a statement or the handle's settings may have changed whether
 // transactions are read-only.
-func (s *Session) maySetAccessMode() bool { return s.accessModeSet || s.handle.setup.commands.SetsReadOnly() }
+func (s *Session) maySetAccessMode() bool {
+	return s.accessModeSet || s.handle.setup.commands.SetsReadOnly()
+}
 
 // settingWarnings records which mistakes with settings a cluster has reported. The messages show
 // nothing of the statement, whose values may be secret.
@@ -233,7 +235,9 @@ func (driverAPI) NoteUnseenOverride(s *Session) { s.handle.setup.overridden = tr
 
 // SetupOutdated reports whether another checkout must not get the kept settings, because a server
 // has refused them or a statement has overridden them.
-func (driverAPI) SetupOutdated(s *Session) bool { return s.handle.setup.refused || s.handle.setup.overridden }
+func (driverAPI) SetupOutdated(s *Session) bool {
+	return s.handle.setup.refused || s.handle.setup.overridden
+}
 
 // WarnOfLostSetup calls Cluster.warnOfLostSetup.
 func (driverAPI) WarnOfLostSetup(c *Cluster) { c.warnOfLostSetup() }
