@@ -169,8 +169,8 @@ func (c *conn) QueryContext(ctx context.Context, query string, named []driver.Na
 		return nil, err
 	}
 	r.fields = r.rows.Fields()
-	if keep != nil || c.wrapper != nil && c.wrapper.hidesReturns() {
-		return &wrappedRows{rows: r, wrapper: c.wrapper, keep: keep}, nil
+	if c.wrapper != nil {
+		return c.wrapper.wrapRows(r, keep), nil
 	}
 	return r, nil
 }

@@ -33,6 +33,8 @@ type wrapperState struct {
 	yielder yielder
 	// connChanged is set if the session has yielded the connection on which it wrote.
 	connChanged bool
+	// rowsOpen is set while a caller has rows. Even those that were read ahead use the connection's type map.
+	rowsOpen bool
 
 	// used is set once the handle has had a call.
 	used bool
@@ -73,7 +75,7 @@ func (w *wrapperState) beginCheckout(ctx context.Context) (reusable bool) {
 		w.forwarded.resetSession.Store(true)
 	}
 	if w.yielder != nil { // the previous checkout has ended without IsValid
-		w.connChanged = false
+		w.connChanged, w.rowsOpen = false, false
 		w.session.Release()
 	}
 	if w.reusable() {
@@ -211,10 +213,19 @@ func (w *wrapperState) logInEarly(ctx context.Context) error {
 // yieldConn lets other handles use the server connection after a call that may have been the
 // last of its checkout.
 func (w *wrapperState) yieldConn() {
-	if w.hidesReturns() {
+	if w.hidesReturns() && !w.rowsOpen {
 		moved := w.yielder.Yield(w.session)
 		w.connChanged = w.connChanged || moved
 	}
+}
+
+// wrapRows returns the rows of a query for the wrapper. keep may be nil.
+func (w *wrapperState) wrapRows(r *rows, keep keepFunc) driver.Rows {
+	if keep == nil && !w.hidesReturns() {
+		return r
+	}
+	w.rowsOpen = true
+	return &wrappedRows{rows: r, wrapper: w, keep: keep}
 }
 
 // badConnError is the error of a call that has sent nothing. It matches driver.ErrBadConn, so
@@ -242,7 +253,7 @@ func (r *wrappedRows) Close() error {
 	if w == nil {
 		return nil
 	}
-	r.wrapper = nil
+	r.wrapper, w.rowsOpen = nil, false
 	defer w.yieldConn()
 	err := r.rows.Close()
 	if r.keep != nil {

@@ -21,13 +21,14 @@ import (
 // CheckLostSessions checks that a wrapper changes no result when a session loses its connection.
 func (w Wrapper) CheckLostSessions(t *testing.T) {
 	for name, check := range map[string]func(*testing.T, wrappedSim){
-		"BEGIN as SQL":           checkTxAsSQL,
-		"a lock":                 checkLostLock,
-		"a sql.Tx":               checkLostTx,
-		"another caller":         checkCallerAfterTimeout,
-		"an idle handle":         checkIdleHandle,
-		"a column lastValue":     checkSequenceNames,
-		"the lock of a function": checkFunctionLock,
+		"BEGIN as SQL":              checkTxAsSQL,
+		"a lock":                    checkLostLock,
+		"a sql.Tx":                  checkLostTx,
+		"another caller":            checkCallerAfterTimeout,
+		"an idle handle":            checkIdleHandle,
+		"rows that were read ahead": checkOpenRows,
+		"a column lastValue":        checkSequenceNames,
+		"the lock of a function":    checkFunctionLock,
 	} {
 		t.Run(name, func(t *testing.T) { w.onSim(t, check) })
 	}
@@ -255,6 +256,19 @@ func checkSequenceNames(t *testing.T, s wrappedSim) {
 	}
 	all.Wait()
 	require.Equal(t, 60, s.countRows(t))
+}
+
+// checkOpenRows checks that rows keep their connection, whose type map they use.
+func checkOpenRows(t *testing.T, s wrappedSim) {
+	connector := s.connector(t, "max_conns_per_node=1")
+	db := s.openDB(t, connector.Connect)
+	pool, err := connector.Cluster()
+	require.NoError(t, err)
+	rows, err := db.Query(insertRow + " returning id")
+	require.NoError(t, err)
+	assert.EqualValues(t, 1, pool.Stat().AcquiredConns())
+	require.NoError(t, rows.Close())
+	assert.Zero(t, pool.Stat().AcquiredConns())
 }
 
 // checkFunctionLock has the very first checkout of a DB take a lock that no text shows.
