@@ -116,8 +116,9 @@ func BenchmarkPool(b *testing.B) {
 	b.Log("\n" + strings.Join(lines, "\n"))
 }
 
-// No operation allocates more often than through pgxpool, except for a transaction. Its BEGIN shares
-// a flush with the first statement, and that takes a new pgconn.Batch.
+// No operation allocates more often than through pgxpool, except for those that need a new
+// pgconn.Batch: a transaction, whose BEGIN shares a flush with the first statement, and a batch.
+// pgxpool sends a batch through a pipeline, which reuses its memory.
 func TestPoolAllocations(t *testing.T) {
 	if longtest.Race {
 		t.Skip("the race detector allocates")
@@ -125,9 +126,7 @@ func TestPoolAllocations(t *testing.T) {
 	ours, theirs := instantPools(t)
 	for i, op := range ours {
 		got, want := allocations(t, gang{1, op.run}), allocations(t, gang{1, theirs[i].run})
-		if op.name == "transaction of one statement" {
-			want++
-		}
+		want += map[string]float64{"transaction of one statement": 1, "batch of four": 8}[op.name]
 		require.LessOrEqual(t, math.Floor(got), math.Floor(want), op.name)
 	}
 }

@@ -57,7 +57,7 @@ func TestPageShowsTheProgram(t *testing.T) {
 func TestPageShowsTheOutput(t *testing.T) {
 	outputs := tutorialBlocks(t, "text")
 	require.Len(t, outputs, len(tutorialSteps))
-	address := regexp.MustCompile(`127\.0\.0\.1:\d+`)
+	varying := regexp.MustCompile(`127\.0\.0\.1:\d+(: \w+: [^(]+)?`) // an address, and the system's words for a reset
 	for i, step := range tutorialSteps {
 		t.Run(step.name, func(t *testing.T) {
 			dsn := startTutorialCluster(t)
@@ -67,7 +67,7 @@ func TestPageShowsTheOutput(t *testing.T) {
 			t.Setenv("ANYWRITER_DSN", dsn)
 			run = step.run
 			printed := captureStdout(t, main)
-			require.Equal(t, address.ReplaceAllString(outputs[i], "ADDRESS"), address.ReplaceAllString(printed, "ADDRESS"))
+			require.Equal(t, varying.ReplaceAllString(outputs[i], "ADDRESS"), varying.ReplaceAllString(printed, "ADDRESS"))
 		})
 	}
 }
