@@ -111,8 +111,8 @@ func (s *Server) Close() error {
 	if s.Running() {
 		errs = append(errs, s.Thaw(), signal(s.pid, sigImmediate), s.waitExit())
 	}
-	for _, release := range s.releasePorts {
-		errs = append(errs, release())
+	if s.releasePort != nil {
+		errs = append(errs, s.releasePort())
 	}
 	errs = append(errs, s.watchdog.finish(), os.RemoveAll(s.root))
 	s.watchdog = nil

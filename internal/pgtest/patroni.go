@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -54,7 +53,10 @@ func StartPatroni(t testing.TB) *Patroni {
 	p := &Patroni{}
 	need(t, "Patroni", p.find())
 
-	addrs := freeAddrs(t, 9)
+	addrs := make([]string, 9)
+	for i := range addrs {
+		addrs[i] = ReserveAddr(t)
+	}
 	etcd, peer := addrs[0], "http://"+addrs[1]
 	p.run(t, p.folder(t, "etcd"), "etcd", "--name=etcd", "--data-dir=etcd",
 		"--listen-client-urls=http://"+etcd, "--advertise-client-urls=http://"+etcd, "--enable-v2",
@@ -274,22 +276,6 @@ func (m *Member) HoldReplication(t testing.TB) (release func()) {
 	check(t, errors.Join(err, conn.Close(t.Context())))
 	check(t, stopProcess(pid))
 	return func() { check(t, signal(pid, sigCont)) }
-}
-
-// freeAddrs returns n different addresses on the loopback that are free at the moment.
-func freeAddrs(t testing.TB, n int) (addrs []string) {
-	// The ports are below those that the kernel gives to clients, so a port stays free
-	// while its member is down.
-	for port := 20000 + os.Getpid()%1000*10; len(addrs) < n && port < 32768; port++ {
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
-			addrs = append(addrs, l.Addr().String())
-			check(t, l.Close())
-		}
-	}
-	if len(addrs) < n {
-		t.Fatal("no free ports")
-	}
-	return addrs
 }
 
 // request returns the body of an answer with status 200.

@@ -51,9 +51,9 @@ type Server struct {
 	opts Options
 	root string
 	port int
-	// releasePorts end the reservations of the ports that were tried. Without one, another test's
+	// releasePort ends the reservation of the port, and may be nil. Without it, another test's
 	// server could take the port while this one is down, and would have the same system identifier.
-	releasePorts []func() error
+	releasePort func() error
 	watchdog     *watchdog
 	pid          int           // postmaster, or 0 before the first start
 	exited       chan struct{} // closed when the postmaster has been waited for
@@ -173,11 +173,13 @@ func (s *Server) create(ctx context.Context, fill func(context.Context, string) 
 		return err
 	}
 	for range portAttempts {
-		var release func() error
-		if s.port, release, err = reservePort(); err != nil {
+		if s.releasePort != nil {
+			_ = s.releasePort() // the server couldn't use it
+		}
+		s.port, s.releasePort, err = reservePort()
+		if err != nil {
 			return err
 		}
-		s.releasePorts = append(s.releasePorts, release)
 		if err = s.launch(ctx); err == nil || !strings.Contains(s.Log(), "could not bind") {
 			break
 		}
