@@ -97,11 +97,13 @@ func (driverAPI) CheckLogin(ctx context.Context, s *Session) error { return s.ch
 
 // RefusedLogin returns the error of a server that has refused the credentials, if that has ended a
 // call, or nil. unsent is set if the call has made no attempt before.
-func (driverAPI) RefusedLogin(err error) (refusal error, unsent bool) {
+func (driverAPI) RefusedLogin(s *Session, err error) (refusal error, unsent bool) {
 	var op *OpError
 	var none *NoNodeError
 	switch {
-	case errors.As(err, &none):
+	case errors.As(err, &none) && (none.denied == nil || !s.cluster.topology.NeedsLogin()):
+		// The call may only have waited too long for a node that accepts the credentials.
+	case none != nil:
 		refusal, unsent = none.denied, len(none.Earlier) == 0 && none.Cause == nil
 	case errors.As(err, &op) && op.Outcome == NotSent:
 		refusal, unsent = op.Err, len(op.Earlier) == 0

@@ -262,6 +262,7 @@ func (s *Session) acquireForRawUse(ctx context.Context) error {
 func (s *Session) expose() {
 	s.onlySettings = false
 	s.lease.Pin()
+	s.conn.WatchRawCalls(s.handle.setup.commands)
 	s.checkExposure()
 	s.tokens.Expose()
 	s.tx.content.AddUnseen()
@@ -278,7 +279,8 @@ func (s *Session) Release() {
 		s.afterTxEnd(w, how, err)
 	}
 	if s.lease.Held() {
-		if s.handle.setup.overridden {
+		if s.handle.setup.overridden || s.conn.RawCallOverrodeSetup() {
+			s.handle.setup.overridden = true
 			s.conn.DisownSetup()
 		}
 		s.lease.Release(s.dirty)
@@ -419,7 +421,7 @@ func (s *Session) yieldConn(extra *extraConns) (moved bool) {
 	if !l.Held() || s.tx.active() || s.openOp != nil {
 		return false
 	}
-	if !s.dirty { // otherwise the application may be using the connection itself
+	if !s.dirty && !s.inServerTx() { // with state, the application may be using the connection itself
 		l.Park()
 	}
 	// Idle sessions hold at most half of the slots, since each of them has found no more

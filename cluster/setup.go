@@ -30,9 +30,7 @@ type handleSetup struct {
 // noteOverride is called for a statement whose settings aren't kept. It reports whether the
 // statement may have changed a parameter of the commands.
 func (h *handleSetup) noteOverride(sql string, args [][]byte) (overrides bool) {
-	for command := range stmtclass.Commands(sql) {
-		overrides = overrides || h.commands.OverriddenBy(exchange.Setting{SQL: command, Args: args})
-	}
+	overrides = h.commands.OverriddenBy(sql, args)
 	h.overridden = h.overridden || overrides
 	return overrides
 }

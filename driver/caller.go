@@ -26,8 +26,8 @@ const (
 	inResetSession
 )
 
-// findCaller reads the call stack.
-func findCaller() caller {
+// callerOnStack reads the call stack.
+func callerOnStack() caller {
 	switch sqlCaller() {
 	case opensForCaller, opensForWaiter:
 		return inConnect
@@ -52,18 +52,36 @@ func calledBySQL() bool {
 // openedForWaiter reports whether the caller runs inside a Connect for a caller of the DB that waits.
 func openedForWaiter() bool { return sqlCaller() == opensForWaiter }
 
+// calledByDBPing reports whether the caller runs inside Ping of a sql.DB, and not of a sql.Conn.
+func calledByDBPing() bool {
+	for name := range sqlCallers {
+		if strings.HasSuffix(name, ").PingContext") {
+			return name == "(*DB).PingContext"
+		}
+	}
+	return false
+}
+
 // sqlCaller returns the innermost function of database/sql on the call stack, or "". The outer ones
 // don't count, because a Connect may use another DB.
 func sqlCaller() string {
+	for name := range sqlCallers {
+		if !strings.HasSuffix(name, ".Connect") { // that is its connector for Driver.Open
+			return name
+		}
+	}
+	return ""
+}
+
+// sqlCallers yields the functions of database/sql on the call stack, the innermost first.
+func sqlCallers(yield func(string) bool) {
 	var pcs [128]uintptr
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs[:])])
 	for more := true; more; {
 		var frame runtime.Frame
 		frame, more = frames.Next()
-		name, ok := strings.CutPrefix(frame.Function, "database/sql.")
-		if ok && !strings.HasSuffix(name, ".Connect") { // that is its connector for Driver.Open
-			return name
+		if name, ok := strings.CutPrefix(frame.Function, "database/sql."); ok && !yield(name) {
+			return
 		}
 	}
-	return ""
 }

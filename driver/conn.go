@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 
 	"github.com/jackc/pgx/v5"
 
@@ -240,7 +241,10 @@ func (c *conn) Ping(ctx context.Context) (err error) {
 		return nil
 	}
 	if c.wrapper != nil {
-		if err := c.wrapper.beforeCall(""); err != nil {
+		switch err := c.wrapper.beforeCall(""); {
+		case errors.Is(err, ErrSessionLost) && calledByDBPing(): // database/sql wouldn't try another handle
+			return c.cluster.Ping(ctx)
+		case err != nil:
 			return err
 		}
 		defer c.wrapper.afterCall(&err)

@@ -14,7 +14,7 @@ import (
 // A wrapper may run SET in Connect or in ResetSession. Such settings must last as long as the
 // handle, but those of a user must not. Nothing tells a driver when these methods of a wrapper
 // begin or end, so the call stack decides. It is read only after a statement that has changed the
-// session.
+// session, or a call that no server has answered.
 type settingWatcher struct {
 	session *cluster.Session
 	// mayBeInConnect is set until a user is known to have had the handle.
@@ -42,7 +42,7 @@ func (w *settingWatcher) observe(ctx context.Context, st statement, err error) k
 	if !changesSettings && (!changesAnything || !w.mayBeInConnect) {
 		return nil
 	}
-	switch from := w.findCaller(); {
+	switch from := w.identifyCaller(); {
 	case err != nil, from == inCheckout:
 		w.noteOverride(st, from, err)
 		return nil
@@ -72,11 +72,23 @@ func (w *settingWatcher) noteOverride(st statement, from caller, err error) {
 	if !overrides || err == nil {
 		return
 	}
-	// database/sql ignores an error of ResetSession. And with another driver, a session doesn't
-	// outlive a SET that no server has answered.
+	// database/sql ignores an error of ResetSession.
+	w.unknown = w.unknown || from == inResetSession || !refusedByServer(err)
+}
+
+// observeFailure is called after each call that has failed. A wrapper's ResetSession may then have
+// returned before its SET.
+func (w *settingWatcher) observeFailure(err error) {
+	if internals.HasSetup(w.session) && !refusedByServer(err) && w.identifyCaller() == inResetSession {
+		w.unknown = true
+	}
+}
+
+// refusedByServer reports whether a server has answered a statement with an error. With another
+// driver, a session outlives only such a failure.
+func refusedByServer(err error) bool {
 	var op *OpError
-	refusedByServer := errors.As(err, &op) && op.SQLState != "" && op.Outcome != NotSent
-	w.unknown = w.unknown || from == inResetSession || !refusedByServer
+	return errors.As(err, &op) && op.SQLState != "" && op.Outcome != NotSent
 }
 
 // observeRawUse is called when a caller takes the server connection, whose statements aren't seen.
@@ -84,7 +96,7 @@ func (w *settingWatcher) observeRawUse(c *cluster.Cluster) {
 	if !w.mayBeInConnect && !internals.HasSetup(w.session) {
 		return
 	}
-	switch w.findCaller() {
+	switch w.identifyCaller() {
 	case inConnect:
 		internals.WarnOfLostSetup(c)
 	case inResetSession:
@@ -92,10 +104,10 @@ func (w *settingWatcher) observeRawUse(c *cluster.Cluster) {
 	}
 }
 
-// findCaller reads the call stack. A handle that a user has had is never in Connect again, even if
+// identifyCaller reads the call stack. A handle that a user has had is never in Connect again, even if
 // another handle's Connect uses it.
-func (w *settingWatcher) findCaller() caller {
-	from := findCaller()
+func (w *settingWatcher) identifyCaller() caller {
+	from := callerOnStack()
 	w.mayBeInConnect = w.mayBeInConnect && from == inConnect
 	if from == inConnect && !w.mayBeInConnect {
 		return inCheckout

@@ -601,3 +601,14 @@ func TestOnlySetIsRepeatedAfterALostResponse(t *testing.T) {
 		})
 	}
 }
+
+// A plan may have the value of a parameter, if a function that reads it is declared immutable.
+func TestWrapperSettingsHaveTheirOwnPlans(t *testing.T) {
+	server := drivertest.Shared(t)
+	drivertest.Control(t, server, "create function public.setup_tenant() returns text immutable language sql as $$ select current_setting('app.tenant') $$")
+	defer drivertest.Control(t, server, "drop function public.setup_tenant")
+	connector, _ := newConnector(t, drivertest.WithParams(server.DSN(), "max_conns_per_node=1"))
+	for _, tenant := range []string{"a", "b", "a"} {
+		require.Equal(t, tenant, valueOf(t, openWithSetup(t, connector, byExec("set app.tenant = "+tenant)), "select public.setup_tenant()"))
+	}
+}

@@ -78,12 +78,10 @@ func (s *sharedConnector) recheckCredentials(session *cluster.Session) error {
 	ctx, cancel := context.WithTimeout(context.Background(), recheckTimeout)
 	defer cancel()
 	err := internals.CheckLogin(ctx, session)
-	if err == nil {
-		refusedNames.remove(s.name)
-	}
-	if refusal, _ := internals.RefusedLogin(err); refusal != nil {
+	if refusal, _ := internals.RefusedLogin(session, err); refusal != nil {
 		return err
 	}
+	refusedNames.remove(s.name) // a statement adds it again if need be
 	return nil
 }
 

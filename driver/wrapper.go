@@ -33,8 +33,8 @@ type wrapperState struct {
 	yielder yielder
 	// connChanged is set if the session has yielded the connection on which it wrote.
 	connChanged bool
-	// rowsOpen is set while a caller has rows. Even those that were read ahead use the connection's type map.
-	rowsOpen bool
+	// openRows counts the callers' rows. Even those that were read ahead use the connection's type map.
+	openRows int
 
 	// used is set once the handle has had a call.
 	used bool
@@ -75,10 +75,11 @@ func (w *wrapperState) beginCheckout(ctx context.Context) (reusable bool) {
 		w.forwarded.resetSession.Store(true)
 	}
 	if w.yielder != nil { // the previous checkout has ended without IsValid
-		w.connChanged, w.rowsOpen = false, false
+		w.connChanged, w.openRows = false, 0
 		w.session.Release()
 	}
-	if w.reusable() {
+	w.endIfSetupOutdated()
+	if w.endedBy == nil {
 		_ = w.endIfRefused(w.logInEarly(ctx))
 	}
 	return w.endedBy == nil
@@ -92,16 +93,16 @@ func (w *wrapperState) endCheckout() (reusable bool) {
 		w.yielder.Close()
 		w.yielder, w.connChanged = nil, false
 	}
-	return w.reusable()
+	w.endIfSetupOutdated()
+	return w.endedBy == nil
 }
 
-// reusable reports whether the handle may have another checkout. If not, it ends the handle, in
-// case the wrapper doesn't pass that result on.
-func (w *wrapperState) reusable() bool {
+// endIfSetupOutdated is called between two checkouts. It ends the handle if the next checkout would
+// get other settings than the wrapper expects.
+func (w *wrapperState) endIfSetupOutdated() {
 	if w.endedBy == nil && internals.SetupOutdated(w.session) {
 		w.endedBy = settingsLostError()
 	}
-	return w.endedBy == nil
 }
 
 // close reports whether the handle may have been returned unseen, and closed by database/sql's own choice.
@@ -137,8 +138,10 @@ var errConnChanged = errors.New("something between database/sql and this driver 
 // A lost session ends it if the call may be that of a new checkout, which database/sql then runs on
 // another handle. A new session in its place would let a sql.Conn go on without its locks.
 func (w *wrapperState) checkEnded() error {
-	switch lost := internals.LostError(w.session); {
-	case w.session.InTx(), lost != nil && !w.hidesReturns():
+	lost := internals.LostError(w.session)
+	lostInThisCheckout := lost != nil && !w.hidesReturns()
+	switch {
+	case w.session.InTx(), lostInThisCheckout:
 		return nil // the session reports its own errors
 	case lost != nil:
 		w.endedBy = lost
@@ -152,7 +155,10 @@ func (w *wrapperState) checkEnded() error {
 
 // afterCall is deferred by each call that beforeCall has admitted. err points to the call's error.
 func (w *wrapperState) afterCall(err *error) {
-	*err = w.endIfRefused(*err)
+	if *err != nil {
+		w.settings.observeFailure(*err)
+		*err = w.endIfRefused(*err)
+	}
 	w.used = true
 	w.yieldConn()
 }
@@ -163,7 +169,7 @@ func (w *wrapperState) endIfRefused(err error) error {
 	if err == nil {
 		return nil
 	}
-	refusal, unsent := internals.RefusedLogin(err)
+	refusal, unsent := internals.RefusedLogin(w.session, err)
 	if refusal == nil {
 		return err
 	}
@@ -188,10 +194,10 @@ func (w *wrapperState) beforeTx(ctx context.Context) error {
 		return nil // beginCheckout has logged in
 	}
 	err := w.endIfRefused(w.logInEarly(ctx))
-	if w.endedBy == nil && ctx.Err() == nil {
-		return nil
+	if refused := w.endedBy != nil; refused || ctx.Err() != nil {
+		return err
 	}
-	return err
+	return nil
 }
 
 // earlyLoginTimeout bounds logInEarly. The first statement then waits for the same login.
@@ -213,7 +219,7 @@ func (w *wrapperState) logInEarly(ctx context.Context) error {
 // yieldConn lets other handles use the server connection after a call that may have been the
 // last of its checkout.
 func (w *wrapperState) yieldConn() {
-	if w.hidesReturns() && !w.rowsOpen {
+	if w.hidesReturns() && w.openRows == 0 {
 		moved := w.yielder.Yield(w.session)
 		w.connChanged = w.connChanged || moved
 	}
@@ -224,7 +230,7 @@ func (w *wrapperState) wrapRows(r *rows, keep keepFunc) driver.Rows {
 	if keep == nil && !w.hidesReturns() {
 		return r
 	}
-	w.rowsOpen = true
+	w.openRows++
 	return &wrappedRows{rows: r, wrapper: w, keep: keep}
 }
 
@@ -253,7 +259,8 @@ func (r *wrappedRows) Close() error {
 	if w == nil {
 		return nil
 	}
-	r.wrapper, w.rowsOpen = nil, false
+	r.wrapper = nil
+	w.openRows = max(w.openRows-1, 0) // a wrapper may close rows after the end of their checkout
 	defer w.yieldConn()
 	err := r.rows.Close()
 	if r.keep != nil {

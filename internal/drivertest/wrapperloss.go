@@ -220,6 +220,7 @@ func checkCallerAfterTimeout(t *testing.T, s wrappedSim) {
 		cancel()
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.NotErrorIs(t, err, sqldriver.ErrBadConn)
+		assert.NoError(t, db.Ping())
 		assert.NoError(t, call(), name)
 	}
 	require.Equal(t, len(callers), s.countRows(t))
@@ -264,10 +265,14 @@ func checkOpenRows(t *testing.T, s wrappedSim) {
 	db := s.openDB(t, connector.Connect)
 	pool, err := connector.Cluster()
 	require.NoError(t, err)
-	rows, err := db.Query(insertRow + " returning id")
+	conn, err := db.Conn(t.Context())
 	require.NoError(t, err)
+	rows, err := conn.QueryContext(t.Context(), insertRow+" returning id")
+	require.NoError(t, err)
+	require.NoError(t, conn.QueryRowContext(t.Context(), "select 1").Scan(new(int)))
 	assert.EqualValues(t, 1, pool.Stat().AcquiredConns())
 	require.NoError(t, rows.Close())
+	require.NoError(t, conn.Close())
 	assert.Zero(t, pool.Stat().AcquiredConns())
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
@@ -71,20 +72,21 @@ func tenantSchemes() map[string]tenantScheme {
 	set, path := setByTexts("set app.tenant = %s"), setByTexts("set search_path = %s")
 	const showPath = "select current_setting('search_path')"
 	return map[string]tenantScheme{
-		"SET in ResetSession":          {inConnect: set, show: showTenant, kept: true},
-		"SET before the inner reset":   {when: beforeInnerReset, inConnect: set, show: showTenant, kept: true},
-		"SET without the inner reset":  {when: withoutInnerReset, inConnect: set, show: showTenant, kept: true},
-		"set_config in ResetSession":   {inConnect: set, later: setByQuery, show: showTenant, kept: true},
-		"an alias in ResetSession":     {inConnect: path, later: setByTexts("set schema '%s'"), show: showPath, kept: true},
-		"RESET ALL in ResetSession":    {inConnect: set, later: setByTexts("reset all; set app.tenant = %s"), show: showTenant, kept: true},
-		"DISCARD ALL in ResetSession":  {inConnect: set, later: setByTexts("discard all -- %s", "set app.tenant = %s"), show: showTenant, kept: true},
-		"a computed value":             {inConnect: set, later: setByTexts("select set_config('app.tenant', lower('%s'), false)"), show: showTenant},
-		"a computed name":              {inConnect: set, later: setByTexts("select set_config('app.' || 'tenant', '%s', false)"), show: showTenant},
-		"a transaction":                {inConnect: set, later: setByTexts("begin; set app.tenant = %s; commit"), show: showTenant},
-		"the raw connection":           {inConnect: set, later: setOnRawConn, show: showTenant},
-		"SET before statements":        {when: beforeStatements, inConnect: set, show: showTenant},
-		"set_config before statements": {when: beforeStatements, inConnect: set, later: setByQuery, show: showTenant},
-		"an alias before statements":   {when: beforeStatements, inConnect: path, later: setByTexts("set schema '%s'"), show: showPath},
+		"SET in ResetSession":                  {inConnect: set, show: showTenant, kept: true},
+		"SET before the inner reset":           {when: beforeInnerReset, inConnect: set, show: showTenant, kept: true},
+		"SET without the inner reset":          {when: withoutInnerReset, inConnect: set, show: showTenant, kept: true},
+		"set_config in ResetSession":           {inConnect: set, later: setByQuery, show: showTenant, kept: true},
+		"an alias in ResetSession":             {inConnect: path, later: setByTexts("set schema '%s'"), show: showPath, kept: true},
+		"RESET ALL in ResetSession":            {inConnect: set, later: setByTexts("reset all; set app.tenant = %s"), show: showTenant, kept: true},
+		"DISCARD ALL in ResetSession":          {inConnect: set, later: setByTexts("discard all -- %s", "set app.tenant = %s"), show: showTenant, kept: true},
+		"a computed value":                     {inConnect: set, later: setByTexts("select set_config('app.tenant', lower('%s'), false)"), show: showTenant},
+		"a computed name":                      {inConnect: set, later: setByTexts("select set_config('app.' || 'tenant', '%s', false)"), show: showTenant},
+		"a transaction":                        {inConnect: set, later: setByTexts("begin; set app.tenant = %s; commit"), show: showTenant},
+		"the raw connection":                   {inConnect: set, later: setOnRawConn, show: showTenant},
+		"SET before statements":                {when: beforeStatements, inConnect: set, show: showTenant},
+		"set_config before statements":         {when: beforeStatements, inConnect: set, later: setByQuery, show: showTenant},
+		"the raw connection before statements": {when: beforeStatements, inConnect: set, later: setOnRawConn, show: showTenant},
+		"an alias before statements":           {when: beforeStatements, inConnect: path, later: setByTexts("set schema '%s'"), show: showPath},
 	}
 }
 
@@ -240,6 +242,11 @@ func checkFailedTenant(t *testing.T, s wrappedSim) {
 			cancel()
 			return scheme.inConnect(ctx, conn, tenant)
 		},
+		"an earlier statement times out": func(ctx context.Context, conn fullConn, tenant string) error {
+			ctx, cancel := context.WithTimeout(ctx, time.Millisecond)
+			defer cancel()
+			return setByTexts("select pg_sleep(1) -- %s", "set app.tenant = %s")(ctx, conn, tenant)
+		},
 	} {
 		scheme.later = later
 		db := s.openTenantDB(t, scheme)
@@ -263,6 +270,13 @@ func checkOtherParameters(t *testing.T, s wrappedSim) {
 		require.NoError(t, err, text)
 		virtualtime.Sleep(time.Millisecond)
 	}
+	conn, err := db.Conn(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, driver.WithPgx(t.Context(), conn, func(pc *pgx.Conn) error {
+		_, err := pc.Exec(t.Context(), "set work_mem = '6MB'")
+		return err
+	}))
+	require.NoError(t, conn.Close())
 	require.NoError(t, db.QueryRow("select 1").Scan(new(int)))
 	require.Equal(t, 1, db.connects)
 }

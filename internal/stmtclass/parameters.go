@@ -49,11 +49,6 @@ func (c ParameterChange) None() bool { return len(c.Names) == 0 && !c.All && !c.
 // ChangesPrivileges reports whether the command changes the session's role or user.
 func (c ParameterChange) ChangesPrivileges() bool { return slices.Contains(c.Names, parameterRole) }
 
-// OnlyCustom reports whether the command changes only parameters that PostgreSQL itself doesn't have.
-func (c ParameterChange) OnlyCustom() bool {
-	return !c.All && !c.Opaque && !slices.ContainsFunc(c.Names, func(name string) bool { return !strings.Contains(name, ".") })
-}
-
 // Overlaps reports whether two commands may change the same parameter.
 func (c ParameterChange) Overlaps(other ParameterChange) bool {
 	switch {

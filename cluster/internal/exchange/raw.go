@@ -42,6 +42,22 @@ type rawTracer struct {
 	// rollsBack is set during a query that ends a transaction without COMMIT, if endedTx wasn't set
 	// before. If it leaves a new transaction open, it has committed nothing.
 	rollsBack bool
+
+	// setup has the settings of the user's handle, or is nil. overrodeSetup is set once a call may
+	// have changed one of their parameters.
+	setup         *Setup
+	overrodeSetup bool
+}
+
+// checkSetup is called with the text of each call, or the name of its prepared statement.
+func (t *rawTracer) checkSetup(conn *pgx.Conn, sql string) {
+	if conn != t.conn || !t.active || t.setup == nil {
+		return
+	}
+	if text, isName := t.names.SQL(sql); isName {
+		sql = text
+	}
+	t.overrodeSetup = t.overrodeSetup || t.setup.OverriddenBy(sql, nil)
 }
 
 // start is called before a call is sent, and returns the call's context.
@@ -83,6 +99,7 @@ func (t *rawTracer) classify(conn *pgx.Conn, sql string) stmtclass.Info {
 
 // TraceQueryStart implements pgx.QueryTracer.
 func (t *rawTracer) TraceQueryStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
+	t.checkSetup(conn, data.SQL)
 	ctx = t.start(ctx, conn, func() bool {
 		info := t.classify(conn, data.SQL)
 		t.rollsBack = info.EndsTx && !info.Commits && !t.endedTx
@@ -102,6 +119,9 @@ func (t *rawTracer) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, data pgx.
 
 // TraceBatchStart implements pgx.BatchTracer.
 func (t *rawTracer) TraceBatchStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceBatchStartData) context.Context {
+	for _, q := range data.Batch.QueuedQueries {
+		t.checkSetup(conn, q.SQL)
+	}
 	ctx = t.start(ctx, conn, func() bool {
 		return slices.ContainsFunc(data.Batch.QueuedQueries, func(q *pgx.QueuedQuery) bool { return t.classify(conn, q.SQL).EndsTx })
 	})

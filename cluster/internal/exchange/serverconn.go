@@ -54,8 +54,8 @@ type ServerConn struct {
 	backendPID string
 	// timelineCheck precedes the present autocommit statement if it is due; see checkTimeline.
 	timelineCheck topology.TimelineCheck
-	// builtInSetup is the builtInKey of the connection's Setup, and stmtsSetup that under which Stmts was filled.
-	builtInSetup, stmtsSetup string
+	// stmtsSetup is the key of the Setup under which Stmts was filled.
+	stmtsSetup string
 	// setupRepeatedAt is the socket's position after the last RepeatSetup.
 	setupRepeatedAt topology.Mark
 	// names maps the names of the checkout's Prepare tasks to their texts.
@@ -83,6 +83,7 @@ func Checkout(conn *topology.Conn) *ServerConn {
 	sc := conn.Attachment.(*ServerConn)
 	sc.backendPID, sc.names = "", nil
 	sc.raw.active, sc.raw.endedTx = true, false
+	sc.raw.setup, sc.raw.overrodeSetup = nil, false
 	return sc
 }
 

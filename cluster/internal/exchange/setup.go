@@ -16,10 +16,7 @@ import (
 type Setup struct {
 	commands []setupCommand
 	// key is equal for setups with the same commands. It has their values, so it must not be shown.
-	key string
-	// builtInKey is key without the commands that only set the application's own parameters, whose
-	// names have a dot. Those can't change what a statement's text means.
-	builtInKey   string
+	key          string
 	setsReadOnly bool
 }
 
@@ -54,16 +51,26 @@ func (s *Setup) With(command Setting) *Setup {
 	slices.Reverse(next.commands)
 	for _, c := range next.commands {
 		next.key += c.key()
-		if !c.change.OnlyCustom() {
-			next.builtInKey += c.key()
-		}
 		next.setsReadOnly = next.setsReadOnly || c.setsReadOnly()
 	}
 	return next
 }
 
-// OverriddenBy reports whether a command may change a parameter to which the setup gives a value.
-func (s *Setup) OverriddenBy(command Setting) bool {
+// OverriddenBy reports whether a text may change a parameter to which the setup gives a value. args
+// are in text format, or nil if they aren't known.
+func (s *Setup) OverriddenBy(sql string, args [][]byte) bool {
+	if s == nil {
+		return false
+	}
+	for command := range stmtclass.Commands(sql) {
+		if s.overriddenByCommand(Setting{SQL: command, Args: args}) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *Setup) overriddenByCommand(command Setting) bool {
 	change, isLatest := stmtclass.ChangeOf(command.SQL, command.Args), true
 	for _, c := range slices.Backward(s.list()) {
 		switch {
@@ -130,7 +137,6 @@ func (sc *ServerConn) ApplySetup(ctx context.Context, s *Setup) error {
 // RecordSetup records that the commands of a setup have run on the connection.
 func (sc *ServerConn) RecordSetup(s *Setup) {
 	sc.Setup, sc.SetupSetsReadOnly = s.key, s.setsReadOnly
-	sc.builtInSetup = s.builtInKey
 	for _, command := range s.commands {
 		for _, text := range command.texts() {
 			x := Exchange{Conn: sc, Request: Request{SQL: text, Info: stmtclass.Info{Configures: true}}}
@@ -140,19 +146,23 @@ func (sc *ServerConn) RecordSetup(s *Setup) {
 	}
 }
 
+// WatchRawCalls makes RawCallOverrodeSetup follow the application's own calls on the *pgx.Conn, until
+// the next Checkout. s may be nil.
+func (sc *ServerConn) WatchRawCalls(s *Setup) { sc.raw.setup = s }
+
+// RawCallOverrodeSetup reports whether such a call may have changed a parameter of the setup.
+func (sc *ServerConn) RawCallOverrodeSetup() bool { return sc.raw.overrodeSetup }
+
 // DisownSetup records that the connection's settings are no longer those of its setup. It is reset
 // before its next use, whatever session_reset says.
 func (sc *ServerConn) DisownSetup() { sc.Setup = "disowned" } // a key begins with a quote
 
 // DropOtherStatements forgets the statements that were described under another setup, where their
-// names may have meant objects of other types. A request that makes settings keeps them, because
+// names may have meant objects of other types, and their plans may have its values. A request that makes settings keeps them, because
 // it is often followed by the rest of their setup.
 func (sc *ServerConn) DropOtherStatements(next *Request) {
-	if sc.Setup == "" {
-		sc.builtInSetup = "" // the topology may have reset the connection
-	}
-	if sc.stmtsSetup != sc.builtInSetup && next.Class().Dirt != stmtclass.DirtSetting {
-		sc.stmtsSetup = sc.builtInSetup
+	if sc.stmtsSetup != sc.Setup && next.Class().Dirt != stmtclass.DirtSetting {
+		sc.stmtsSetup = sc.Setup
 		sc.Stmts.Forget()
 	}
 }

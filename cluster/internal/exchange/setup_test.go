@@ -50,11 +50,6 @@ func TestSetupOverriddenBy(t *testing.T) {
 		{"reset all; reset a", "set a = 2", false},
 		{"set role r1; set a = 1; set role r2", "set role r1", true},
 	} {
-		assert.Equal(t, c.want, setupOf(c.setup).OverriddenBy(Setting{SQL: c.command}), "%+v", c)
+		assert.Equal(t, c.want, setupOf(c.setup).OverriddenBy(c.command, nil), "%+v", c)
 	}
-}
-
-func TestCustomParametersKeepStatements(t *testing.T) {
-	assert.Equal(t, setupOf("set search_path = a; set app.tenant = 1").builtInKey, setupOf("set search_path = a; set app.tenant = 2").builtInKey)
-	assert.NotEqual(t, setupOf("set search_path = a").builtInKey, setupOf("set search_path = b").builtInKey)
 }
