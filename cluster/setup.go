@@ -57,9 +57,13 @@ func (s *Session) lastStatement() *stmtclass.Info {
 func (s *Session) keepSettings(ctx context.Context, sql string, args [][]byte, before sessionUse) (keptAll bool, err error) {
 	s.onlySettings = false
 	info := s.lastStatement()
+	callsFunction := info.Dirt&stmtclass.DirtUnknownCall != 0
+	if callsFunction {
+		s.followFunction(ctx)
+	}
 	if args == nil || info.ControlsTx || info.Ambiguous || !s.isIdle() {
 		s.handle.setup.noteOverride(sql, args)
-		return false, nil
+		return !info.Dirties(false), nil
 	}
 	keptAll = true
 	for command := range stmtclass.Commands(sql) {
@@ -71,7 +75,7 @@ func (s *Session) keepSettings(ctx context.Context, sql string, args [][]byte, b
 	mayHaveOtherState := before.Dirty || s.cluster.settings.ResetsStrictly() && info.Dirt != stmtclass.DirtSetting
 	switch {
 	case !keptAll, mayHaveOtherState:
-	case before.Bound:
+	case before.Bound, callsFunction:
 		s.dirty = false
 		s.conn.ForgetServerSession()
 	default: // the handle may become idle, and its user may need another node
@@ -79,6 +83,26 @@ func (s *Session) keepSettings(ctx context.Context, sql string, args [][]byte, b
 		s.Release()
 	}
 	return keptAll, nil
+}
+
+// followFunction asks the server which values a wrapper's function or DO block has left in the
+// parameters of the kept settings. A pooler might give the query another server session.
+func (s *Session) followFunction(ctx context.Context) {
+	setup := &s.handle.setup
+	switch {
+	case setup.commands == nil, s.lease.Held() && s.conn.BehindPooler():
+		return
+	case !s.isIdle():
+		setup.overridden = true
+		return
+	}
+	present, err := s.conn.ReadSetup(ctx, setup.commands)
+	if err != nil {
+		setup.overridden = true // this checkout stays on its connection, or finds it closed
+		return
+	}
+	setup.commands = present
+	s.conn.RecordSetup(present)
 }
 
 // isIdle reports whether the session holds a connection that is in no transaction or exchange.
@@ -190,17 +214,20 @@ func (c *Cluster) warnOfUnusedSetting() {
 // SessionUse returns the argument for KeepSettings.
 func (driverAPI) SessionUse(s *Session) sessionUse { return sessionUse{Bound: s.bound, Dirty: s.dirty} }
 
-// SessionChange returns how the last statement may have changed the server session, as far as its
-// text shows. A statement that has failed may not have been classified, so sql is its text then.
-func (driverAPI) SessionChange(s *Session, sql string, failed bool) (changesSettings, changesAnything bool) {
-	var info stmtclass.Info
-	switch {
-	case !failed:
-		info = *s.lastStatement()
-	case s.handle.setup.commands != nil:
-		info = stmtclass.Classify(sql)
+// SessionChange returns the ways in which the last statement may have changed the server session. A
+// call of the application's function counts only if the session keeps settings. A statement that has
+// failed may not have been classified, so sql is its text.
+func (driverAPI) SessionChange(s *Session, sql string, failed bool) stmtclass.Dirt {
+	switch hasSetup := s.handle.setup.commands != nil; {
+	case !hasSetup && failed:
+		return 0
+	case !hasSetup:
+		return s.lastStatement().Dirt & stmtclass.Always
+	case failed:
+		return stmtclass.Classify(sql).Dirt & stmtclass.Always
+	default:
+		return s.lastStatement().Dirt & (stmtclass.Always | stmtclass.DirtUnknownCall)
 	}
-	return info.Dirt&(stmtclass.DirtSetting|stmtclass.DirtDiscard) != 0, info.Dirties(false)
 }
 
 // KeepInitialSettings calls Session.keepSettings for a statement of a wrapper's Connect. That is

@@ -38,16 +38,27 @@ func callerOnStack() caller {
 	}
 }
 
-// calledBySQL reports whether database/sql itself has called its caller. If so, there is no wrapper
-// in between.
-func calledBySQL() bool {
-	var pc [1]uintptr
-	if runtime.Callers(3, pc[:]) == 0 { // skip Callers, this function and its caller
-		return false
+// wrapperID identifies the functions that stand between database/sql and this driver's Connect. It
+// is 0 if there are none.
+type wrapperID uintptr
+
+// callingWrapper returns the wrapper of its caller, which must be Connect.
+func callingWrapper() (id wrapperID) {
+	var pcs [maxWrapperDepth]uintptr
+	frames := runtime.CallersFrames(pcs[:runtime.Callers(3, pcs[:])]) // skip Callers, this function and Connect
+	for more := true; more; {
+		var frame runtime.Frame
+		frame, more = frames.Next()
+		if strings.HasPrefix(frame.Function, "database/sql.") {
+			break
+		}
+		id = id*31 + wrapperID(frame.Entry)
 	}
-	frame, _ := runtime.CallersFrames(pc[:]).Next()
-	return strings.HasPrefix(frame.Function, "database/sql.")
+	return id
 }
+
+// maxWrapperDepth bounds the cost of a Connect. It is enough for several wrappers in a row.
+const maxWrapperDepth = 12
 
 // openedForWaiter reports whether the caller runs inside a Connect for a caller of the DB that waits.
 func openedForWaiter() bool { return sqlCaller() == opensForWaiter }

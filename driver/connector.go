@@ -25,8 +25,9 @@ type Connector struct {
 	closed atomic.Bool
 	// handles counts the open handles.
 	handles int
+	// forwarded has an entry for each wrapper, because DBs with different ones may share the connector.
+	forwarded map[wrapperID]*forwardedCalls
 
-	forwarded   forwardedCalls
 	connectOnce sync.Once
 	// cleanup closes the cluster if the connector becomes unreachable without Close. The first
 	// Connect sets it, in connectOnce.
@@ -58,10 +59,22 @@ func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) {
 		c.cleanup = runtime.AddCleanup(c, func(cluster *cluster.Cluster) { go cluster.Close() }, opened) // ends within seconds: no lease is left
 	})
 	handle := &conn{cluster: opened, session: internals.OpenHandle(opened, openedForWaiter), connector: c, checkoutCtx: ctx}
-	if !calledBySQL() {
-		handle.wrapper = newWrapperState(handle.session, &c.forwarded)
+	if id := callingWrapper(); id != 0 {
+		handle.wrapper = newWrapperState(handle.session, c.forwardedBy(id))
 	}
 	return handle, nil
+}
+
+func (c *Connector) forwardedBy(id wrapperID) *forwardedCalls {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.forwarded == nil {
+		c.forwarded = make(map[wrapperID]*forwardedCalls)
+	}
+	if c.forwarded[id] == nil {
+		c.forwarded[id] = new(forwardedCalls)
+	}
+	return c.forwarded[id]
 }
 
 // Driver returns a driver that knows this connector.

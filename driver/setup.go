@@ -7,14 +7,15 @@ import (
 	"fmt"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // settingWatcher tells the settings of a wrapper from those of a handle's users.
 //
 // A wrapper may run SET in Connect or in ResetSession. Such settings must last as long as the
 // handle, but those of a user must not. Nothing tells a driver when these methods of a wrapper
-// begin or end, so the call stack decides. It is read only after a statement that has changed the
-// session, or a call that no server has answered.
+// begin or end, so the call stack decides. It is read only after a statement that may have changed
+// the session or a kept setting, or a call that no server has answered.
 type settingWatcher struct {
 	session *cluster.Session
 	// mayBeInConnect is set until a user is known to have had the handle.
@@ -38,17 +39,20 @@ type keepFunc func(error) error
 // observe is called after each statement. It returns nil unless the statement is a wrapper's
 // setting, and has succeeded so far.
 func (w *settingWatcher) observe(ctx context.Context, st statement, err error) keepFunc {
-	changesSettings, changesAnything := internals.SessionChange(w.session, st.query, err != nil)
-	if !changesSettings && (!changesAnything || !w.mayBeInConnect) {
+	dirt := internals.SessionChange(w.session, st.query, err != nil)
+	showsSetting := dirt&(stmtclass.DirtSetting|stmtclass.DirtDiscard) != 0
+	maySet := showsSetting || dirt&stmtclass.DirtUnknownCall != 0
+	if dirt == 0 || !maySet && !w.mayBeInConnect { // Connect gets a warning of any other state
 		return nil
 	}
-	switch from := w.identifyCaller(); {
-	case err != nil, from == inCheckout:
-		w.noteOverride(st, from, err)
-		return nil
-	default:
+	from := w.identifyCaller()
+	if err == nil && from != inCheckout {
 		return w.keeper(ctx, st, from)
 	}
+	if showsSetting {
+		w.noteOverride(st, from, err)
+	}
+	return nil
 }
 
 func (w *settingWatcher) keeper(ctx context.Context, st statement, from caller) keepFunc {

@@ -50,8 +50,8 @@ type yielder interface {
 	Close()
 }
 
-// forwardedCalls records which of the two methods database/sql has called on any handle of a
-// connector.
+// forwardedCalls records which of the two methods database/sql has called on any handle of one
+// wrapper and connector.
 type forwardedCalls struct {
 	isValid, resetSession atomic.Bool
 }

@@ -79,6 +79,8 @@ func tenantSchemes() map[string]tenantScheme {
 		"an alias in ResetSession":             {inConnect: path, later: setByTexts("set schema '%s'"), show: showPath, kept: true},
 		"RESET ALL in ResetSession":            {inConnect: set, later: setByTexts("reset all; set app.tenant = %s"), show: showTenant, kept: true},
 		"DISCARD ALL in ResetSession":          {inConnect: set, later: setByTexts("discard all -- %s", "set app.tenant = %s"), show: showTenant, kept: true},
+		"a function in ResetSession":           {inConnect: set, later: setByTexts("select set_tenant('%s')"), show: showTenant, kept: true},
+		"DO in ResetSession":                   {inConnect: path, later: setByTexts("do $$ begin perform set_config('search_path', '%s', false); end $$"), show: showPath, kept: true},
 		"a computed value":                     {inConnect: set, later: setByTexts("select set_config('app.tenant', lower('%s'), false)"), show: showTenant},
 		"a computed name":                      {inConnect: set, later: setByTexts("select set_config('app.' || 'tenant', '%s', false)"), show: showTenant},
 		"a transaction":                        {inConnect: set, later: setByTexts("begin; set app.tenant = %s; commit"), show: showTenant},
@@ -182,6 +184,8 @@ func (w Wrapper) CheckTenants(t *testing.T) {
 		if w.ResetSession || scheme.when == beforeStatements {
 			t.Run(name, func(t *testing.T) {
 				w.onSim(t, func(t *testing.T, s wrappedSim) {
+					_, err := s.direct.Exec("create function public.set_tenant(t text) returns text language sql as $$ select set_config('app.tenant', t, false) $$")
+					require.NoError(t, err)
 					checkTenantsInTurn(t, s, scheme)
 					checkTenantsAtOnce(t, s, scheme)
 				})
@@ -195,7 +199,7 @@ func (w Wrapper) CheckTenants(t *testing.T) {
 }
 
 func checkTenantsInTurn(t *testing.T, s wrappedSim, scheme tenantScheme) {
-	for _, reset := range []string{"session_reset=auto", "session_reset=off"} {
+	for _, reset := range []string{"session_reset=auto", "session_reset=strict", "session_reset=off"} {
 		db := s.openTenantDB(t, scheme, reset)
 		for i, tenant := range "aabbbaaccaab" {
 			seen, err := db.seenBy(t.Context(), string(tenant))

@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
@@ -46,11 +48,12 @@ func (r *tokenRole) dsn() string {
 // server must ask for passwords.
 func (w Wrapper) CheckTokens(t *testing.T, server *pgtest.Server) {
 	for name, check := range map[string]func(*testing.T, Wrapper, *tokenRole){
-		"fresh":     checkFreshToken,
-		"cached":    checkCachedToken,
-		"in_tx":     checkTokenInTx,
-		"raised":    checkRaisedRefusal,
-		"never_new": checkWrongPassword,
+		"fresh":        checkFreshToken,
+		"cached":       checkCachedToken,
+		"idle_handles": checkTokenOfIdleHandles,
+		"in_tx":        checkTokenInTx,
+		"raised":       checkRaisedRefusal,
+		"never_new":    checkWrongPassword,
 	} {
 		t.Run(name, func(t *testing.T) {
 			role := &tokenRole{server: server, name: name}
@@ -95,6 +98,27 @@ func checkFreshToken(t *testing.T, w Wrapper, role *tokenRole) {
 		role.expire(t)
 		require.NoError(t, call(db))
 		require.NoError(t, selectOne(db))
+	}
+}
+
+// checkTokenOfIdleHandles checks that a call doesn't wait for the connections that idle handles
+// keep behind a wrapper without IsValid.
+func checkTokenOfIdleHandles(t *testing.T, w Wrapper, role *tokenRole) {
+	db := w.openDB(t, role.open)
+	first, err := db.Conn(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, first.QueryRowContext(t.Context(), "select 1").Scan(new(int)))
+	require.NoError(t, selectOne(db))
+	require.NoError(t, first.Close())
+	pool := ClusterOf(t, db)
+	role.expire(t)
+
+	var attempts atomic.Int64
+	stop := pool.Listen(cluster.EventListener{Attempted: func(context.Context, cluster.AttemptEvent) { attempts.Add(1) }})
+	defer stop()
+	require.NoError(t, selectOne(db))
+	if w.ResetSession {
+		require.Zero(t, attempts.Load(), "ResetSession has found the refusal")
 	}
 }
 

@@ -39,6 +39,7 @@ func ChangeOf(command string, args [][]byte) (c ParameterChange) {
 		c = ParameterChange{Names: []string{parameterUser, parameterRole}, All: true, ToDefault: true}
 	case Classify(command).Dirt&DirtSetting != 0:
 		c = l.changeOfCalls(args)
+		c.Opaque = c.Opaque || Classify(command).Changes && Mentions(command, "pg_settings") // an UPDATE of it calls set_config
 	}
 	return c
 }

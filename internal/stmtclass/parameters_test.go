@@ -42,6 +42,8 @@ func TestChangeOf(t *testing.T) {
 		`select set_config(E'\141', '1', false)`:                         {Opaque: true},
 		`select U&"set_confi\0067"('a', '1', false)`:                     {Opaque: true},
 
+		"update pg_settings set setting = 'a' where name = $1": {Opaque: true},
+
 		"set local app.tenant = 1":       {},
 		"set transaction read only":      {},
 		"set constraints all deferred":   {},

@@ -134,6 +134,31 @@ func (sc *ServerConn) ApplySetup(ctx context.Context, s *Setup) error {
 	return nil
 }
 
+// ReadSetup returns the setup with the values that its parameters have on the idle connection now.
+// That takes one round trip.
+func (sc *ServerConn) ReadSetup(ctx context.Context, s *Setup) (*Setup, error) {
+	var names []string
+	var batch pgconn.Batch
+	for _, c := range s.commands {
+		for _, name := range c.change.Names {
+			if !slices.Contains(names, name) {
+				names = append(names, name)
+				batch.ExecParams("select pg_catalog.current_setting($1, true)", [][]byte{[]byte(name)}, nil, nil, nil)
+			}
+		}
+	}
+	results, err := sc.PG.ExecBatch(ctx, &batch).ReadAll()
+	if err != nil {
+		return nil, err
+	}
+	for i, result := range results {
+		for _, row := range result.Rows {
+			s = s.With(Setting{SQL: "select pg_catalog.set_config($1, $2, false)", Args: [][]byte{[]byte(names[i]), row[0]}})
+		}
+	}
+	return s, nil
+}
+
 // RecordSetup records that the commands of a setup have run on the connection.
 func (sc *ServerConn) RecordSetup(s *Setup) {
 	sc.Setup, sc.SetupSetsReadOnly = s.key, s.setsReadOnly

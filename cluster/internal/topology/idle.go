@@ -144,7 +144,7 @@ func (t *Topology) checkUsage(use *usage) idleLevel {
 	unused := use.begun == last && !t.working()
 	return dueLevel(idleFacts{
 		unusedFor:    lasted(&use.unusedSince, unused),
-		unheldFor:    lasted(&use.unheldSince, unused && t.idle.parked.Load() == 0),
+		unheldFor:    lasted(&use.unheldSince, unused && t.parkedLeases() == 0),
 		sleepTimeout: t.idle.timeout(&t.settings),
 		keepWarm:     t.idle.keepWarm,
 		oneAddress:   t.hasOneAddress(),
@@ -178,6 +178,14 @@ func (t *Topology) hasOneAddress() bool {
 	return len(nodes) == 1 && !t.discovers() && !nodes[0].pool.resolver.HasMultipleServers()
 }
 
+// parkedLeases counts the leases between Park and Unpark.
+func (t *Topology) parkedLeases() (parked int64) {
+	for _, n := range t.all() {
+		parked += n.parked.Load()
+	}
+	return parked
+}
+
 // working reports whether an operation is under way or has a lease that isn't parked, or the first
 // list of nodes is still missing.
 func (t *Topology) working() bool {
@@ -189,7 +197,7 @@ func (t *Topology) working() bool {
 	for _, n := range v.nodes {
 		leases += max(n.load.InFlight(), int64(t.admission.InUse(n.index))) // a slot is taken before the dial
 	}
-	return leases > t.idle.parked.Load()
+	return leases > t.parkedLeases()
 }
 
 // fallAsleep stops the probes, and closes the connections that the level doesn't keep.
@@ -284,7 +292,7 @@ func (t *Topology) wantsNoIdleConns() bool {
 func (l *Lease) Park() {
 	if !l.parked {
 		l.parked = true
-		l.Node.topology.idle.parked.Add(1)
+		l.Node.parked.Add(1)
 	}
 }
 
@@ -301,7 +309,7 @@ func (l *Lease) Unpark() {
 func (l *Lease) endParking() {
 	if l.parked {
 		l.parked = false
-		l.Node.topology.idle.parked.Add(-1)
+		l.Node.parked.Add(-1)
 	}
 }
 
@@ -409,8 +417,7 @@ type idleState struct {
 	// watchers counts the callers of Watch that haven't stopped.
 	watchers atomic.Int64
 	polls    pollTracker
-	// parked counts the parked leases, and unparks how often one has been used again.
-	parked  atomic.Int64
+	// unparks counts how often a parked lease has been used again.
 	unparks atomic.Uint64
 }
 

@@ -42,8 +42,10 @@ type Node struct {
 	pool connPool
 	// extraConns is by how much setSlots has raised the pool's limit.
 	extraConns atomic.Int64
-	prober     prober
-	trials     trialState
+	// parked counts the node's parked leases.
+	parked atomic.Int64
+	prober prober
+	trials trialState
 
 	pulse   *health.Pulse
 	load    *balancer.Load
@@ -292,12 +294,16 @@ func (n *Node) lease(ctx context.Context, l *Lease, r connRequest) error {
 	return err
 }
 
+// hasConnToWaitFor reports whether the pool has a connection other than that of a parked lease,
+// which may never be released, or even be found dead.
+func (n *Node) hasConnToWaitFor() bool { return int64(n.pool.openConns()) > n.parked.Load() }
+
 // hasLiveConn reports whether the pool has a connection that is in use, or idle and not known to be dead.
 func (n *Node) hasLiveConn() bool {
 	now := n.topology.clock.Nanos()
 	conn := n.pool.TryAcquire(now)
 	if conn == nil {
-		return n.pool.openConns() > 0
+		return n.hasConnToWaitFor()
 	}
 	defer n.pool.release(conn, conn.Value.answeredAt)
 	return !conn.Value.Unusable(now)

@@ -435,7 +435,11 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 	if err == nil && n.behindPooler() {
 		return c, nil // the pooler may still refuse it; see awaitSession
 	}
-	return c, p.recordLogin(ctx, seq, err, p.openConns() > 0)
+	hasConns := p.openConns() > 0
+	if err != nil && isDenial(err) { // a full server may get room, but waiting doesn't end a denial
+		hasConns = n.hasConnToWaitFor()
+	}
+	return c, p.recordLogin(ctx, seq, err, hasConns)
 }
 
 // justDiverted reports whether a new connection has led to another cluster than the open ones within

@@ -749,7 +749,7 @@ func (s *search) denial(n *Node) error {
 // addresses. It takes the aliases from the search's view, because one may have replaced n since.
 func (s *search) serverConnected(n *Node) bool {
 	for i, o := range s.view.nodes {
-		if (o == n || s.view.states[i].SameAs == n.addr) && (o.pool.openConns() > 0 || o.prober.connected.Load()) {
+		if (o == n || s.view.states[i].SameAs == n.addr) && (o.hasConnToWaitFor() || o.prober.connected.Load()) {
 			return true
 		}
 	}
