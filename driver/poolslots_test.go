@@ -228,17 +228,19 @@ func nodeConns(t *testing.T, db *sql.DB) (conns []int) {
 	return conns
 }
 
-// The slow writer answers its probes in time, so it stays healthy.
+// The slow writer answers its probes in time, so it stays healthy. It gets a slot for each long lease
+// of the best node. If all statements are long, that is up to 16 more than that node has connections,
+// depending on the order in which the goroutines run.
 func TestWorkDoesNotPileOntoASlowWriter(t *testing.T) {
 	longtest.SkipIfQuick(t)
-	for _, statement := range []string{"select pg_sleep(0.04) as work", "select pg_sleep(0.1) as work"} {
+	for statement, maxShare := range map[string]float64{"select pg_sleep(0.04) as work": 0.35, "select pg_sleep(0.1) as work": 0.5} {
 		drivertest.InVirtualTime(t, nil, func(t *testing.T, sim *simnode.Sim, db *sql.DB) {
 			_, err := sim.Node(1).Delay(simnode.Statements("% as work"), 2*time.Second, 0)
 			require.NoError(t, err)
 			db.SetMaxIdleConns(150)
 			repeat(t, 150, 3*time.Second, func() { execOK(t, db, statement) })
 			conns := nodeConns(t, db)
-			require.LessOrEqual(t, conns[0], min(conns[1], conns[2])*5/4, "%s: %v", statement, conns)
+			assert.Less(t, float64(conns[0]), maxShare*float64(conns[0]+conns[1]+conns[2]), "%s: %v", statement, conns)
 		})
 	}
 }
