@@ -54,10 +54,10 @@ type Server struct {
 	// releasePort ends the reservation of the port, and may be nil. Without it, another test's
 	// server could take the port while this one is down, and would have the same system identifier.
 	releasePort func() error
-	watchdog     *watchdog
-	pid          int           // postmaster, or 0 before the first start
-	exited       chan struct{} // closed when the postmaster has been waited for
-	frozen       []int         // processes that Freeze stopped
+	watchdog    *watchdog
+	pid         int           // postmaster, or 0 before the first start
+	exited      chan struct{} // closed when the postmaster has been waited for
+	frozen      []int         // processes that Freeze stopped
 }
 
 // Start starts a server and has t.Cleanup end it. It skips the test with one
