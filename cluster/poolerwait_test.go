@@ -28,7 +28,7 @@ func TestPoolerWaitTimeout(t *testing.T) {
 	} {
 		bouncer := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "1"}})
 		dsn := drivertest.WithParams(drivertest.Patient(bouncer.DSN()), "default_query_exec_mode="+name, "probe_interval=1m", "retry_max_attempts=1")
-		drivertest.WithRealServers(t, func(t *testing.T, _ func(func() error)) { // after an idle second, a ping would precede the statement
+		drivertest.WithoutStalls(t, func(t *testing.T) { // after an idle second, a ping would precede the statement
 			holder, waiter := drivertest.OpenDSN(t, dsn), drivertest.OpenDSN(t, dsn)
 			require.NoError(t, errorOnly(holder.Exec("select 1")))
 			conn, err := waiter.Conn(t.Context())

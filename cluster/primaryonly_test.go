@@ -31,7 +31,7 @@ func TestFunctionsThatOnlyAPrimaryRuns(t *testing.T) {
 	primary := pgtest.Start(t, pgtest.Options{})
 	require.NoError(t, errorOnly(drivertest.OpenDSN(t, primary.DSN()).Exec(hiddenWrites)))
 	standby := primary.Standby(t)
-	drivertest.WithRealServers(t, func(t *testing.T, _ func(func() error)) { // a slow standby would lose its reads to the primary
+	drivertest.WithoutStalls(t, func(t *testing.T) { // a slow standby would lose its reads to the primary
 		db, log := drivertest.OpenRoles(t, drivertest.Listed([]*pgtest.Server{primary, standby}, "read_from=prefer_replicas", "probe_interval=1m"))
 		require.Eventually(t, func() bool {
 			nodes := drivertest.ClusterOf(t, db).Stats().Nodes

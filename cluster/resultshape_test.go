@@ -154,7 +154,7 @@ func TestColumnsChangeBehindBouncer(t *testing.T) {
 		"'pg_class'::regclass": "pg_class", "'12:30+02'::timetz": "12:30:00+02", "(select c from pg_class c limit 0)": "",
 	} {
 		t.Run(value, func(t *testing.T) {
-			drivertest.WithRealServers(t, func(t *testing.T, _ func(func() error)) { // after a slow response, the pool would rotate its connection
+			drivertest.WithoutStalls(t, func(t *testing.T) { // after a slow response, the pool would rotate its connection
 				db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "max_conns_per_node=1"))
 				exec := func(text string) {
 					_, err := db.ExecContext(t.Context(), text)

@@ -22,7 +22,7 @@ func TestAffinity(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	_, dsn := drivertest.Servers(t, 3)
-	drivertest.WithRealServers(t, func(t *testing.T, _ func(func() error)) { // a late probe or a slow login would shift the shares
+	drivertest.WithoutStalls(t, func(t *testing.T) { // a late probe or a slow login would shift the shares
 		db := drivertest.OpenDSN(t, dsn+"&balancer=round_robin")
 		db.SetMaxOpenConns(1)
 		ctx := context.Background()

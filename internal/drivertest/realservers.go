@@ -30,10 +30,14 @@ func WithRealServers(t *testing.T, test func(t *testing.T, outside func(func() e
 	})
 }
 
+// WithoutStalls is [WithRealServers] for a test that doesn't control its servers. In real time a busy
+// machine moves a statement to another node, if a probe is late or a connection takes 100 ms.
+func WithoutStalls(t *testing.T, test func(t *testing.T)) { virtualtime.Test(t, test) }
+
 // WithShared is [WithRealServers] for a test that only sends statements to the shared server.
 func WithShared(t *testing.T, test func(t *testing.T)) {
 	Shared(t)
-	virtualtime.Test(t, test)
+	WithoutStalls(t, test)
 }
 
 // RequireNoFault fails a test in real time unless the first node is up. A probe may be late, which a

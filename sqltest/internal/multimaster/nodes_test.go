@@ -82,7 +82,7 @@ func TestOtherServersAreRefused(t *testing.T) {
 			t.Helper()
 			var err error
 			// In real time the first statement waits less than a second for the other server's login.
-			drivertest.WithRealServers(t, func(t *testing.T, _ func(func() error)) {
+			drivertest.WithoutStalls(t, func(t *testing.T) {
 				_, err = openDB(t, "anywriter", nodes{addrs: []string{n.addrs[0], other}}.dsn()).Exec("select 1")
 			})
 			require.ErrorAs(t, err, new(*cluster.IdentityError))

@@ -124,7 +124,7 @@ func TestMeshHasOneWriter(t *testing.T) {
 	servers := logicalMesh(t, 3)
 	reversed := slices.Clone(servers)
 	slices.Reverse(reversed)
-	withoutStalls(t, func(t *testing.T) {
+	drivertest.WithoutStalls(t, func(t *testing.T) {
 		open := func(list []*pgtest.Server, params ...string) *sql.DB {
 			db := drivertest.OpenDSN(t, drivertest.Listed(list, params...))
 			drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter, cluster.RoleWriter)

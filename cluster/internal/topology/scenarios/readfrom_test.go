@@ -20,15 +20,9 @@ import (
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
-// withoutStalls runs a test on servers that have been started, in virtual time. In real time a busy
-// machine moves a statement to another node, if a probe is late or a connection takes 100 ms.
-func withoutStalls(t *testing.T, test func(*testing.T)) {
-	drivertest.WithRealServers(t, func(t *testing.T, _ func(func() error)) { test(t) })
-}
-
-// runWithoutStalls is withoutStalls for a subtest.
+// runWithoutStalls is drivertest.WithoutStalls for a subtest.
 func runWithoutStalls(t *testing.T, name string, test func(*testing.T)) {
-	t.Run(name, func(t *testing.T) { withoutStalls(t, test) })
+	t.Run(name, func(t *testing.T) { drivertest.WithoutStalls(t, test) })
 }
 
 // picksDuring returns how often each node was taken while f ran.

@@ -82,7 +82,7 @@ func TestSubscriberServesReadsAndNamedWrites(t *testing.T) {
 	provider, subscriber := servers[0], servers[1]
 	subscribe(t, subscriber, provider)
 	execAll(t, subscriber, "select pg_create_logical_replication_slot('cdc', 'pgoutput')::text")
-	withoutStalls(t, func(t *testing.T) {
+	drivertest.WithoutStalls(t, func(t *testing.T) {
 		db := drivertest.OpenDSN(t, drivertest.Listed(servers, "read_from=prefer_replicas"))
 		require.NoError(t, db.Ping())
 		// The provider gets the reads until the subscriber has answered its first probe.
@@ -246,7 +246,7 @@ func TestSessionBoundToSubscriberDoesNotWrite(t *testing.T) {
 	t.Parallel()
 	servers := logicalServers(t, 2)
 	subscribe(t, servers[1], servers[0])
-	withoutStalls(t, func(t *testing.T) {
+	drivertest.WithoutStalls(t, func(t *testing.T) {
 		db := drivertest.OpenDSN(t, drivertest.Listed(servers, "read_from=prefer_replicas"))
 		drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly)
 		conn, err := db.Conn(t.Context())
