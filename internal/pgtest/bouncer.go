@@ -182,13 +182,7 @@ func (b *Bouncer) DSN() string {
 }
 
 // Log returns all that PgBouncer has logged.
-func (b *Bouncer) Log() string {
-	out, err := os.ReadFile(b.path("log"))
-	if err != nil {
-		return err.Error()
-	}
-	return string(out)
-}
+func (b *Bouncer) Log() string { return readLog(b.path("log")) }
 
 // Command runs a command of the administration console, such as PAUSE or SHOW
 // POOLS, and returns the rows of its answer.

@@ -157,13 +157,7 @@ func (p *Pgpool) DSN() string {
 }
 
 // Log returns all that Pgpool-II has logged.
-func (p *Pgpool) Log() string {
-	out, err := os.ReadFile(filepath.Join(p.root, "log"))
-	if err != nil {
-		return err.Error()
-	}
-	return string(out)
-}
+func (p *Pgpool) Log() string { return readLog(filepath.Join(p.root, "log")) }
 
 // Attached reports for each server whether Pgpool-II still uses it.
 func (p *Pgpool) Attached(ctx context.Context) ([]bool, error) {

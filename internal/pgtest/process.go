@@ -111,3 +111,12 @@ func processState(pid int) (byte, bool) {
 	}
 	return stat[end+2], true
 }
+
+// readLog returns a process's log, or the reason why it can't be read.
+func readLog(path string) string {
+	out, err := os.ReadFile(path)
+	if err != nil {
+		return err.Error()
+	}
+	return string(out)
+}

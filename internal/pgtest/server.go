@@ -228,13 +228,7 @@ func (s *Server) Major() int { return s.tmpl.bin.Major }
 func (s *Server) Minor() int { return s.tmpl.bin.Minor }
 
 // Log returns all that the server has logged.
-func (s *Server) Log() string {
-	out, err := os.ReadFile(s.logPath())
-	if err != nil {
-		return err.Error()
-	}
-	return string(out)
-}
+func (s *Server) Log() string { return readLog(s.logPath()) }
 
 func (s *Server) dataDir() string { return filepath.Join(s.root, "data") }
 func (s *Server) logPath() string { return filepath.Join(s.root, "log") }
