@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -79,19 +78,18 @@ func throughProxy(t testing.TB, dsn, addr string, params ...string) (*sql.DB, *f
 // server that contains text, or at that message if it is a simple query. The
 // prober's examination of a fence table doesn't count: it recurs on each new connection.
 func atSync(text string, action faultproxy.Action, place faultproxy.Place) faultproxy.Rule {
-	var seen sync.Map // by connection
+	var seen drivertest.ConnSet
 	return faultproxy.Rule{
 		Direction: faultproxy.ToServer, Action: action, Place: place,
 		Match: func(m faultproxy.Message) bool {
 			has := func(text string) bool { return bytes.Contains(m.Body(), []byte(text)) }
 			switch {
 			case has("select 1/0\x00"), has("select aborted from"): // the examination's last two flushes
-				seen.Delete(m.Conn)
+				seen.Remove(m.Conn)
 			case has(text):
-				seen.Store(m.Conn, true)
+				seen.Add(m.Conn)
 			}
-			_, found := seen.Load(m.Conn)
-			return (m.Type == 'S' || m.Type == 'Q') && found
+			return (m.Type == 'S' || m.Type == 'Q') && seen.Has(m.Conn)
 		},
 	}
 }

@@ -27,7 +27,8 @@ func (s *ConnSet) Add(conn int64) {
 	s.set[conn] = true
 }
 
-func (s *ConnSet) remove(conn int64) {
+// Remove takes a connection out of the set.
+func (s *ConnSet) Remove(conn int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.set, conn)
@@ -67,9 +68,9 @@ func WatchProbers(proxy *faultproxy.Proxy, into *ConnSet) {
 			case has(examineText):
 				examining.Add(m.Conn)
 			case !examining.Has(m.Conn):
-				into.remove(m.Conn)
+				into.Remove(m.Conn)
 			case has(examinedText):
-				examining.remove(m.Conn)
+				examining.Remove(m.Conn)
 			}
 			return false
 		},
