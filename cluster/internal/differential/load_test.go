@@ -159,6 +159,8 @@ func lightUse(random *rand.Rand, length time.Duration) phase {
 type loadClient struct {
 	db  *sql.DB
 	env *environment
+	// idlePlaces is how many idle handles db keeps.
+	idlePlaces int
 
 	mu sync.Mutex
 	// calls has the calls of the current phase. Each is one checkout.
@@ -167,7 +169,7 @@ type loadClient struct {
 	// ended counts the calls that have returned. reused is set once they outnumber the handles.
 	ended  int64
 	reused bool
-	// unseenExpiries counts the handles that had expired by then.
+	// unseenExpiries counts the handles that had expired by then, and those of releaseLast.
 	unseenExpiries int64
 }
 
@@ -208,6 +210,16 @@ func (c *loadClient) expiredAfterReuse() bool {
 	return s.MaxLifetimeClosed > c.unseenExpiries
 }
 
+// releaseLast ends a checkout after all calls of a phase. If its handle has expired while all idle places
+// are taken, the driver can't tell that from a surplus handle.
+func (c *loadClient) releaseLast(release func()) {
+	before := c.db.Stats()
+	release()
+	if before.Idle >= c.idlePlaces {
+		c.unseenExpiries += c.db.Stats().MaxLifetimeClosed - before.MaxLifetimeClosed
+	}
+}
+
 // run returns the calls of a phase when all have ended.
 func (c *loadClient) run(p phase) []loadCall {
 	c.calls = nil
@@ -218,7 +230,7 @@ func (c *loadClient) run(p phase) []loadCall {
 	defer cancel()
 	defer time.AfterFunc(p.length+opTimeout, cancel).Stop()
 	for range p.held {
-		defer c.holdUntilReleased(ctx, p.heldAs)()
+		defer c.releaseLast(c.holdUntilReleased(ctx, p.heldAs))
 	}
 	var all, holding sync.WaitGroup
 	holding.Add(p.goroutines)
