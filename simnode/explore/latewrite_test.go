@@ -139,9 +139,9 @@ func TestHeartbeatAfterAResponseBelongsToNoRequest(t *testing.T) {
 			}
 		}()
 	}, func(c *apiClient) {
-		c.send(reads[0], "")
-		beat <- struct{}{}
-		send(reads[1], "POST /orders")(c)
+		send(reads...)(c)
+		beat <- struct{}{} // a beat before the response would belong to the request
+		c.send("POST /orders", "")
 	})
 	cfg.Budget.Runs = 45
 	r, _ := sweep(t, cfg)

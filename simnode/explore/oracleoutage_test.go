@@ -53,7 +53,7 @@ func TestAnOutageIsFoundBesideAnOpenRead(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	cfg := api(route{pattern: "POST /a"})
-	cfg.Service, cfg.Timeout, cfg.Budget.Runs = serveUntilAWriteFails, time.Second, 20
+	cfg.Service, cfg.Timeout, cfg.Budget.Runs = serveUntilAWriteFails, 5*time.Second, 20
 	r := explored(t, cfg)
 	var kinds []report.Kind
 	for _, f := range r.Findings {
