@@ -3,6 +3,7 @@ package scenarios_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"net"
 	"slices"
 	"strings"
@@ -121,27 +122,37 @@ func TestOneLogin(t *testing.T) {
 	}
 }
 
-// notingDialer notes the local addresses of its connections, in the form of the log's %r.
+// notingDialer notes its connections.
 type notingDialer struct {
 	mu    sync.Mutex
-	local []string
+	conns []*net.TCPConn
 }
 
 func (d *notingDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err == nil {
-		host, port, _ := net.SplitHostPort(conn.LocalAddr().String())
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.local = append(d.local, host+"("+port+")")
+		d.conns = append(d.conns, conn.(*net.TCPConn))
 	}
 	return conn, err
 }
 
-func (d *notingDialer) clients() []string {
+func (d *notingDialer) forgetClosed() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return slices.Clone(d.local)
+	d.conns = slices.DeleteFunc(d.conns, func(conn *net.TCPConn) bool { return errors.Is(conn.SetNoDelay(true), net.ErrClosed) })
+}
+
+// clients returns the local addresses, in the form of the log's %r.
+func (d *notingDialer) clients() (addrs []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, conn := range d.conns {
+		host, port, _ := net.SplitHostPort(conn.LocalAddr().String())
+		addrs = append(addrs, host+"("+port+")")
+	}
+	return addrs
 }
 
 // TestCloseIsQuiet: a server logs nothing when a client closes its DB, whatever the DB
@@ -181,6 +192,7 @@ func TestCloseIsQuiet(t *testing.T) {
 				cfg.DialFunc = dialer.dial
 				db := sql.OpenDB(driver.NewConnector(cfg))
 				use(t, db, i)
+				dialer.forgetClosed() // after a late probe, the driver may have abandoned a check in its TLS handshake
 				under, began := drivertest.ClusterOf(t, db), time.Now()
 				require.NoError(t, db.Close())
 				under.Close() // waits also for what the DB has left to the background
