@@ -159,8 +159,6 @@ func lightUse(random *rand.Rand, length time.Duration) phase {
 type loadClient struct {
 	db  *sql.DB
 	env *environment
-	// idlePlaces is how many idle handles db keeps.
-	idlePlaces int
 
 	mu sync.Mutex
 	// calls has the calls of the current phase. Each is one checkout.
@@ -210,14 +208,12 @@ func (c *loadClient) expiredAfterReuse() bool {
 	return s.MaxLifetimeClosed > c.unseenExpiries
 }
 
-// releaseLast ends a checkout after all calls of a phase. If its handle has expired while all idle places
-// are taken, the driver can't tell that from a surplus handle.
+// releaseLast ends a held checkout after all calls of a phase. If its handle has expired meanwhile, the
+// driver may take it for a surplus one.
 func (c *loadClient) releaseLast(release func()) {
-	before := c.db.Stats()
+	before := c.db.Stats().MaxLifetimeClosed
 	release()
-	if before.Idle >= c.idlePlaces {
-		c.unseenExpiries += c.db.Stats().MaxLifetimeClosed - before.MaxLifetimeClosed
-	}
+	c.unseenExpiries += c.db.Stats().MaxLifetimeClosed - before
 }
 
 // run returns the calls of a phase when all have ended.

@@ -168,8 +168,7 @@ func compareLoad(t *testing.T, s loadScenario) *loadComparison {
 	virtualtime.Test(t, func(t *testing.T) {
 		base := scenario{seed: s.seed, databaseSQL: true, program: s.program, sessionAttrs: "read-write"}
 		base.setup = setup{servers: s.servers, targets: []target{0, 1}[:s.servers], front: noPooler, dialer: plainDialer}
-		c.referee = &loadClient{env: newEnvironment(t, base.setup), idlePlaces: s.program.idlePlaces()}
-		c.driver = &loadClient{env: newEnvironment(t, base.setup), idlePlaces: s.program.idlePlaces()}
+		c.referee, c.driver = &loadClient{env: newEnvironment(t, base.setup)}, &loadClient{env: newEnvironment(t, base.setup)}
 		c.referee.db = openRefereeClient(t, c.referee.env, base).(sqlClient).db
 		driver, err := openDriverClient(t, c.driver.env, base)
 		require.NoError(t, err)
