@@ -42,6 +42,7 @@ const (
 	handleKeepsConn
 	wrapperSetupTime
 	handleReplacesPool
+	heldHandlesLookIdle
 
 	// The excuses of TestDifferentialCallers.
 	callOnUntestedConn
@@ -87,6 +88,7 @@ var excuses = [excuseCount]struct {
 	handleKeepsConn:      {"a handle that sees no checkout keeps its connection", "internals/adr/0001-virtual-sessions.md#age", 4, 40},
 	wrapperSetupTime:     {"the time of a wrapper's settings doesn't count as age", "internals/adr/0001-virtual-sessions.md#age", 2, 40},
 	handleReplacesPool:   {"a new handle that sees no checkout replaces the pool", "internals/adr/0001-virtual-sessions.md#age", 0, 40},
+	heldHandlesLookIdle:  {"held handles without ResetSession take the idle places", "internals/adr/0001-virtual-sessions.md#age", 0, 40},
 
 	callOnUntestedConn: {"a caller gets a connection that was just closed", comparisonDetails, 39, 300},
 	lossReportedLate:   {"a handle that sees no checkout reports a loss to its next caller", "guides/operating.md#wrappers", 24, 300},

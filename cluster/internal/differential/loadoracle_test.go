@@ -28,6 +28,8 @@ const (
 	overhead = 25 * roundTripTime
 	// unprovenAge is how old a connection may be while the driver can't know the lifetime.
 	unprovenAge = 2 * time.Second
+	// leastAge takes its place after the driver has taken a young handle's end for an expiry.
+	leastAge = 100 * time.Millisecond
 	// After shrinkTime the driver has at most twice pgx's sessions, and after settleTime no more than pgx.
 	shrinkTime, settleTime = 10 * time.Second, time.Minute
 )
@@ -104,6 +106,8 @@ type loadComparison struct {
 	start           time.Time
 	// slots has the most slots that the driver may have had in each phase so far.
 	slots []phaseSlots
+	// loginsBesideHeld is the sum of phase.loginsBesideHeld so far.
+	loginsBesideHeld int
 	// needed has the excuses of each phase so far.
 	needed []excuseSet
 	// log has a line for each phase so far.
@@ -153,6 +157,14 @@ func (p phase) mostSlots() int {
 	return defaultPoolSize + long
 }
 
+// loginsBesideHeld returns how many logins a phase may need if its held handles keep all others from lasting.
+func (p phase) loginsBesideHeld() int {
+	if p.held == 0 {
+		return 0
+	}
+	return (p.checkouts() - p.held) * int(p.length/leastAge)
+}
+
 // mostConns returns how many connections the driver's pool may have at a time.
 func (c *loadComparison) mostConns(at time.Time) (conns int) {
 	for _, s := range c.slots {
@@ -197,6 +209,7 @@ func (c *loadComparison) runPhase(t *testing.T, p phase) {
 		require.NoError(t, call.err, "pgx must complete every phase: %v", p)
 	}
 	c.slots = append(c.slots, phaseSlots{p.mostSlots(), time.Now()})
+	c.loginsBesideHeld += p.loginsBesideHeld()
 	referee, own := c.referee.env.primaryUsage(), c.driver.env.primaryUsage()
 	c.log = append(c.log, fmt.Sprintf("%8.3fs  %v  [pgx: %s; anywriter: %s]",
 		began.Sub(c.start).Seconds(), p, referee.describe(began, want), own.describe(began, got)))
@@ -321,7 +334,8 @@ func (c *loadComparison) checkLogins(needed *excuseSet, referee, own usage) {
 	}
 	allowed := 2*referee.logins + ownConns*generations
 	newPools := allowance[int]{handleReplacesPool, c.scenario.program.wrapper == hidesBoth, defaultPoolSize * referee.laterLoginPeriods(unprovenAge)}
-	if !withinBound(needed, own.logins, allowed, newPools) {
+	besideHeld := allowance[int]{heldHandlesLookIdle, c.scenario.program.wrapper == hidesResetter, c.loginsBesideHeld}
+	if !withinBound(needed, own.logins, allowed, newPools, besideHeld) {
 		c.fail("the driver logs in more than twice as often as pgx", "%d logins, and pgx %d; %d are allowed without an excuse", own.logins, referee.logins, allowed)
 	}
 }
