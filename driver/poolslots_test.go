@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -344,6 +345,7 @@ func TestEndOfBeginTxContextEndsTheWaitForAConnection(t *testing.T) {
 						require.Equal(t, after, time.Since(began))
 						require.ErrorIs(t, err, want)
 						require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
+						synctest.Wait() // database/sql rolls back in the background, and Close doesn't wait for an open handle
 					})
 				})
 			}
