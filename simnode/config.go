@@ -130,7 +130,8 @@ type Config struct {
 	// cannot log in: put "postgres" here too to keep it. DSN has no password.
 	Roles map[string]string
 	// MaxConnections limits client connections per node; one more is refused with
-	// 53300. 0 means 100, PostgreSQL's own default, and with DSQL 10,000.
+	// 53300. 0 means 100, PostgreSQL's own default, and with DSQL 10,000. The nodes show it as
+	// max_connections, also while Node.SetMaxConnections applies another limit.
 	MaxConnections int
 	// Latency and Jitter of every link between nodes and to the storage, one way.
 	// Client links are not delayed; SetLatency does that.

@@ -382,6 +382,9 @@ func TestCommitDuringStorageOutageIsOfUnknownOutcome(t *testing.T) {
 func TestResetAndMaxConnections(t *testing.T) {
 	simbed.Virtual(t, simnode.Config{MaxConnections: 2}, func(t *testing.T, sim *simnode.Sim) {
 		one, two := simbed.Connect(t, sim, 2), simbed.Connect(t, sim, 2)
+		var shown string
+		require.NoError(t, one.QueryRow(t.Context(), "show max_connections").Scan(&shown))
+		require.Equal(t, "2", shown)
 		cfg, err := pgx.ParseConfig("postgres://postgres@" + sim.Node(2).Addr() + "/postgres?sslmode=disable")
 		require.NoError(t, err)
 		cfg.DialFunc = sim.Dial

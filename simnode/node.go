@@ -290,6 +290,7 @@ func (n *Node) launch() (*process, error) {
 		ReadOnly:  func() bool { return n.readOnly.Load() > 0 },
 		Sequences: n.sim.sequences.Stock(n.number, n.sim.cfg.SequenceBlocks),
 
+		MaxConnections:       n.sim.cfg.MaxConnections,
 		StatementMemoryBytes: n.sim.cfg.StatementMemoryBytes,
 		CutOff:               n.cutOff,
 	}

@@ -90,6 +90,8 @@ type Config struct {
 	Version string
 	// ServerVersion selects the settings. It is the version of the databases; 0 means 15.
 	ServerVersion pgdata.Version
+	// MaxConnections is reported as max_connections; 0 means 100.
+	MaxConnections int
 	// Seed is reported as simnode.seed unless it is 0.
 	Seed uint64
 	// Random is the source of random() and of UUIDs, safe for concurrent use. Nil means the process's own.
@@ -190,6 +192,9 @@ func NewFactory(cfg Config) (*Factory, error) {
 	defs := cfg.SingleWriter.settings(setting.NewCatalogue(clusterID, nodeName(node), cfg.Version).WithServerVersion(cfg.ServerVersion).WithNodes().WithSeed(cfg.Seed))
 	if cfg.Service != nil {
 		defs = cfg.Service.Settings(defs)
+	}
+	if cfg.MaxConnections != 0 {
+		defs = defs.WithMaxConnections(cfg.MaxConnections)
 	}
 	return &Factory{cfg: cfg, defs: defs}, nil
 }

@@ -3,6 +3,7 @@ package setting
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 )
@@ -180,4 +181,17 @@ func ineffective() []Definition {
 		out = append(out, Definition{name, "on", false, checkBool, "Has no effect: a node plans without costs."})
 	}
 	return out
+}
+
+// WithMaxConnections makes c show a node's limit as max_connections, and returns c.
+func (c Catalogue) WithMaxConnections(limit int) Catalogue {
+	c.setBoot("max_connections", strconv.Itoa(limit))
+	return c
+}
+
+// setBoot changes the value with which sessions begin.
+func (c Catalogue) setBoot(key, value string) {
+	d := *c[key] // other catalogues may share the definition
+	d.boot = value
+	c.add(d)
 }

@@ -4,12 +4,10 @@ package setting
 // no longer announces its identity at the login.
 func (c Catalogue) WithDSQL() Catalogue {
 	for key, value := range map[string]string{
-		"server_version": "16.15", "server_version_num": "160015", "max_connections": "10000",
+		"server_version": "16.15", "server_version_num": "160015",
 		KeyDefaultIsolation: RepeatableRead, KeyTxIsolation: RepeatableRead,
 	} {
-		d := *c[key] // other catalogues may share the definition
-		d.boot = value
-		c.add(d)
+		c.setBoot(key, value)
 	}
 	c.add(Definition{"dsql.enable_batched_nestloop", "on", false, checkBool, noEffect})
 	c.hideIdentity()
