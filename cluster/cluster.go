@@ -135,7 +135,7 @@ func newContentionManager(c *Cluster) *contention.Manager {
 	s := &c.settings
 	return contention.NewManager(contention.Config{
 		MaxWaiters: s.KeyQueue, Closing: c.topology.Context().Done(),
-		Learn: s.LearnsConflicts(), RouteByRow: s.FollowsRows(), MaxLimit: s.MaxConnsPerNode, RetryCap: s.RetryCap,
+		Learn: s.LearnsConflicts(), RouteByRow: s.FollowsRows(), MaxLimit: c.topology.UsefulConcurrency, RetryCap: s.RetryCap,
 		Budget: c.retrier.budget, Seed: c.topology.Seed,
 		WorkOf: func(ctx context.Context) *contention.Work { return loopOf(ctx).contentionWork() },
 	})

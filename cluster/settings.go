@@ -46,8 +46,9 @@ type Settings struct {
 	ReadFrom string
 
 	// MaxConnsPerNode (max_conns_per_node) limits the pool of server connections to each node.
-	// If it is unset, the limit is 16, but a sql.DB counts a connection only for its first 50 ms in
-	// use. Slow work then gets up to one connection for each handle, which SetMaxOpenConns bounds.
+	// If it is unset, the limit is 16, but a sql.DB gets up to one connection for each handle, which
+	// SetMaxOpenConns bounds. It counts a connection only for its first 50 ms in use. It also opens more
+	// while they don't make its work slower, up to half of the server's max_connections.
 	//
 	// The prober has one more connection. During a failure the driver also opens short-lived
 	// ones: up to five logins of the prober at once, a check of a silent node, a search for the

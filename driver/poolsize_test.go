@@ -60,7 +60,11 @@ type countedDB struct {
 }
 
 func openCounted(t *testing.T, change func(*driver.Config), params ...string) *countedDB {
-	db := &countedDB{sim: startOneNode(t)}
+	return openCountedOn(t, startOneNode(t), change, params...)
+}
+
+func openCountedOn(t *testing.T, sim *simnode.Sim, change func(*driver.Config), params ...string) *countedDB {
+	db := &countedDB{sim: sim}
 	cfg := drivertest.Config(t, drivertest.WithParams(db.sim.DSN(), params...))
 	db.sockets.install(&cfg, db.sim)
 	if change != nil {

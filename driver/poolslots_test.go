@@ -173,12 +173,21 @@ func TestSlowStatementsGetAConnectionForEachHandle(t *testing.T) {
 	}
 }
 
+// openWithoutEarnedSlots is openCounted on a node that takes 100 connections, but shows a max_connections of
+// twice the usual slots. So only long leases add slots.
+func openWithoutEarnedSlots(t *testing.T, change func(*driver.Config)) *countedDB {
+	sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true, MaxConnections: 2 * 16})
+	_, err := sim.Node(1).SetMaxConnections(100)
+	require.NoError(t, err)
+	return openCountedOn(t, sim, change)
+}
+
 // The time of a login doesn't count, or each round of logins would cause another.
 func TestShortStatementsShareTheSlots(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	for _, login := range []time.Duration{0, 80 * time.Millisecond, 400 * time.Millisecond} {
 		virtualtime.Test(t, func(t *testing.T) {
-			db := openCounted(t, func(cfg *driver.Config) { delayDials(cfg, func() time.Duration { return login }) })
+			db := openWithoutEarnedSlots(t, func(cfg *driver.Config) { delayDials(cfg, func() time.Duration { return login }) })
 			repeat(t, 1000, 2*time.Second, func() { execOK(t, db.DB, "select pg_sleep(0.04)") })
 			require.EqualValues(t, 16, drivertest.ClusterOf(t, db.DB).Stat().MaxConns(), "with logins of %v", login)
 		})
@@ -201,7 +210,7 @@ func delayDials(cfg *driver.Config, delay func() time.Duration) {
 func TestConnectionsBeyondTheSlotsCloseUnderLoad(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	virtualtime.Test(t, func(t *testing.T) {
-		db := openCounted(t, nil)
+		db := openWithoutEarnedSlots(t, nil)
 		db.SetMaxIdleConns(100)
 		inParallel(60, func() { execOK(t, db.DB, "select pg_sleep(1)") })
 		load := func(d time.Duration) { repeat(t, 60, d, func() { execOK(t, db.DB, "select pg_sleep(0.045)") }) }

@@ -21,8 +21,8 @@ type Config struct {
 	Learn bool
 	// RouteByRow uses the row as the routing key instead, if the server has named it.
 	RouteByRow bool
-	// MaxLimit is the number of operations that one node can run at a time.
-	MaxLimit int
+	// MaxLimit is keyqueue.LimiterConfig.MaxLimit.
+	MaxLimit func() int
 	// RetryCap is the longest backoff between two attempts.
 	RetryCap time.Duration
 

@@ -50,6 +50,8 @@ type Conn struct {
 	lastUser *Handle
 	// shared is set once another request has followed that of the first handle.
 	shared bool
+	// warm is set once a lease has ended. The first one may include the login, and prepares its statements.
+	warm bool
 
 	// write is that of Lease.BeginWrite.
 	write openWrite

@@ -221,14 +221,17 @@ func (f *Follower) neededConns() int {
 	return int(demand + f.topology.idle.listeners.Load())
 }
 
-// closeSurplusOf shrinks one node's pool, and also to its slots if it has been enlarged.
+// closeSurplusOf shrinks one node's pool, and also to its usual size if it has been enlarged.
 func (f *Follower) closeSurplusOf(n *Node, need retire.Need) {
 	if n.extraConns.Load() > 0 {
-		need.Slots = n.slots()
-		defer f.reviewSlots() // long leases may have ended
+		need.Slots = f.topology.settings.MaxConnsPerNode
+		defer f.reviewSlots() // long leases may have ended, and earned slots go with their connections
 	}
 	n.pool.CloseSurplus(need)
 }
+
+// growsPools reports whether the nodes' slots follow handles.NextSlots.
+func (f *Follower) growsPools() bool { return f.active.Load() && !f.topology.settings.ConnsLimited() }
 
 // openHandles returns the number of open handles.
 func (f *Follower) openHandles() int {
@@ -273,7 +276,7 @@ func (f *Follower) adjustSlots() {
 func (f *Follower) applyNextSlots() (nextLongAt int64) {
 	t := f.topology
 	nodes, now := t.all(), t.clock.Nanos()
-	facts := handles.SlotFacts{Base: t.settings.MaxConnsPerNode, Wanted: t.admission.Wanted(), Handles: f.openHandles()}
+	facts := handles.SlotFacts{Now: now, Base: t.settings.MaxConnsPerNode, Wanted: t.admission.Wanted(), Handles: f.openHandles()}
 	nextLongAt = now + int64(handles.LongLease)
 	for _, n := range nodes {
 		slots, longAt := n.slotFacts(now)
@@ -283,8 +286,13 @@ func (f *Follower) applyNextSlots() (nextLongAt int64) {
 	// The waiters take the first slots that are added, so the best node comes first.
 	slices.SortStableFunc(facts.Nodes, func(a, b handles.NodeSlots) int { return a.LongLeases - b.LongLeases })
 	for _, slots := range facts.Nodes {
-		i := slices.IndexFunc(nodes, func(n *Node) bool { return n.index == slots.Index })
-		nodes[i].setSlots(handles.NextSlots(facts, slots))
+		n := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n.index == slots.Index })]
+		next := handles.NextSlots(facts, slots)
+		n.growth.keep(next)
+		n.setSlots(next.Slots)
+		if next.Earning.MayEarn() {
+			n.serverLimit.refresh(n, now)
+		}
 	}
 	return nextLongAt
 }

@@ -147,9 +147,24 @@ func (l *Lease) returnToPool() {
 		now = l.Node.topology.clock.Nanos()
 	}
 	l.Conn.leasedAt.Store(0)
+	warm := l.Conn.warm
+	l.Conn.warm = true
 	l.Node.pool.release(l.pooled, now)
-	if l.slotAt != 0 {
-		l.Node.topology.admission.Release(l.Node.index, l.slotAt)
+	if l.slotAt == 0 {
+		return
+	}
+	if warm {
+		l.measure()
+	}
+	l.Node.topology.admission.Release(l.Node.index, l.slotAt)
+}
+
+// measure records how long the lease has had its slot, if work waits or would wait without further slots.
+func (l *Lease) measure() {
+	n, t := l.Node, l.Node.topology
+	inUse := t.admission.InUse(n.index)
+	if slotsMatter := t.admission.QueueLen() > 0 || inUse > t.settings.MaxConnsPerNode; slotsMatter && t.follower.growsPools() {
+		n.growth.recordLease(t.clock.Since(l.slotAt), inUse)
 	}
 }
 

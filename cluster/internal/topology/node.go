@@ -41,7 +41,9 @@ type Node struct {
 
 	pool connPool
 	// extraConns is by how much setSlots has raised the pool's limit.
-	extraConns atomic.Int64
+	extraConns  atomic.Int64
+	growth      slotGrowth
+	serverLimit serverLimit
 	// parked counts the node's parked leases.
 	parked atomic.Int64
 	prober prober
@@ -169,7 +171,12 @@ func (n *Node) AddMaxConns(delta int) { n.pool.AddMaxConns(delta) }
 // slotFacts describes the node for handles.NextSlots. nextLongAt is when the next of its present leases
 // becomes long, or math.MaxInt64.
 func (n *Node) slotFacts(now int64) (facts handles.NodeSlots, nextLongAt int64) {
-	facts, nextLongAt = handles.NodeSlots{Index: n.index, Slots: n.slots()}, math.MaxInt64
+	facts = handles.NodeSlots{
+		Index: n.index, Slots: n.slots(), InUse: n.topology.admission.InUse(n.index),
+		Earning: n.growth.earning, Ended: n.growth.takeEnded(),
+		MaxConnections: n.serverLimit.maxConnections(), FoundFullAt: n.logins().FoundFullAt(),
+	}
+	nextLongAt = math.MaxInt64
 	for _, c := range n.pool.Values() {
 		facts.Conns++
 		leasedAt := c.leasedAt.Load()
@@ -590,7 +597,7 @@ func (n *Node) describeWith(waitedForSlot bool) string {
 
 // describeLimit says that a node's connections are all in use, and what limits their number.
 func (n *Node) describeLimit(limit int) string {
-	if t := n.topology; t.follower.active.Load() && !t.settings.ConnsLimited() {
+	if n.topology.follower.growsPools() {
 		return fmt.Sprintf("all %d connections are in use (set max_conns_per_node if the server can run more at once)", limit)
 	}
 	return fmt.Sprintf("all %d connections are in use (the limit of max_conns_per_node)", limit)

@@ -135,6 +135,9 @@ func (s *search) leaseFrom(ctx context.Context, n *Node) error {
 		return err
 	}
 	l.slotAt = s.pickedAt
+	if s.waiter != nil { // on a busy machine, the goroutine may have woken much later
+		l.slotAt = s.waiter.GrantedAt()
+	}
 	l.Conn.leasedAt.Store(l.Ready)
 	l.setMovable(s.movable())
 	l.Conn.tally.picks.Add(1)

@@ -67,8 +67,8 @@ const defaultMaxPause = time.Second
 type Config struct {
 	// Queues creates the limiters.
 	Queues *keyqueue.Queues
-	// MaxLimit is the number of operations that one node can run at a time.
-	MaxLimit int
+	// MaxLimit is keyqueue.LimiterConfig.MaxLimit.
+	MaxLimit func() int
 	// RetryCap, unless it is the default, bounds the pause after a conflict with another program.
 	RetryCap time.Duration
 	// Seed returns random numbers.

@@ -100,7 +100,7 @@ func TestSetAllocatesNothing(t *testing.T) {
 type testRegistry struct{ *Registry }
 
 func newTestRegistry() testRegistry {
-	return testRegistry{New(Config{Queues: keyqueue.New(1, nil), MaxLimit: 16, RetryCap: time.Second, Seed: rand.Uint64})}
+	return testRegistry{New(Config{Queues: keyqueue.New(1, nil), MaxLimit: func() int { return 16 }, RetryCap: time.Second, Seed: rand.Uint64})}
 }
 
 func opOf(sql string, args ...any) *Op {

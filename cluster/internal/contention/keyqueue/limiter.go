@@ -49,8 +49,8 @@ const (
 
 // LimiterConfig configures a Limiter.
 type LimiterConfig struct {
-	// MaxLimit is the highest limit that successes lead to.
-	MaxLimit int
+	// MaxLimit returns the highest limit that successes lead to at present.
+	MaxLimit func() int
 	// SuccessesPerConflict is the number of successes that offset one conflict.
 	SuccessesPerConflict int
 	// MaxPause bounds a pause. If it is zero, the limiter never pauses.
@@ -273,6 +273,7 @@ func (p *Permit) RecordConflict(deadlock bool, jitter float64) time.Duration {
 		return 0
 	}
 	l, now := p.limiter, time.Now()
+	maxLevel := l.maxLevel()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p.markConflictLocked(now)
@@ -280,7 +281,7 @@ func (p *Permit) RecordConflict(deadlock bool, jitter float64) time.Duration {
 		l.noGrowthUntil = now.Add(deadlockHoldFactor * min(now.Sub(p.grantedAt), minStallTimeout))
 	}
 	if !p.exclusive || l.config.MaxPause == 0 {
-		if half := min(l.level, l.maxLevel()) - 1; half >= 1 {
+		if half := min(l.level, maxLevel) - 1; half >= 1 {
 			l.level = half
 		} else { // a limit of two is too high: wait twice as long before trying it again
 			l.level = min(l.level, -1)
@@ -306,7 +307,7 @@ func (p *Permit) RecordConflict(deadlock bool, jitter float64) time.Duration {
 	return pause
 }
 
-func (l *Limiter) maxLevel() float64 { return math.Log2(float64(l.config.MaxLimit)) }
+func (l *Limiter) maxLevel() float64 { return math.Log2(float64(l.config.MaxLimit())) }
 
 // Release returns the permit. The operation counts as a success unless a conflict was
 // recorded. Release must be called at most once.
@@ -326,6 +327,7 @@ func (p *Permit) Cancel() {
 // finish returns the permit or ends the wait for it. used reports whether the operation ran.
 func (p *Permit) finish(used bool) {
 	l, now := p.limiter, time.Now()
+	maxLevel := l.maxLevel()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if p.elem != nil {
@@ -341,7 +343,7 @@ func (p *Permit) finish(used bool) {
 	if used && !p.conflicted {
 		l.conflictStreak = 0
 		// Raise the limit only if it is holding work back.
-		if (l.level < 0 || l.waiters.Len() > 0) && l.level < l.maxLevel() && !now.Before(l.noGrowthUntil) {
+		if (l.level < 0 || l.waiters.Len() > 0) && l.level < maxLevel && !now.Before(l.noGrowthUntil) {
 			l.level += 1 / float64(l.config.SuccessesPerConflict)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 func withLimiter(t *testing.T, test func(t *testing.T, l *Limiter)) {
 	virtualtime.Test(t, func(t *testing.T) {
 		q := New(1, nil)
-		test(t, q.NewLimiter(LimiterConfig{MaxLimit: 8, SuccessesPerConflict: 4, MaxPause: time.Second}))
+		test(t, q.NewLimiter(LimiterConfig{MaxLimit: func() int { return 8 }, SuccessesPerConflict: 4, MaxPause: time.Second}))
 		require.Equal(t, []int{0, 0}, []int{q.Stats().Keys, q.Stats().Waiting})
 	})
 }

@@ -138,7 +138,8 @@ func (c *Controller) dispatchLocked(node int) {
 			return
 		}
 		c.removeLocked(w)
-		c.recordGrantLocked(w.key)
+		w.grantedAt = c.now()
+		c.recordGrantLocked(w.key, w.grantedAt)
 		w.granted <- node // doesn't block: a waiter is granted one slot at a time
 	}
 }

@@ -40,6 +40,7 @@ type Waiter struct {
 	seq        uint64 // seq grows with each Enqueue.
 	excluded   []int  // excluded has the nodes whose slots the waiter must not get.
 	granted    chan int
+	grantedAt  int64
 	elem       *list.Element // elem is nil while the waiter isn't in its queue.
 }
 
@@ -57,6 +58,9 @@ func (c *Controller) Enqueue(class Class, node int, arrived int64, excluded ...i
 
 // Granted delivers the node whose slot the waiter has got. Call Release or Requeue for it.
 func (w *Waiter) Granted() <-chan int { return w.granted }
+
+// GrantedAt returns when the waiter got the slot that Granted has delivered.
+func (w *Waiter) GrantedAt() int64 { return w.grantedAt }
 
 // Requeue returns a granted slot that couldn't be used, and excludes its node. The waiter gets
 // its old position back.
@@ -188,10 +192,10 @@ func (c *Controller) capacityLocked(key queueKey) (n int) {
 	return n
 }
 
-func (c *Controller) recordGrantLocked(key queueKey) {
+func (c *Controller) recordGrantLocked(key queueKey, now int64) {
 	t := &c.queues[key].throughput
 	t.grants++
-	if now := c.now(); now-t.start >= samplePeriod && t.grants >= c.capacityLocked(key) {
+	if now-t.start >= samplePeriod && t.grants >= c.capacityLocked(key) {
 		*t = throughput{start: now, prevGrants: t.grants, prevStart: t.start}
 	}
 }

@@ -1,10 +1,12 @@
 package handles
 
 import (
+	"iter"
 	"slices"
 	"time"
 
 	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/cluster/internal/topology/distance"
 )
 
 // LongLease is the age from which a lease no longer counts against its node's slots. With 16 slots,
@@ -12,9 +14,14 @@ import (
 // got three times the connections.
 const LongLease = 50 * time.Millisecond
 
+// fullServerPause is how long a node earns no slot after its server has refused a login for lack of room.
+// Its surplus connections have closed by then, and other programs have had time to take their places.
+const fullServerPause = time.Minute
+
 // SlotFacts describes the nodes' slots, if the application has set no limit.
 type SlotFacts struct {
-	// Base is the number of slots that a node has without a long lease.
+	Now int64
+	// Base is the number of slots that a node has without a long lease or an earned slot.
 	Base int
 	// Handles is the number of open handles.
 	Handles int
@@ -26,45 +33,118 @@ type SlotFacts struct {
 // NodeSlots describes one node.
 type NodeSlots struct {
 	// Index is the node's number in a balancer.Set.
-	Index int
-	Slots int
+	Index        int
+	Slots, InUse int
 	// LongLeases counts the leases that have a slot, and have had their connection for LongLease.
 	LongLeases int
 	// Conns counts the open connections, idle or in use.
 	Conns int
+
+	// Earning is that of the node's last Allotment.
+	Earning Earning
+	// Ended has the leases that have ended since then, while work waited or more than Base slots were in use.
+	Ended LeaseTimes
+	// MaxConnections is the server's limit. It is 0 until the server has been asked, and math.MaxInt if
+	// the server tells none.
+	MaxConnections int
+	// FoundFullAt is when the server last refused a login for lack of room, or 0.
+	FoundFullAt int64
 }
 
-// NextSlots returns the number of slots that one of the nodes gets. While work waits for the node,
-// each long lease adds a slot, up to the number of handles. A slot that was added lasts for as long
-// as there is a long lease for it.
+// Allotment is the result of NextSlots.
+type Allotment struct {
+	Slots   int
+	Earning Earning
+	// AtLimit is set if waiting work would earn the node no further slot soon.
+	AtLimit bool
+}
+
+// NextSlots returns the slots that one of the nodes gets, up to the number of handles. Two rules add to
+// Base, and the one that adds more counts:
 //
-// A slow node has more long leases than the others, and would soon hold all the work. So it gets only
-// as many further slots as the best node that the same work can use.
-func NextSlots(f SlotFacts, n NodeSlots) int {
-	extra := n.Slots - f.Base
-	wantsNode := func(nodes balancer.Set) bool { return nodes.Has(n.Index) }
-	if slices.ContainsFunc(f.Wanted, wantsNode) {
-		extra = 0
-	}
-	for _, nodes := range f.Wanted {
-		if wantsNode(nodes) {
-			extra = max(extra, f.fewestLongLeases(nodes, n))
+//   - While work waits for the node, each long lease adds a slot. It lasts for as long as there is a long
+//     lease for it.
+//   - The node earns slots for as long as they don't make its leases slower, up to half of the server's
+//     connections. They last for as long as their connections.
+//
+// Both rules would let a slow node hold all the work, so they compare it with the other nodes that the same
+// work can use.
+func NextSlots(f SlotFacts, n NodeSlots) Allotment {
+	a := f.earnedSlots(n)
+	a.Slots = max(min(max(a.Slots, f.Base+f.slotsForLongLeases(n)), f.Handles), f.Base)
+	return a
+}
+
+// wantedWith returns the sets of Wanted that include a node.
+func (f SlotFacts) wantedWith(n NodeSlots) []balancer.Set {
+	return slices.DeleteFunc(slices.Clone(f.Wanted), func(nodes balancer.Set) bool { return !nodes.Has(n.Index) })
+}
+
+// alternatives yields the nodes of a set that can take further work.
+func (f SlotFacts) alternatives(nodes balancer.Set) iter.Seq[*NodeSlots] {
+	return func(yield func(*NodeSlots) bool) {
+		for i := range f.Nodes {
+			if n := &f.Nodes[i]; nodes.Has(n.Index) && f.givesConns(n) && !yield(n) {
+				return
+			}
 		}
 	}
-	return f.Base + max(min(extra, n.LongLeases, f.Handles-f.Base), 0)
 }
 
-// fewestLongLeases returns the lowest number of long leases of n and its alternatives among some nodes.
-func (f SlotFacts) fewestLongLeases(nodes balancer.Set, n NodeSlots) int {
-	fewest := n.LongLeases
-	for _, other := range f.Nodes {
-		if nodes.Has(other.Index) && f.givesConns(other) {
+// givesConns reports whether a node has the connections for its slots, except for the earned ones and a few
+// that are being replaced. A server that is full has few long leases too, but takes no further work.
+func (f SlotFacts) givesConns(n *NodeSlots) bool {
+	return n.Conns >= min(n.Slots, f.Base+n.LongLeases)-f.Base/4
+}
+
+// slotsForLongLeases returns the slots that long leases add. A slow node has more long leases than the
+// others, so it gets only as many as the best node that the same work can use.
+func (f SlotFacts) slotsForLongLeases(n NodeSlots) int {
+	wanted := f.wantedWith(n)
+	if len(wanted) == 0 {
+		return min(n.Slots-f.Base, n.LongLeases)
+	}
+	extra := 0
+	for _, nodes := range wanted {
+		fewest := n.LongLeases
+		for other := range f.alternatives(nodes) {
 			fewest = min(fewest, other.LongLeases)
 		}
+		extra = max(extra, fewest)
 	}
-	return fewest
+	return extra
 }
 
-// givesConns reports whether a node has the connections for its slots, except for a few that are
-// being replaced. A server that is full has few long leases too, but takes no further work.
-func (f SlotFacts) givesConns(n NodeSlots) bool { return n.Conns >= n.Slots-f.Base/4 }
+// earnedSlots applies the second rule of NextSlots. The result's Slots may be below Base.
+func (f SlotFacts) earnedSlots(n NodeSlots) Allotment {
+	if n.FoundFullAt != 0 && f.Now-n.FoundFullAt < int64(fullServerPause) {
+		return Allotment{AtLimit: true}
+	}
+	e, ceiling := n.Earning.next(n, f.Base, f.Now), n.MaxConnections/2
+	a := Allotment{Slots: min(e.slots, ceiling), Earning: e}
+	tooShort := e.last != measurement{} && e.last.mean < MinEarningLease
+	atCeiling := n.MaxConnections != 0 && n.Slots >= ceiling
+	a.AtLimit = tooShort || atCeiling || f.Now < e.pausedUntil
+
+	wanted := f.wantedWith(n)
+	needsNode := func(nodes balancer.Set) bool { return !f.hasFaster(nodes, e.last.typical) }
+	switch conns := max(n.Conns, n.InUse); {
+	case len(wanted) == 0 && conns <= f.Base:
+		a.Slots, a.Earning.slots = 0, 0
+	case len(wanted) == 0:
+		a.Slots = min(a.Slots, conns, n.Slots)
+	case !slices.ContainsFunc(wanted, needsNode):
+		a.Slots, a.AtLimit = 0, true
+	}
+	return a
+}
+
+// hasFaster reports whether one of some nodes has clearly shorter leases than a typical one.
+func (f SlotFacts) hasFaster(nodes balancer.Set, typical time.Duration) bool {
+	for other := range f.alternatives(nodes) {
+		if theirs := other.Earning.last.typical; theirs != 0 && typical > distance.Window(theirs) {
+			return true
+		}
+	}
+	return false
+}

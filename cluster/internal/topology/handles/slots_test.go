@@ -33,21 +33,28 @@ func TestNextSlots(t *testing.T) {
 		"nor one that has become full":    {1000, []node{{36, 36, 36}, {36, 20, 20}}, [][]int{{0, 1}}, []int{52, 36}},
 		"a few logins make no difference": {1000, []node{{16, 16, 16}, {16, 0, 14}}, [][]int{{0, 1}}, []int{16, 16}},
 	} {
-		f := SlotFacts{Base: 16, Handles: c.handles}
+		f := SlotFacts{Base: 16, Handles: c.handles, Wanted: setsOf(c.wanted)}
 		for i, n := range c.nodes {
 			f.Nodes = append(f.Nodes, NodeSlots{Index: i, Slots: n.slots, LongLeases: n.long, Conns: n.conns})
 		}
-		for _, indices := range c.wanted {
-			var nodes balancer.Set
-			for _, i := range indices {
-				nodes = nodes.With(i)
-			}
-			f.Wanted = append(f.Wanted, nodes)
-		}
-		var got []int
-		for _, n := range f.Nodes {
-			got = append(got, NextSlots(f, n))
-		}
-		require.Equal(t, c.want, got, name)
+		require.Equal(t, c.want, slotsOfAll(f), name)
 	}
+}
+
+func setsOf(lists [][]int) (sets []balancer.Set) {
+	for _, indices := range lists {
+		var nodes balancer.Set
+		for _, i := range indices {
+			nodes = nodes.With(i)
+		}
+		sets = append(sets, nodes)
+	}
+	return sets
+}
+
+func slotsOfAll(f SlotFacts) (slots []int) {
+	for _, n := range f.Nodes {
+		slots = append(slots, NextSlots(f, n).Slots)
+	}
+	return slots
 }

@@ -99,7 +99,7 @@ type ConnectEnded struct {
 func (e ConnectEnded) apply(s *State, now int64) {
 	switch {
 	case e.Full:
-		s.full.err = e.Err
+		s.full.err, s.foundFullAt = e.Err, now
 		s.full.retry.extend(now, minFullBackoff, maxFullBackoff)
 	case e.Err == nil, e.Gone: // a server that restarts is empty
 		s.full = fullServer{}

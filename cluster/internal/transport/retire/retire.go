@@ -65,7 +65,7 @@ type Idle struct {
 type Need struct {
 	// Handles is the number that the handles of database/sql may soon use.
 	Handles int
-	// Slots is the number of operations that may run at once.
+	// Slots is the number of operations that may run at once, without the slots that the load has added.
 	Slots int
 }
 

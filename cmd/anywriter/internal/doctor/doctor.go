@@ -264,7 +264,7 @@ func (e *examination) settings(ctx context.Context, n status.Node) (out []Findin
 	if pool := int64(e.config.Settings.MaxConnsPerNode); !n.Pooler && n.MaxConnections != nil && n.Connections != nil {
 		demand, remedy := fmt.Sprintf("A program may open %d connections", pool+1), "Lower max_conns_per_node"
 		if !e.config.Settings.MaxConnsPerNodeSet {
-			demand += " for short statements, and one for each handle of its sql.DB for slow work"
+			demand += " for short statements, and one for each handle of its sql.DB for slow or distant work"
 			remedy = "Call SetMaxOpenConns or set max_conns_per_node"
 		}
 		// The doctor's connections, two at most, will go. The program's prober needs one.

@@ -1,0 +1,160 @@
+package handles
+
+import (
+	"math"
+	"time"
+)
+
+// A node earns slots for as long as they don't make its leases slower, as a TCP Vegas sender earns
+// its window (L. Brakmo, L. Peterson, IEEE JSAC 13(8), 1995). A server with room answers as fast with
+// twice the slots, and a saturated one takes twice as long.
+
+const (
+	// MinEarningLease is the mean duration below which leases earn no slot. The program's own
+	// processors limit such work, and 16 slots allow 16,000 calls a second.
+	MinEarningLease = time.Millisecond
+	// tolerance is the factor by which the typical lease may differ from the baseline.
+	tolerance = 1.5
+	// headroom keeps a saturated server busy: its slots are this factor above the number that it can serve
+	// without a queue.
+	headroom = 1.25
+
+	// Up to cautiousSlots the slots grow by at most Base at a time. They double once doublingSlots are in
+	// use on average. So a saturated server gets more only if several measurements in a row are wrong.
+	cautiousSlots = 46
+	doublingSlots = 36
+
+	// After slots have made the leases slower, the next try waits for a pause that quadruples. The longest
+	// is below the idle time of the surplus connections, so the tries cause no logins.
+	minPause, maxPause = 250 * time.Millisecond, 16 * time.Second
+)
+
+// Earning is what a node's leases have shown of the slots that help it. The zero value has earned none.
+type Earning struct {
+	// slots includes Base. It is 0 if none are earned.
+	slots int
+	// baseline is the typical lease without a queue at the server: that without earned slots, or a shorter
+	// one since.
+	baseline time.Duration
+	window   window
+	last     measurement
+	// deviated is set if last was outside the tolerance. One such window may be a stall.
+	deviated bool
+
+	// knee is the estimate of the slots that saturate the server, with headroom. It limits them until
+	// pausedUntil. pause is the length of that time, or 0 if more slots have helped since.
+	knee        int
+	pause       time.Duration
+	pausedUntil int64
+}
+
+// MayEarn reports whether the leases so far are long enough to earn slots, so that the server's limit matters.
+func (e Earning) MayEarn() bool {
+	leases := e.window.leases
+	return e.slots > 0 || leases.count > 0 && leases.measurement().mean >= MinEarningLease
+}
+
+// next returns the state after the leases that have ended at a node.
+func (e Earning) next(n NodeSlots, base int, now int64) Earning {
+	if loginsPending := n.Conns < n.InUse*7/8; loginsPending {
+		e.window = window{skip: n.InUse / 2} // the server doesn't have the whole load yet
+		return e
+	}
+	e.window = e.window.add(n.Ended, now)
+	if !e.window.complete(now) {
+		return e
+	}
+	m, slots := e.window.leases.measurement(), e.slots
+	e = e.judge(m, n.Conns, base, now)
+	e.last, e.window = m, window{beganAt: now}
+	if e.slots != slots {
+		e.window = window{skip: min(n.InUse, m.inUse)}
+	}
+	return e
+}
+
+// judge returns the state after a measurement.
+func (e Earning) judge(m measurement, conns, base int, now int64) Earning {
+	switch {
+	case m.mean < MinEarningLease:
+		return Earning{}
+	case e.slots == 0:
+		e.baseline = m.typical
+	case e.slowedBySlots(m):
+		return e.backOff(m, base, now)
+	case !deviates(m.typical, e.baseline):
+		e.baseline = min(e.baseline, m.typical)
+	case !e.deviated:
+		e.deviated = true
+		return e
+	default:
+		// The work or the server has changed. If the leases are faster with half the slots, they
+		// deviate again. Otherwise the slots return.
+		return Earning{slots: halved(m.inUse), baseline: m.typical}
+	}
+	return e.grow(m, conns, base, now)
+}
+
+func deviates(typical, baseline time.Duration) bool {
+	return ratio(typical, baseline) > tolerance || ratio(baseline, typical) > tolerance
+}
+
+func ratio[T int | time.Duration](a, b T) float64 { return float64(a) / float64(max(b, 1)) }
+
+// followsStep reports whether clearly more slots are in use than in the last window.
+func (e Earning) followsStep(m measurement) bool { return ratio(m.inUse, e.last.inUse) > 1.1 }
+
+// slowedBySlots reports whether a step has made the leases slower. Twice the slots may cost a factor of √2,
+// which is halfway between a server with room and a saturated one.
+func (e Earning) slowedBySlots(m measurement) bool {
+	const leastSlowdown = 1.2 // less may be noise
+	step := ratio(m.inUse, e.last.inUse)
+	gainedLittle := ratio(m.typical, e.last.typical) > max(math.Sqrt(step), leastSlowdown)
+	return e.followsStep(m) && (gainedLittle || ratio(m.typical, e.baseline) > tolerance)
+}
+
+// backOff returns the state after slots have made the leases slower.
+func (e Earning) backOff(m measurement, base int, now int64) Earning {
+	withoutQueue := float64(m.inUse) * ratio(e.baseline, m.typical) // by Little's law
+	e.knee = max(min(int(headroom*withoutQueue), m.inUse), base)
+	e.pause = min(max(4*e.pause, minPause), maxPause)
+	e.pausedUntil, e.deviated = now+int64(e.pause), false
+	e.slots = e.knee
+	if m.inUse <= cautiousSlots {
+		e.slots = 0 // it costs little to measure the baseline again
+	}
+	return e
+}
+
+// halved returns the slots with which a new baseline is tested, or 0 for Base.
+func halved(inUse int) int {
+	if inUse/2 < doublingSlots {
+		return 0
+	}
+	return inUse / 2
+}
+
+// grow returns the state after a measurement within the tolerance. It starts from the slots that were in
+// use, because the others have proven nothing. Those last for as long as their connections.
+func (e Earning) grow(m measurement, conns, base int, now int64) Earning {
+	var next int
+	switch {
+	case e.slots > 0 && e.last.inUse < doublingSlots && e.followsStep(m):
+		next = e.slots // a cautious step needs a second window, in case the first had cheaper work
+	case m.inUse >= doublingSlots:
+		next = 2 * m.inUse
+	default:
+		next = min(m.inUse+base, cautiousSlots)
+	}
+	e.slots, e.deviated = max(next, min(e.slots, conns)), false
+	switch {
+	case now < e.pausedUntil:
+		e.slots = min(e.slots, e.knee)
+	case ratio(m.inUse, e.knee) > headroom:
+		e.pause = 0
+	}
+	if e.slots <= base {
+		e.slots = 0
+	}
+	return e
+}
