@@ -15,8 +15,8 @@ const minLoadBound = 4
 //
 // It skips a node that has more than 1.25 × the average in flight (V. Mirrokni,
 // M. Thorup, M. Zadimoghaddam, "Consistent Hashing with Bounded Loads", SODA
-// 2018), failed within the last second, or is a latency outlier (see P2C). A node
-// in slow start gets a growing part of its keys.
+// 2018), failed within the last second, or is a latency outlier (see P2C) that
+// isn't Distant. A node in slow start gets a growing part of its keys.
 type Affinity struct{}
 
 // Name returns "affinity".

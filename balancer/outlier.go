@@ -48,7 +48,7 @@ func (v *View) tryExplore(i int, r *Request) bool {
 // r.Excluded, and the caller must choose again.
 func (v *View) acceptOrExcludeOutliers(i int, r *Request) bool {
 	_, limit, outlier := v.checkOutlier(i, r)
-	if !outlier {
+	if !outlier || v.candidates[i].keepsKey(r) {
 		return true
 	}
 	explored := v.tryExplore(i, r)
@@ -57,9 +57,14 @@ func (v *View) acceptOrExcludeOutliers(i int, r *Request) bool {
 		return true
 	}
 	for _, k := range v.pickable {
-		if v.candidates[k].Load.responseMicros(r.NowNanos) > limit {
+		if c := &v.candidates[k]; c.Load.responseMicros(r.NowNanos) > limit && !c.keepsKey(r) {
 			r.Excluded.add(k)
 		}
 	}
 	return false
+}
+
+// keepsKey reports whether r has a key for which the latency of c doesn't count.
+func (c *Candidate) keepsKey(r *Request) bool {
+	return r.Keyed && c.Distant && !c.Load.penalised(r.NowNanos)
 }

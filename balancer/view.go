@@ -52,6 +52,9 @@ type Candidate struct {
 	Share int
 	// Local is true if the candidate is in the client's zone; see Zone.
 	Local bool
+	// Distant is true if the candidate's probes take long only because it is far from this client. It
+	// then keeps its keys, so that clients in different regions agree on them; see Affinity.
+	Distant bool
 	// Limit is the number of operations that the candidate can serve at once, or
 	// zero for no limit. Of the built-in pickers, only Zone uses it.
 	Limit int64

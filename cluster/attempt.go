@@ -257,7 +257,7 @@ func (s *Session) endAttempt(ctx context.Context, o *operation) {
 		cancel()
 	}
 	defer s.contention.EndRows() // after a conflict has been recorded
-	result := &topology.Result{Started: o.Result.Started, Answered: o.Result.Answered, Ended: endedAt(o, s.cluster.clock)}
+	result := &topology.Result{Started: o.Result.Started, Described: o.Result.Described, Answered: o.Result.Answered, Ended: endedAt(o, s.cluster.clock)}
 	if o.Result.Err != nil {
 		o.RetractIfRefused()
 	}

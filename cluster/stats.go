@@ -78,6 +78,10 @@ type NodeStats struct {
 	// Reserve says that the node takes writes, but gets none: it isn't among the first max_writers,
 	// or Stats.Placement keeps all writes on another node.
 	Reserve bool
+	// Far says that the node is passed over for its distance, for reads or for writes: its probes take
+	// more than 1.5 times as long as another node's statements, plus 5 ms. It still gets the work that needs
+	// it, such as that of its keys, and any work that the nearer nodes can't take.
+	Far bool
 	// Coordinator says that the node is the one of a Citus cluster that takes schema changes.
 	Coordinator bool
 	// State, Reason and Since say what is believed of the node and why.
@@ -86,7 +90,7 @@ type NodeStats struct {
 	Since  time.Time
 	// Note says why a node isn't used at all, or for no writes, or only by the
 	// connections that it has, if so: it is being added or taken out, wrong credentials,
-	// another name of a node in the list, its role, or that new connections hang.
+	// another name of a node in the list, its role, its distance, or that new connections hang.
 	Note string
 	// Breaker is the state of its breaker.
 	Breaker health.BreakerState
@@ -196,7 +200,7 @@ func (c *Cluster) Stats() Stats {
 			Version: n.Version, Zone: n.Zone, Pooler: n.Pooler, SameAs: n.SameAs,
 			GetsWrites: n.GetsWrites, GetsReads: n.GetsReads, Err: nodeError(n.Err),
 			Lag: n.Lag.Age, LagKnown: n.Lag.Known, ReplicationStopped: n.Lag.Stopped, Lagging: n.Lagging,
-			Reserve: n.Reserve, Coordinator: n.Coordinator,
+			Reserve: n.Reserve, Far: n.Far, Coordinator: n.Coordinator,
 		})
 	}
 	return out

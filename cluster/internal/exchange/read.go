@@ -206,6 +206,8 @@ type Result struct {
 	// Started and Answered are when the attempt began and when its first response came, by
 	// the cluster's clock. They are 0 until then.
 	Started, Answered int64
+	// Described is when the statement's description came, or 0 if the attempt needed none.
+	Described int64
 	// Tag is the tag of the last completed command.
 	Tag pgconn.CommandTag
 	// Err is the error that has ended the statement.

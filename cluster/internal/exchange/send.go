@@ -87,6 +87,7 @@ func (x *Exchange) Describe(ctx context.Context, entry *prepared.Entry) (*prepar
 		return nil, err
 	}
 	entry.Info = x.Info
+	x.Result.Described = x.Conn.AnsweredAt(x.Result.Started)
 	if x.cachesDescriptions() && x.Conn.Stmts.Capacity() > 0 {
 		x.Conn.Stmts.Put(x.SQL, entry)
 	}

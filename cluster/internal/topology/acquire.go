@@ -155,6 +155,7 @@ func (t *Topology) acquire(ctx context.Context, r *Request, choice *Choice) (Lea
 		choice.view, choice.group, choice.index, choice.Began = s.view, s.group, i, s.beganAt
 		choice.hint, choice.read, choice.renewed = s.Node, s.kind.Access == nodestate.Read, s.Renew.Node != nil
 		choice.spare, choice.avoid, choice.failed = s.Spare, s.Avoid, s.failed
+		choice.far = s.far.nodes
 		choice.ejected, choice.keyed, choice.confinement = balancer.Set{}, s.OwnKey, s.confinement
 		if s.ejects {
 			choice.ejected = s.Ejected
@@ -287,6 +288,8 @@ type Choice struct {
 	ejected balancer.Set
 	// failed has the nodes that gave no connection.
 	failed balancer.Set
+	// far has the nodes that were passed over for their distance.
+	far balancer.Set
 	// read is set for a read, and renewed if the Request asked for a new connection to one node.
 	read, renewed bool
 	// keyed is the Request's OwnKey.
@@ -356,6 +359,8 @@ func (c *Choice) Reason(now bool) string {
 		return "reconnected after the server ended the previous session"
 	case c.group.lastResort:
 		return "as a last resort: no better node is available"
+	case !c.far.Empty() && c.trace.Rule == balancer.RuleOnly:
+		return "the nearest eligible node"
 	case c.group.picks.Panic():
 		return c.trace.String() + "; too few nodes are healthy, so suspect nodes are used too"
 	default:
@@ -444,6 +449,8 @@ func (c *Choice) describe(x *Candidate, n *Node, k int) {
 		x.Note = "left out, its circuit breaker is open"
 	case !pickable:
 		x.Note = "left out"
+	case c.far.Has(n.index):
+		x.Note = passedOver
 	case c.renewed:
 		x.Note = "not considered for the reconnect"
 	default:

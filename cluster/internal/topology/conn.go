@@ -281,11 +281,15 @@ func closeAndWait(conn *pgconn.PgConn, timeout time.Duration) {
 
 // recordLatency counts an exchange that the server has completed.
 func (c *Conn) recordLatency(r *Result) {
-	latency := time.Duration(cmp.Or(r.Answered, r.Ended) - r.Started)
+	answered := cmp.Or(r.Answered, r.Ended)
+	latency := time.Duration(answered - r.Started)
 	c.tally.latency.Record(latency)
 	c.Node.load.Observe(r.Ended, latency)
 	if c.Node.topology.picker.Active() {
 		c.Node.latencies.RecordOperation(r.Ended, latency)
+	}
+	if c.Node.topology.distancesDiffer.Load() {
+		c.Node.times.RecordStatement(time.Duration(answered - max(r.Started, r.Described))) // a probe takes one round trip too
 	}
 }
 

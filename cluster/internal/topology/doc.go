@@ -8,7 +8,8 @@
 //
 // Open topology.go first. An operation goes through acquire.go, search.go, pool.go and lease.go.
 // Facts about a node come from prober.go and trial.go, and take effect in view.go.
-// follower.go sizes the pools by the handles of database/sql, and gatherer.go keeps writes on one node.
+// follower.go sizes the pools by the handles of database/sql, gatherer.go keeps writes on one node, and
+// farnodes.go prefers the near ones.
 //
 // The tests with a cluster are in package scenarios.
 package topology

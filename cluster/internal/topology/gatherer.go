@@ -221,8 +221,8 @@ func (t *Topology) reviewDegraded() {
 	}
 }
 
-// findDegraded returns the places in v.nodes of the nodes that are demoted, or that answer their
-// probes far more slowly than another writer. Statements can't be compared: only one node has the writes.
+// findDegraded returns the places in v.nodes of the nodes that are demoted, or whose probes
+// have become far slower than another writer's. Statements can't be compared: only one node has the writes.
 func (v *view) findDegraded() (degraded balancer.Set) {
 	now := time.Now()
 	writers := make([]*seeded.Latencies, len(v.nodes))
@@ -234,7 +234,9 @@ func (v *view) findDegraded() (degraded balancer.Set) {
 		}
 	}
 	for i := range seeded.SlowProbes(writers) {
-		degraded = degraded.With(i)
+		if !v.nodes[i].times.Distant() {
+			degraded = degraded.With(i)
+		}
 	}
 	return degraded
 }

@@ -55,6 +55,8 @@ func (l *Lease) Verify(ctx context.Context) bool {
 // Result is how one exchange with a server ended. Times are by Config.Clock.
 type Result struct {
 	Started, Ended int64
+	// Described is when the statement's description came, if that took a round trip of its own, or 0.
+	Described int64
 	// Answered is when the first response came; 0 means Ended.
 	Answered int64
 	Failed   bool

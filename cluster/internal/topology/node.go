@@ -19,6 +19,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/hedge"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology/addresses"
+	"github.com/anywriter/anywriter/cluster/internal/topology/distance"
 	"github.com/anywriter/anywriter/cluster/internal/topology/handles"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
@@ -54,8 +55,10 @@ type Node struct {
 	breaker *health.Breaker
 	// latencies has the operations only while Topology.picker is active.
 	latencies seeded.Latencies
-	writes    nodeWrites
-	counters  counters
+	// times has the statements only while Topology.distancesDiffer is set.
+	times    distance.Times
+	writes   nodeWrites
+	counters counters
 	// reportedHealth is what the listener was last told. It belongs to the monitor's goroutine.
 	reportedHealth health.State
 
@@ -493,7 +496,7 @@ func (n *Node) conflictError(c addresses.Conflict) error {
 func (n *Node) monitored() health.Node {
 	return health.Node{
 		Name: n.addr, Probe: n.prober.probe, Cut: n.cut, Allow: n.pool.warmUp, Forget: n.load.Reset,
-		OnProbe: n.recordRoundTrip, OnLate: n.recordRoundTrip, Held: n.prober.hookWait.LastWait,
+		OnProbe: n.recordProbe, OnLate: n.recordRoundTrip, Held: n.prober.hookWait.LastWait,
 		Outside: func() bool { return !n.state().Counts() || n.state().Mismatch.Found() },
 		Intact:  n.intact, Pulse: n.pulse, Breaker: n.breaker,
 	}

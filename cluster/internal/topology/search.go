@@ -43,6 +43,8 @@ type search struct {
 	full, wasFull balancer.Set
 	// broken has the nodes whose last failure was for another reason than being busy or slow.
 	broken balancer.Set
+	// far has the nodes that the last pick or wait has passed over for their distance.
+	far farNodes
 	// ejects is set if this round leaves out the nodes of Request.Ejected.
 	ejects bool
 	// confinement says why the route has only one writer.
@@ -324,6 +326,7 @@ func (s *search) pick() int {
 		}
 		s.Renew = Renewal{}
 	}
+	s.findFarNodes()
 	for _, s.group = range s.route.groups {
 		s.draw.Excluded = s.excluded()
 		if i := s.group.picker.Pick(s.draw); i != balancer.None {
@@ -350,14 +353,19 @@ func (s *search) wants(n *Node) bool {
 	return (s.Node == "" || n.addr == s.Node) && !(s.ejects && s.Ejected.Has(n.index))
 }
 
-// allows reports whether this round may take a node.
+// mayUse reports whether this round may take a node, or wait for its slots.
+func (s *search) mayUse(n *Node) bool {
+	return s.wants(n) && !s.failed.Has(n.index) && (s.Node != "" || !s.Avoid.Has(n.index))
+}
+
+// allows reports whether this round may take a node now.
 func (s *search) allows(n *Node) bool {
-	return s.wants(n) && !s.failed.Has(n.index) && !s.full.Has(n.index) && (s.Node != "" || !s.Avoid.Has(n.index))
+	return s.mayUse(n) && !s.full.Has(n.index) && !s.far.nodes.Has(n.index)
 }
 
 // excluded returns the candidates of s.group that this round may not take.
 func (s *search) excluded() (set balancer.Set) {
-	if s.Node == "" && !s.ejects && s.Avoid.Empty() && s.failed.Empty() && s.full.Empty() {
+	if s.Node == "" && !s.ejects && s.Avoid.Empty() && s.failed.Empty() && s.full.Empty() && s.far.nodes.Empty() {
 		return set
 	}
 	for i, n := range s.group.nodes {
@@ -481,7 +489,9 @@ func (s *search) releaseSlot(n *Node) {
 
 // enqueue joins the queue, unless the search has a place there or the queue is too long.
 func (s *search) enqueue(ctx context.Context) error {
+	s.findFarNodes()
 	if s.waiter != nil {
+		s.waiter.PassOver(s.far.nodes)
 		return nil
 	}
 	only, err := s.onlyNode()
@@ -495,7 +505,7 @@ func (s *search) enqueue(ctx context.Context) error {
 	for _, e := range s.errs {
 		excluded = append(excluded, e.node.index)
 	}
-	s.waiter = s.topology.admission.Enqueue(s.route.class, only, s.beganAt, excluded...)
+	s.waiter = s.topology.admission.EnqueueNear(s.route.class, only, s.beganAt, s.far.nodes, excluded...)
 	return nil
 }
 
@@ -608,6 +618,8 @@ func (s *search) wait(ctx context.Context) (int, error) {
 		}
 	} else if n := s.route.onlyNode(); n != nil && s.kind.Scope == nodestate.PreferLockNode {
 		retry = time.After(s.preferenceTimeLeft(n))
+	} else if !s.far.nodes.Empty() {
+		retry = time.After(s.far.nearest) // the wait may become longer than the way there
 	} else if s.ejects || s.Key == HomeKey && s.homeTimeLeft() > 0 {
 		retry = time.After(s.homeTimeLeft())
 	}

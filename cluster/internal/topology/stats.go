@@ -35,7 +35,7 @@ type NodeStats struct {
 	Pooler, GetsWrites, GetsReads               bool
 	Err                                         error
 	Lag                                         lag.Lag
-	Lagging, Reserve, Coordinator               bool
+	Lagging, Reserve, Far, Coordinator          bool
 	Latency                                     histogram.Coarse
 	Role                                        role.Role
 	State                                       health.State
@@ -82,10 +82,13 @@ func (t *Topology) Leases() int {
 
 func (n *Node) stats(r health.Report) NodeStats {
 	v, state, conns := n.topology.view.Load(), n.state(), n.pool.Stat()
+	writes, reads := v.usualWriteRoute(), v.readRoute()
+	farForWrites, farForReads := writes.passesOver(n), reads.passesOver(n)
 	s := NodeStats{
 		Addr: n.addr, Engine: state.Profile.String(), Version: state.Version, Zone: state.Placement.Zone, SameAs: state.SameAs,
 		Pooler: n.behindPooler(), Coordinator: state.Identity.Coordinator, Role: state.Role.Role, Lag: state.Lag, Lagging: state.Lagging,
-		GetsWrites: v.usualWriteRoute().prefers(n), GetsReads: v.readRoute().prefers(n), Reserve: v.inReserve(n) && r.State.Serving(),
+		GetsWrites: writes.prefers(n) && !farForWrites, GetsReads: reads.prefers(n) && !farForReads,
+		Reserve: v.inReserve(n) && r.State.Serving(), Far: farForWrites || farForReads,
 		State: r.State, Reason: r.Reason, Since: r.Since, Breaker: r.Breaker, RoundTrip: r.RoundTrip, Err: n.refusal(state),
 		InFlight: int(n.load.InFlight()), Conns: conns.Total, Idle: conns.Idle, Sockets: n.pool.sockets.Len(), Opened: n.pool.sockets.TotalOpened(),
 	}
@@ -116,6 +119,8 @@ func (n *Node) note(state *nodestate.State, s *NodeStats) string {
 		return pgerr.Text(state.LastError)
 	case state.Lagging:
 		return state.WhyLagging(t.settings.MaxLag)
+	case state.WhyReadOnly() != "" && s.Far:
+		return "takes no writes: " + state.WhyReadOnly() + "; " + passedOver
 	case state.WhyReadOnly() != "":
 		return "takes no writes: " + state.WhyReadOnly()
 	case stalled != nil:
@@ -126,6 +131,8 @@ func (n *Node) note(state *nodestate.State, s *NodeStats) string {
 		return "fails its probes, but answers on the pool's connections"
 	case s.Reserve:
 		return t.view.Load().whyInReserve()
+	case s.Far:
+		return passedOver
 	default:
 		return ""
 	}

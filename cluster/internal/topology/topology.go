@@ -126,6 +126,8 @@ type Topology struct {
 	used atomic.Bool
 	// worked is set once a node has been able to take work, and hadWriter once one took writes.
 	worked, hadWriter atomic.Bool
+	// distancesDiffer is set if one node is clearly farther than another, and the program lets that count.
+	distancesDiffer atomic.Bool
 	// writerMissedAt is when a writer's new connection last led to a standby, by the clock.
 	writerMissedAt atomic.Int64
 	// unserved counts the operations that found no node, and canceled those whose context ended.

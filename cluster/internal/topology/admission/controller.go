@@ -200,7 +200,7 @@ func (c *Controller) Wanted() (sets []balancer.Set) {
 // nodesForLocked returns the nodes whose slots a waiter accepts.
 func (c *Controller) nodesForLocked(w *Waiter) (nodes balancer.Set) {
 	for i := range c.used {
-		if c.servesLocked(i, w.key) && !slices.Contains(w.excluded, i) {
+		if c.servesLocked(i, w.key) && w.accepts(i) {
 			nodes = nodes.With(i)
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"container/list"
 	"slices"
 	"time"
+
+	"github.com/anywriter/anywriter/balancer"
 )
 
 // AnyNode is the node of a waiter that accepts every node.
@@ -20,6 +22,8 @@ type queueKey struct {
 type queue struct {
 	waiters    list.List  // waiters holds *Waiter, oldest first.
 	throughput throughput // throughput covers the time since the queue was last empty.
+	// passing counts, for each node, the waiters that pass it over. If all do, none has to be visited.
+	passing [balancer.MaxCandidates]int
 }
 
 // throughput counts the grants of the current and the previous sample period.
@@ -36,9 +40,10 @@ const samplePeriod = int64(time.Second)
 type Waiter struct {
 	controller *Controller
 	key        queueKey
-	arrived    int64  // arrived orders the waiters, and seq breaks ties.
-	seq        uint64 // seq grows with each Enqueue.
-	excluded   []int  // excluded has the nodes whose slots the waiter must not get.
+	arrived    int64        // arrived orders the waiters, and seq breaks ties.
+	seq        uint64       // seq grows with each Enqueue.
+	excluded   []int        // excluded has the nodes whose slots the waiter must not get.
+	far        balancer.Set // far has further such nodes, until the next PassOver.
 	granted    chan int
 	grantedAt  int64
 	elem       *list.Element // elem is nil while the waiter isn't in its queue.
@@ -47,7 +52,12 @@ type Waiter struct {
 // Enqueue queues for a slot of one node or of AnyNode, except for the excluded nodes. arrived
 // sets the position, and may be in the past. The caller leaves the queue with Cancel.
 func (c *Controller) Enqueue(class Class, node int, arrived int64, excluded ...int) *Waiter {
-	w := &Waiter{controller: c, key: queueKey{class, node}, arrived: arrived, excluded: excluded, granted: make(chan int, 1)}
+	return c.EnqueueNear(class, node, arrived, balancer.Set{}, excluded...)
+}
+
+// EnqueueNear is Enqueue for a waiter that passes over some far nodes.
+func (c *Controller) EnqueueNear(class Class, node int, arrived int64, far balancer.Set, excluded ...int) *Waiter {
+	w := &Waiter{controller: c, key: queueKey{class, node}, arrived: arrived, far: far, excluded: excluded, granted: make(chan int, 1)}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lastSeq++
@@ -98,6 +108,38 @@ func (w *Waiter) Retarget(class Class, node int) {
 	}
 }
 
+// PassOver changes the far nodes whose slots the waiter doesn't want.
+func (w *Waiter) PassOver(far balancer.Set) {
+	if w.far == far {
+		return
+	}
+	c := w.controller
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.countPassingLocked(w, -1)
+	w.far = far
+	c.countPassingLocked(w, 1)
+	c.dispatchAllLocked()
+}
+
+// countPassingLocked adds delta to the counts of the nodes that w passes over, if it is in its queue.
+func (c *Controller) countPassingLocked(w *Waiter, delta int) {
+	if w.elem == nil {
+		return
+	}
+	for node, left := 0, w.far.Len(); left > 0; node++ {
+		if w.far.Has(node) {
+			c.queues[w.key].passing[node] += delta
+			left--
+		}
+	}
+}
+
+// accepts reports whether the waiter may get a slot of a node that serves its queue.
+func (w *Waiter) accepts(node int) bool {
+	return !w.far.Has(node) && !slices.Contains(w.excluded, node)
+}
+
 // Cancel leaves the queue. It returns a slot that was granted and not received; the caller
 // must release that.
 func (w *Waiter) Cancel() (node int, granted bool) {
@@ -128,6 +170,7 @@ func (c *Controller) insertLocked(w *Waiter) {
 		q.throughput = throughput{start: c.now()}
 	}
 	w.elem = q.insert(w)
+	c.countPassingLocked(w, 1)
 	c.waiting.Add(1)
 	c.dispatchAllLocked()
 }
@@ -150,6 +193,7 @@ func (c *Controller) removeLocked(w *Waiter) bool {
 	if w.elem == nil {
 		return false
 	}
+	c.countPassingLocked(w, -1)
 	c.queues[w.key].waiters.Remove(w.elem)
 	w.elem = nil
 	c.waiting.Add(-1)
@@ -169,13 +213,13 @@ func (c *Controller) oldestLocked(node int, classes Class) (oldest *Waiter) {
 	return oldest
 }
 
-// oldest returns the first waiter that doesn't exclude a node. A nil queue is empty.
+// oldest returns the first waiter that accepts a node. A nil queue is empty.
 func (q *queue) oldest(node int) *Waiter {
-	if q == nil {
+	if q == nil || q.passing[node] == q.waiters.Len() {
 		return nil
 	}
 	for e := q.waiters.Front(); e != nil; e = e.Next() {
-		if w := e.Value.(*Waiter); !slices.Contains(w.excluded, node) {
+		if w := e.Value.(*Waiter); w.accepts(node) {
 			return w
 		}
 	}

@@ -219,7 +219,7 @@ func (e *examination) node(ctx context.Context, n status.Node) []Finding {
 			"Then let your failover manager make it a standby, or do so with pg_rewind, which discards these commits."))
 	case !n.Askable():
 		return append(out, e.replication(ctx, n)...)
-	case n.Stats.Reserve:
+	case n.Stats.Reserve, n.Stats.Far && n.Role == cluster.RoleWriter:
 		out[0].What += " It is " + n.Note + "."
 	case n.Role == cluster.RoleReadOnly && !n.Stats.Lagging:
 		out[0].What += " It " + n.Note + "."

@@ -67,7 +67,7 @@ func settled(nodes []cluster.NodeStats) bool {
 		if full(n) {
 			return false
 		}
-		unrouted := Usable(n) && n.Role == cluster.RoleWriter && n.SameAs == "" && !n.GetsWrites && !n.Reserve && !n.Lagging && !mixed
+		unrouted := Usable(n) && n.Role == cluster.RoleWriter && n.SameAs == "" && !n.GetsWrites && !n.Reserve && !n.Far && !n.Lagging && !mixed
 		return unrouted || Silent(n) || n.State == health.Suspect
 	})
 }
@@ -139,7 +139,7 @@ func (o *Observer) Report(ctx context.Context, limit time.Duration) Report {
 
 // Askable reports whether the driver would send a read to a node if that were named.
 func (n Node) Askable() bool {
-	return Usable(n.Stats) && n.Stats.SameAs == "" && (n.Stats.GetsWrites || n.Stats.Reserve || n.Role == cluster.RoleReadOnly)
+	return Usable(n.Stats) && n.Stats.SameAs == "" && (n.Stats.GetsWrites || n.Stats.Reserve || n.Stats.Far || n.Role == cluster.RoleReadOnly)
 }
 
 // addFigures leaves out those that the server doesn't tell.

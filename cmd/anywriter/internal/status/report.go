@@ -97,6 +97,8 @@ func nodeOf(s cluster.NodeStats) Node {
 		n.Gets = "reads"
 	case s.Reserve:
 		n.Gets = "nothing (reserve)"
+	case s.Far:
+		n.Gets = "nothing (far)"
 	}
 	return n
 }

@@ -1,0 +1,115 @@
+package topology
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/cluster/internal/topology/distance"
+)
+
+// Distance orders the nodes within one group of a route. It isn't a part of the view, because it depends on
+// the latest statements, and on which nodes have failed a search or have no slot for it.
+
+// recordProbe takes the round trip of an answered probe.
+func (n *Node) recordProbe(roundTrip time.Duration) {
+	t := n.topology
+	if !t.picker.Active() { // measured times would keep a seed from repeating a run
+		wasDistant := n.times.Distant()
+		n.times.RecordProbe(roundTrip)
+		t.compareDistances()
+		if n.times.Distant() != wasDistant {
+			t.publish()
+		}
+	}
+	n.recordRoundTrip(roundTrip)
+}
+
+// compareDistances updates Topology.distancesDiffer.
+func (t *Topology) compareDistances() {
+	nearest, farthest := forever, time.Duration(0)
+	for _, n := range t.all() {
+		if roundTrip := n.times.RoundTrip(); roundTrip != 0 {
+			nearest, farthest = min(nearest, roundTrip), max(farthest, roundTrip)
+		}
+	}
+	differ := farthest > distance.Window(nearest) && !t.settings.BalancerNamed()
+	if differ != t.distancesDiffer.Load() { // every operation reads that cache line
+		t.distancesDiffer.Store(differ)
+	}
+}
+
+// farNodes is the result of a comparison of distances. The zero value passes over no node.
+type farNodes struct {
+	// nodes has the indices of the nodes that are passed over.
+	nodes balancer.Set
+	// nearest is the shortest round trip among them.
+	nearest time.Duration
+}
+
+// farNodes returns the nodes of a group that are beyond the distance.Reach of a healthy one. It considers
+// only the usable nodes. waitFor returns how long the work would wait for a node, or forever.
+func (g *routeGroup) farNodes(usable func(*Node) bool, waitFor func(*Node) time.Duration) (far farNodes) {
+	reach := forever
+	for i, n := range g.nodes {
+		c, times := g.picks.Candidate(i), n.times.Summary()
+		if takesAllWork := c.Eligible() && c.State == balancer.Up; takesAllWork && times.RoundTrip != 0 && usable(n) {
+			reach = min(reach, distance.Reach(times, waitFor(n)))
+		}
+	}
+	for i, n := range g.nodes {
+		if roundTrip := n.times.RoundTrip(); roundTrip > reach && g.picks.Pickable(i) && usable(n) {
+			far.nodes, far.nearest = far.nodes.With(n.index), min(cmp.Or(far.nearest, roundTrip), roundTrip)
+		}
+	}
+	return far
+}
+
+// forever is longer than any round trip, and far from an overflow.
+const forever = 24 * time.Hour
+
+// passesOver reports whether a node of the route's best group is too far while the others have free slots.
+func (r *route) passesOver(n *Node) bool {
+	g := r.firstGroup()
+	if g == nil || !n.topology.distancesDiffer.Load() {
+		return false
+	}
+	far := g.farNodes(func(*Node) bool { return true }, func(*Node) time.Duration { return 0 })
+	return far.nodes.Has(n.index)
+}
+
+// findFarNodes updates s.far. Work with a key must get the same node in every program, wherever that runs.
+func (s *search) findFarNodes() {
+	s.far = farNodes{}
+	if !s.topology.distancesDiffer.Load() || s.Key != "" || s.Node != "" {
+		return
+	}
+	for _, g := range s.route.groups {
+		if s.far.nodes.Empty() {
+			s.far = g.farNodes(s.mayUse, s.expectedWait)
+			continue
+		}
+		for _, n := range g.nodes { // a far node still goes before those of a later group
+			s.far.nodes = s.far.nodes.With(n.index)
+		}
+	}
+}
+
+// expectedWait returns how long the search would wait for a slot of a node, for distance.Reach.
+func (s *search) expectedWait(n *Node) time.Duration {
+	t := s.topology
+	switch {
+	case s.waiter == nil && !s.full.Has(n.index):
+		return 0
+	case s.Spare != "", !s.Avoid.Empty(), s.homeTimeLeft() <= 0: // a hedge or a retry doesn't queue beside a free node
+		return forever
+	}
+	return distance.ExpectedWait(n.times.Summary(), distance.Queue{
+		Waiters: t.admission.QueueLen(), Slots: n.slots(),
+		MayGrow: s.Handle != nil && t.follower.growsPools() && !n.growth.atLimit.Load(),
+		Stalled: t.clock.Since(max(s.beganAt, t.admission.ReleasedAt(n.index))),
+	})
+}
+
+// passedOver is the note on a far node.
+const passedOver = "passed over for its distance while a nearer node can take the work"
