@@ -31,6 +31,11 @@ type Settings struct {
 	// MaxWriters (max_writers) limits how many of the nodes that take writes get work. Zero
 	// means all of them, but see Balancer.
 	MaxWriters int
+	// WriterOrder (writer_order) decides which writers come first, and so which one is the lock
+	// node or the one writer of a mesh. With "identity" (the default) the servers' identities decide,
+	// so programs agree however they list the nodes. With "listed" the order of the nodes decides, as
+	// with pgx, and all programs of a cluster must list them alike.
+	WriterOrder string
 	// MaxLag (max_lag) is the replication lag at which a node gets no more work. Zero means
 	// no limit.
 	MaxLag time.Duration

@@ -12,7 +12,7 @@ import (
 
 // everyKey gives each field of Settings another value than zero. Those with a companion field
 // have the value of an unset key, so that only the companion shows that they are set.
-const everyKey = "postgres://u@a,b/db?balancer=zone&max_writers=1&max_lag=5s&weights=1,2&zone=x&zones=x,y&read_from=any" +
+const everyKey = "postgres://u@a,b/db?balancer=zone&max_writers=1&max_lag=5s&weights=1,2&zone=x&zones=x,y&read_from=any&writer_order=listed" +
 	"&max_conns_per_node=9&min_idle=2&pool_max_conn_lifetime=5m&pool_max_conn_lifetime_jitter=1m&pool_max_conn_idle_time=2m" +
 	"&acquire_timeout=1s&probe_interval=1s&dial_timeout=10s&discover=off&discover_interval=7s&discover_query=select" +
 	"&retry_max_attempts=30&retry_base=3ms&retry_cap=1s&key_queue=7&conflict_affinity=off&hedge=p95&prepare=lazy" +

@@ -20,6 +20,15 @@ func (s *Settings) BalancerNamed() bool {
 	return s.BalancerSet || s.Balancer != "" && s.Balancer != defaultBalancer
 }
 
+// The values of writer_order.
+const (
+	WritersByIdentity = "identity"
+	WritersAsListed   = "listed"
+)
+
+// OrdersAsListed reports whether writer_order is listed.
+func (s *Settings) OrdersAsListed() bool { return s.WriterOrder == WritersAsListed }
+
 // maxWeight bounds a weight: a node that should get less than a thousandth of
 // what another one gets is better left out.
 const maxWeight = 1000
@@ -34,6 +43,7 @@ func balanceKeys() []Key {
 			func(s *Settings) *bool { return &s.BalancerSet }),
 		intKey("max_writers", 0, 0, 1000,
 			func(s *Settings) *int { return &s.MaxWriters }),
+		writerOrderKey(),
 		{
 			Name: "weights", Type: "list of whole numbers", Default: "none",
 			Range: fmt.Sprintf("1 to %d, one for each host", maxWeight),
@@ -78,6 +88,16 @@ func balanceKeys() []Key {
 			},
 		},
 	}
+}
+
+// writerOrderKey describes writer_order. Its default lets programs with different lists agree on
+// the one writer. Settings that a program has filled in itself may leave the field empty.
+func writerOrderKey() Key {
+	k := nameKey("writer_order", []string{WritersByIdentity, WritersAsListed}, WritersByIdentity,
+		func(s *Settings) *string { return &s.WriterOrder })
+	known := k.valid
+	k.valid = func(s *Settings) bool { return s.WriterOrder == "" || known(s) }
+	return k
 }
 
 // list splits a value at its commas; none is the list without elements.

@@ -87,3 +87,31 @@ func TestUnused(t *testing.T) {
 		assert.Len(t, c.s.Unused(), c.want)
 	}
 }
+
+func TestWriterOrder(t *testing.T) {
+	clearEnv(t)
+	filledIn := DefaultSettings()
+	filledIn.WriterOrder = ""
+	require.NoError(t, filledIn.Validate())
+	for _, c := range []struct {
+		names      []string
+		want, flaw string
+	}{
+		{names: []string{"host=a,b"}, want: "identity"},
+		{names: []string{"host=a,b writer_order=identity"}, want: "identity"},
+		{names: []string{"postgres://a,b/db?writer_order=listed"}, want: "listed"},
+		{names: []string{"host=a", "host=b writer_order=listed"}, want: "listed"},
+		{names: []string{"host=a writer_order=identity", "host=b writer_order=listed"}, flaw: "writer_order"},
+		{names: []string{"host=a,b writer_order=b,a"}, flaw: "the value of writer_order is unknown; allowed are identity, listed"},
+		{names: []string{"host=a,b writers_order=listed"}, flaw: "writer_order"},
+	} {
+		config, err := ParseList(c.names)
+		if c.flaw != "" {
+			require.ErrorContains(t, err, c.flaw, c.names)
+			continue
+		}
+		require.NoError(t, err, c.names)
+		require.Equal(t, c.want, config.Settings.WriterOrder, c.names)
+		require.Empty(t, config.Nodes[0].Conn.RuntimeParams, "the key isn't sent to the server")
+	}
+}

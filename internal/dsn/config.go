@@ -54,6 +54,7 @@ type Settings struct {
 	Balancer                               string
 	BalancerSet                            bool
 	MaxWriters                             int
+	WriterOrder                            string
 	MaxLag                                 time.Duration
 	Weights                                []int
 	Zone                                   string
