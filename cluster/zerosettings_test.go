@@ -56,7 +56,8 @@ func TestClearedSetting(t *testing.T) {
 			if field.Name == "Zone" || field.Name == "Zones" {
 				config.Settings.Balancer = "p2c"
 			}
-			if config.Settings.Validate() == nil && field.Name != "Hedge" { // Validate only tolerates an empty Hedge
+			onlyTolerated := field.Name == "Hedge" || field.Name == "WriterOrder" // empty passes Validate, but isn't a value
+			if config.Settings.Validate() == nil && !onlyTolerated {
 				want = config.Settings
 			}
 			require.Equal(t, want, resolvedSettings(t, config))
