@@ -233,6 +233,9 @@ func (c *Cluster) WaitDiscovery(ctx context.Context) error {
 // If a new node refuses the client or isn't ready before ctx ends, nothing changes, and the error
 // names the node and the reason.
 //
+// With writer_order=listed, another order of the nodes can move the one writer. Other programs don't
+// follow, so see "Changing the one writer" in docs/guides/migrating.md first.
+//
 // Only the nodes, weights and zones may differ from the current configuration. The nodes must belong
 // to the same cluster, and with a commit fence the database must stay the same. SetNodes ignores
 // the DialFunc, hooks, Picker, Events and Logger of config. Concurrent calls run one at a time.

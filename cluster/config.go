@@ -422,6 +422,9 @@ func convertSlice[From, To any](list []From, convert func(From) To) []To {
 // [Cluster.SetNodes] checks new credentials on the discovered nodes, and connects to a new seed
 // only when it is needed.
 //
+// With writer_order=listed, a node that has a seed's address has that seed's place among the writers,
+// and the other nodes follow. With discover=dns, the addresses of a host share its place.
+//
 // With discover=dns, each address gets its host's port, zone and weight. A host keeps its nodes
 // if its lookup fails, and loses them if its name no longer exists. An endpoint of Aurora DSQL
 // stays one node. The addresses of SRV targets are cached, so that connections can be opened

@@ -41,6 +41,9 @@ type Stats struct {
 	Discovery DiscoveryStats
 	// Placement says which work the driver keeps on one writer.
 	Placement Placement
+	// WriterOrderHint is set if the one writer or the lock node isn't the first host. Its sentences say
+	// where pgx would write, and what the key writer_order does about that.
+	WriterOrderHint string
 	// Nodes are in the order of the DSN; behind them stand those that are being made
 	// ready by SetNodes, and those that it has taken out and that are still in use.
 	Nodes []NodeStats
@@ -187,6 +190,7 @@ func (c *Cluster) Stats() Stats {
 		Keys: KeyStats(c.contention.Stats()), LearnedRows: c.contention.LearnedStatements(),
 		Discovery: DiscoveryStats(c.finder.running.Load().Stats()), MaxConnsPerNode: c.settings.MaxConnsPerNode,
 		Hedges: HedgeStats(c.hedger.Stats()), Causality: CausalityStats(c.causality.Stats()), Placement: Placement(t.Placement),
+		WriterOrderHint: t.WriterOrderHint,
 	}
 	for _, n := range t.Nodes {
 		out.Nodes = append(out.Nodes, NodeStats{

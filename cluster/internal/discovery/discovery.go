@@ -61,6 +61,8 @@ type Discovery struct {
 	source    source
 	seeds     Seeds
 	debouncer debouncer
+	// orderWarned is true once the warning of Seeds.ignoredOrder has been logged.
+	orderWarned bool
 }
 
 // Start begins to discover nodes. The topology's Close ends it.
@@ -166,6 +168,10 @@ func (d *Discovery) refresh(ctx context.Context) error {
 		d.debouncer = d.debouncer.observe(addrs(a.list))
 	}
 	d.record(a, err)
+	if warning := d.seeds.ignoredOrder(a.list); warning != "" && !d.debouncer.unconfirmed && !d.orderWarned {
+		d.orderWarned = true
+		d.warn(warning)
+	}
 	switch {
 	case len(a.list) > 0 && d.debouncer.unconfirmed:
 		d.warn("discovery: the list has lost most nodes at once; nothing changes unless the next one confirms it")

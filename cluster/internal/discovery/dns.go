@@ -48,6 +48,11 @@ func (s *dnsSource) list(ctx context.Context, seeds Seeds, _ bool) (answer, erro
 		if err != nil {
 			return answer{}, fmt.Errorf("%s: %w", seed.Conn.Host, err)
 		}
+		for k := range part {
+			if !seeds.isService(seed) {
+				part[k].Position = i + 1
+			}
+		}
 		out, last[seed.Name] = append(out, part...), found[i]
 	}
 	if !answered {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/topology"
-	"github.com/anywriter/anywriter/internal/dsn"
 )
 
 // gracePeriod is how long a change waits for new nodes that neither answer nor fail. It is
@@ -149,11 +148,7 @@ func (r *reconciler) expect(part []entry) {
 		r.graceStart = time.Now()
 	}
 	r.expected = addrs(part)
-	listed := make([]topology.Listed, len(part))
-	for i, e := range part {
-		listed[i] = e.Listed
-	}
-	if err := r.topology.Expect(listed); err != nil && r.topology.Context().Err() == nil {
+	if err := r.topology.Expect(listedOf(part)); err != nil && r.topology.Context().Err() == nil {
 		r.warn("discovery: " + err.Error())
 	}
 }
@@ -188,13 +183,8 @@ func (r *reconciler) replace(ctx context.Context, list []entry, seeds Seeds, war
 			first = activeEntries(list, nil, true)
 		}
 	}
-	var next []dsn.Node
-	settings := dsn.Settings{Zone: seeds.Settings.Zone}
-	for _, e := range first {
-		next, settings.Weights, settings.Zones = append(next, e.Node), append(settings.Weights, e.Weight), append(settings.Zones, e.Zone)
-	}
 	r.topology.ExpectMembers()
-	err := r.topology.SetNodes(ctx, next, settings, warnings)
+	err := r.topology.SetDiscovered(ctx, listedOf(first), seeds.Settings.Zone, warnings)
 	if err != nil {
 		list = r.list
 	}

@@ -101,9 +101,9 @@ func (s Seeds) list() []entry {
 	return out
 }
 
-// entry returns seed i with its zone and weight.
+// entry returns seed i with its zone, weight and position.
 func (s Seeds) entry(i int) entry {
-	e := entry{Listed: topology.Listed{Node: s.Nodes[i], Weight: 1}}
+	e := entry{Listed: topology.Listed{Node: s.Nodes[i], Weight: 1, Position: i + 1}}
 	if len(s.Settings.Weights) != 0 {
 		e.Weight = s.Settings.Weights[i]
 	}
@@ -111,6 +111,17 @@ func (s Seeds) entry(i int) entry {
 		e.Zone = s.Settings.Zones[i]
 	}
 	return e
+}
+
+// ignoredOrder returns a warning if writer_order is listed, and no node of a list stands for the first
+// seed. The seed's server doesn't inherit its position: a seed may be a load balancer, or be down
+// when a program starts, and programs would then disagree.
+func (s Seeds) ignoredOrder(list []entry) string {
+	if !s.Settings.OrdersAsListed() || len(list) == 0 || slices.ContainsFunc(list, func(e entry) bool { return e.Position == 1 }) {
+		return ""
+	}
+	return fmt.Sprintf("writer_order=listed: the first host %s isn't among the discovered nodes, so it doesn't decide the one writer; "+
+		"write the hosts as discovery names them, such as %s", s.Nodes[0].Name, list[0].Name)
 }
 
 // newEntry returns the entry of a node. The entry has the settings of the seed with the same
@@ -196,6 +207,14 @@ func addrs(list []entry) []string {
 	out := make([]string, len(list))
 	for i, e := range list {
 		out[i] = e.Name
+	}
+	return out
+}
+
+func listedOf(list []entry) []topology.Listed {
+	out := make([]topology.Listed, len(list))
+	for i, e := range list {
+		out[i] = e.Listed
 	}
 	return out
 }

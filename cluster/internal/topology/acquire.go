@@ -87,8 +87,8 @@ type Renewal struct {
 }
 
 // HomeKey is the Key of contended work. It leads to the home node: the first that can be picked,
-// in an order that depends only on the nodes' addresses. Unlike other keys it ignores load and
-// latency, which differ between programs and which contention raises.
+// in an order that depends only on the nodes' addresses and writer_order. Unlike other keys it
+// ignores load and latency, which differ between programs and which contention raises.
 const HomeKey = "\x00home"
 
 // Acquire picks a node and leases a connection to it. If the node gives none it tries the others,

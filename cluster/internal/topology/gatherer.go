@@ -223,13 +223,16 @@ func (t *Topology) reviewDegraded() {
 
 // findDegraded returns the places in v.nodes of the nodes that are demoted, or whose probes
 // have become far slower than another writer's. Statements can't be compared: only one node has the writes.
+//
+// Probes don't count for a node with a ListPosition. The program has chosen it, however far it is, and
+// programs in other regions, or on pgx, write there too.
 func (v *view) findDegraded() (degraded balancer.Set) {
 	now := time.Now()
 	writers := make([]*seeded.Latencies, len(v.nodes))
 	for i, n := range v.nodes {
 		if n.writes.currentDemotion().Active(now) {
 			degraded = degraded.With(i)
-		} else if s := &v.states[i]; s.Working() && s.TakesWrites() {
+		} else if s := &v.states[i]; s.Working() && s.TakesWrites() && s.ListPosition == 0 {
 			writers[i] = &n.latencies
 		}
 	}
@@ -239,6 +242,16 @@ func (v *view) findDegraded() (degraded balancer.Set) {
 		}
 	}
 	return degraded
+}
+
+// writerOrderHint returns nodestate.Ranker.WriterOrderHint for a view.
+func (t *Topology) writerOrderHint(v *view) string {
+	if len(t.config.Nodes) == 0 { // the DSN names an SRV record, and no host
+		return ""
+	}
+	policy := t.policy()
+	policy.Degraded = v.degraded
+	return nodestate.NewRanker(v.states, policy).WriterOrderHint()
 }
 
 // Placement converts to cluster.Placement.

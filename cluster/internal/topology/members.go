@@ -19,7 +19,7 @@ import (
 
 // placement returns what the settings say about the i-th host.
 func placement(settings dsn.Settings, i int) nodestate.Placement {
-	p := nodestate.Placement{Weight: 1}
+	p := nodestate.Placement{Weight: 1, Position: i + 1}
 	if len(settings.Weights) != 0 {
 		p.Weight = settings.Weights[i]
 	}
@@ -32,6 +32,16 @@ func placement(settings dsn.Settings, i int) nodestate.Placement {
 // SetNodes replaces the nodes, as described at cluster.Cluster.SetNodes. It reads only the weights
 // and zones of the settings. It logs the warnings when the change begins.
 func (t *Topology) SetNodes(ctx context.Context, list []dsn.Node, settings dsn.Settings, warnings []string) error {
+	return t.setNodes(ctx, list, func(i int) nodestate.Placement { return placement(settings, i) }, warnings)
+}
+
+// SetDiscovered is SetNodes for nodes that discovery has found. zone is the client's.
+func (t *Topology) SetDiscovered(ctx context.Context, list []Listed, zone string, warnings []string) error {
+	return t.setNodes(ctx, originsOf(list), func(i int) nodestate.Placement { return list[i].placement(zone) }, warnings)
+}
+
+// setNodes replaces the nodes. placementOf takes an index of the list.
+func (t *Topology) setNodes(ctx context.Context, list []dsn.Node, placementOf func(int) nodestate.Placement, warnings []string) error {
 	calls := t.Calls() // keeps the topology awake
 	if !calls.Begin() {
 		return ErrClosed
@@ -66,7 +76,7 @@ func (t *Topology) SetNodes(ctx context.Context, list []dsn.Node, settings dsn.S
 	retiring := slices.DeleteFunc(t.Members(), func(n *Node) bool { return slices.Contains(next, n) })
 	t.exchange(joining, retiring, func(events map[*Node][]nodestate.Event) {
 		for i, n := range next {
-			events[n] = append(events[n], nodestate.Placed{Placement: placement(settings, i)})
+			events[n] = append(events[n], nodestate.Placed{Placement: placementOf(i)})
 		}
 		t.nodes = slices.Concat(next, slices.DeleteFunc(slices.Clone(t.nodes), func(n *Node) bool { return slices.Contains(next, n) }))
 	})
@@ -240,6 +250,21 @@ type Listed struct {
 	dsn.Node
 	Zone   string
 	Weight int
+	// Position is nodestate.Placement.Position.
+	Position int
+}
+
+// placement returns the node's placement for a client in a zone.
+func (l Listed) placement(zone string) nodestate.Placement {
+	return nodestate.Placement{Weight: l.Weight, Zone: l.Zone, Local: l.Zone == zone, Position: l.Position}
+}
+
+func originsOf(list []Listed) []dsn.Node {
+	origins := make([]dsn.Node, len(list))
+	for i, l := range list {
+		origins[i] = l.Node
+	}
+	return origins
 }
 
 // Status is what discovery needs to know about a node.
@@ -283,14 +308,10 @@ func (t *Topology) Survey() ([]Status, <-chan struct{}) {
 // Exchange changes the list itself. Calls of Expect, ExpectMembers, Exchange and SetNodes must
 // not overlap.
 func (t *Topology) Expect(list []Listed) error {
-	origins := make([]dsn.Node, len(list))
-	for i, l := range list {
-		origins[i] = l.Node
-	}
-	nodes, err := t.expect(origins)
+	nodes, err := t.expect(originsOf(list))
 	for i, n := range nodes {
-		if l := list[i]; n != nil {
-			n.apply(nodestate.Placed{Placement: nodestate.Placement{Weight: l.Weight, Zone: l.Zone, Local: l.Zone == t.settings.Zone}})
+		if n != nil {
+			n.apply(nodestate.Placed{Placement: list[i].placement(t.settings.Zone)})
 		}
 	}
 	return err

@@ -410,7 +410,7 @@ func (s *search) home() int {
 	for _, g := range s.route.groups {
 		best, bestHash := balancer.None, uint64(0)
 		for i, n := range g.nodes {
-			hash := balancer.KeyOf(g.picks.Candidate(i).Name)
+			hash := n.state().HomePriority(balancer.KeyOf(g.picks.Candidate(i).Name))
 			if hash >= bestHash && g.picks.Pickable(i) && s.wants(n) && !s.failed.Has(n.index) && !s.Avoid.Has(n.index) {
 				best, bestHash = i, hash
 			}

@@ -25,6 +25,8 @@ type Stats struct {
 	LastStall time.Time
 	Placement Placement
 	Nodes     []NodeStats
+
+	WriterOrderHint string
 }
 
 // NodeStats is a snapshot of one node. cluster.NodeStats describes the fields.
@@ -63,7 +65,7 @@ func (t *Topology) Stats() Stats {
 	v := t.monitor.View() // the topology's view isn't renewed after every probe
 	out := Stats{
 		Leases: t.Leases(), Queue: t.admission.QueueLen(), NoNode: t.unserved.Load(), Stalls: int64(v.Stalls), LastStall: v.LastStall,
-		Placement: t.view.Load().placement(),
+		Placement: t.view.Load().placement(), WriterOrderHint: t.writerOrderHint(t.view.Load()),
 	}
 	for _, n := range t.all() {
 		out.Nodes = append(out.Nodes, n.stats(reportOf(v, n)))

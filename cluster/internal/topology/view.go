@@ -363,7 +363,7 @@ func (t *Topology) policy() nodestate.Policy {
 	return nodestate.Policy{
 		Engine: s.Engine, ReadFrom: s.ReadFrom, MaxWriters: s.MaxWriters, BalancerNamed: s.BalancerNamed(), Mixed: t.config.Mixed,
 		LimitsLag: s.MaxLag > 0, Discovers: t.discovers(), AwaitsDiscovery: t.awaitsDiscovery(), Used: t.used.Load(),
-		Unbalanced: t.quorum.unbalanced.Load(),
+		Unbalanced: t.quorum.unbalanced.Load(), OrdersAsListed: s.OrdersAsListed(),
 	}
 }
 

@@ -165,7 +165,7 @@ func (r *Ranker) writersFor(scope Scope) []int {
 // preferredWriter returns the first writer that is available and not degraded. It settles for a
 // degraded one, and returns the usual writers if none is available.
 func (r *Ranker) preferredWriter() []int {
-	available := r.filter(r.currentWriters(), (*State).Available)
+	available := r.filter(r.currentWriters(), func(s *State) bool { return s.Available() || s.reservesPosition() })
 	sound := slices.DeleteFunc(slices.Clone(available), r.policy.Degraded.Has)
 	switch {
 	case r.any(sound, isFit):
@@ -185,24 +185,32 @@ func (r *Ranker) currentWriters() []int {
 	return r.writers
 }
 
-// first returns the first working writers, or all writers if none works. The order depends on
-// the servers' identities and not on the list, so that all programs agree on it.
+// first returns the first working writers, or all writers if none works. Unless writer_order
+// is listed, the order depends on the servers' identities and not on the list, so that all programs
+// agree on it.
 func (r *Ranker) first(writers []int, limit int) []int {
-	working := r.filter(writers, isFit)
-	if len(working) == 0 {
+	if !r.any(writers, isFit) {
 		return writers
 	}
+	working := r.filter(writers, func(s *State) bool { return isFit(s) || s.reservesPosition() })
 	precedence := func(s *State) int {
-		if s.Identity.Coordinator {
+		switch {
+		case s.Identity.Coordinator:
 			return -1
+		case s.reservesPosition():
+			return int(fit)
+		default:
+			return int(s.fitness())
 		}
-		return int(s.fitness())
 	}
 	slices.SortFunc(working, func(i, k int) int {
 		a, b := &r.nodes[i], &r.nodes[k]
 		_, nameA := a.Profile.System(a.Identity.Server)
 		_, nameB := b.Profile.System(b.Identity.Server)
-		return cmp.Or(cmp.Compare(precedence(a), precedence(b)), cmp.Compare(nameA, nameB), cmp.Compare(a.Addr, b.Addr))
+		return cmp.Or(
+			cmp.Compare(precedence(a), precedence(b)), comparePositions(a.ListPosition, b.ListPosition),
+			cmp.Compare(nameA, nameB), cmp.Compare(a.Addr, b.Addr),
+		)
 	})
 	return working[:min(limit, len(working))]
 }

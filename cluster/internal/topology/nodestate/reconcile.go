@@ -18,6 +18,8 @@ type Policy struct {
 	MaxWriters       int
 	// BalancerNamed is set if the program has chosen a balancer.
 	BalancerNamed bool
+	// OrdersAsListed is set if writer_order is listed.
+	OrdersAsListed bool
 	// Mixed is set if the nodes may belong to different clusters.
 	Mixed bool
 	// Discovers is set if nodes are discovered, and AwaitsDiscovery until the first list is in use.
@@ -37,6 +39,7 @@ type Policy struct {
 func Reconcile(nodes []State, p Policy) {
 	compareClusters(nodes, p)
 	findDuplicates(nodes)
+	assignListPositions(nodes, p)
 	forgetAbandonedTimelines(nodes)
 	assignRoles(nodes)
 	holdUnchecked(nodes, p)

@@ -132,6 +132,9 @@ type Placement struct {
 	Zone   string
 	// Local is set if Zone is the client's zone.
 	Local bool
+	// Position is the place of the node's host in the DSN, from 1. The addresses that discover=dns
+	// finds for a host share its position. Any other node that the DSN doesn't name has 0.
+	Position int
 }
 
 // Relations is what Reconcile derives from the states of all nodes.
@@ -140,6 +143,9 @@ type Relations struct {
 	Mismatch Mismatch
 	// SameAs is the address that is used for the node's server, if that is another node's.
 	SameAs string
+	// ListPosition is the Position by which the node's server ranks among the writers. It is 0 unless
+	// writer_order is listed and the DSN names the server.
+	ListPosition int
 	// Role says which work the node may get. Its Successor is 0; SupersededBy has that node's address.
 	Role         role.Assignment
 	SupersededBy string

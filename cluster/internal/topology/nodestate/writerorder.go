@@ -1,0 +1,154 @@
+package nodestate
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+)
+
+// This file has what writer_order=listed adds to the ranking, and the hint that names that key.
+
+// assignListPositions sets each node's ListPosition. A server with several addresses gets the
+// position of the first one that accepts logins, whichever of them is in use. pgx would skip the
+// others too, and a program that starts while an address is down can't know whose it is.
+func assignListPositions(nodes []State, p Policy) {
+	for i := range nodes {
+		s := &nodes[i]
+		s.ListPosition = 0
+		if !p.OrdersAsListed {
+			continue
+		}
+		s.ListPosition = s.Placement.Position
+		for k := range nodes {
+			if alias := &nodes[k]; alias.SameAs == s.Addr && alias.acceptsLogins() && comparePositions(alias.Placement.Position, s.ListPosition) < 0 {
+				s.ListPosition = alias.Placement.Position
+			}
+		}
+	}
+}
+
+// comparePositions orders two positions. Zero, which is no position, comes last.
+func comparePositions(a, b int) int {
+	return cmp.Compare(cmp.Or(a, math.MaxInt), cmp.Or(b, math.MaxInt))
+}
+
+// acceptsLogins reports whether the node is a member at which any driver could log in and work.
+func (s *State) acceptsLogins() bool {
+	return s.Membership.Active() && s.Reachable && s.LoginRefusal == nil && !s.Offline
+}
+
+// reservesPosition reports whether the node keeps its ListPosition although it can't get work yet. A far
+// host answers its first probe after the near ones, which must not take its writes meanwhile.
+func (s *State) reservesPosition() bool { return s.ListPosition > 0 && isUnprobed(s) && !isFit(s) }
+
+// HomePriority returns the node's claim to contended work, which goes to the node with the highest
+// value. hash is that of the node's name. It decides among the nodes without a ListPosition, and
+// among the addresses of one host.
+func (s *State) HomePriority(hash uint64) uint64 {
+	if s.ListPosition == 0 {
+		return hash >> positionBits
+	}
+	return uint64(1<<positionBits-s.ListPosition)<<(64-positionBits) | hash>>positionBits
+}
+
+// positionBits is enough for the position of each of balancer.MaxCandidates hosts.
+const positionBits = 9
+
+// OneWriter returns the index of the writer on which some work of all programs must meet, and what
+// the documentation calls it. The index is -1 if there is no such work or no working writer, or if a
+// coordinator takes precedence over any order.
+func (r *Ranker) OneWriter() (index int, title string) {
+	scope, title := LockNode, "one writer"
+	knownWriters := r.filter(r.writers, func(s *State) bool { return s.Role.Role == role.Writer })
+	switch {
+	case len(r.members) < 2, r.any(r.members, isWorker):
+		return -1, ""
+	case r.Gathering != NoGathering:
+		scope = Place(r.Gathering, Work{Writes: true, Unrepeatable: true}, false).Scope
+	case r.any(r.members, func(s *State) bool { return s.Profile.NodeLocalLocks }):
+		title = "lock node"
+	case r.policy.MaxWriters != 1, len(knownWriters) < 2:
+		return -1, ""
+	}
+	if writers := r.Rank(Request{Scope: scope}).Groups[0]; len(writers) == 1 && isFit(&r.nodes[writers[0]]) {
+		return writers[0], title
+	}
+	return -1, ""
+}
+
+// WriterOrderHint returns sentences that name the key writer_order, and say where pgx would write.
+// It returns "" if there is no OneWriter, or if that is the first host.
+func (r *Ranker) WriterOrderHint() string {
+	i, title := r.OneWriter()
+	if i < 0 {
+		return ""
+	}
+	writer, hosts := &r.nodes[i], r.listedHosts()
+	if len(hosts) == 0 || hosts[0].Placement.Position != 1 {
+		return fmt.Sprintf("The %s is %s. The first host isn't among the discovered nodes, so pgx may write to another node. "+
+			"writer_order=listed lets the order of the hosts decide, if they are written as discovery names them.", title, writer.Addr)
+	}
+	if slices.ContainsFunc(hosts, func(s *State) bool { return s.Placement.Position == 1 && r.serverOf(s) == writer }) {
+		return ""
+	}
+	advice := "Set writer_order=listed in all programs to let the order of the hosts decide."
+	if r.policy.OrdersAsListed {
+		advice = "With writer_order=listed, the first host takes over once it is a healthy and current writer."
+	}
+	return fmt.Sprintf("The %s is %s, not the first host %s%s. %s %s",
+		title, writer.Addr, hosts[0].Addr, r.whyPassedOver(hosts[0]), r.wherePgxWrites(hosts, writer), advice)
+}
+
+// listedHosts returns the nodes that the DSN names, in its order. That includes all addresses of a
+// server, and a discovered node that is too unwell to join.
+func (r *Ranker) listedHosts() (hosts []*State) {
+	for i := range r.nodes {
+		if s := &r.nodes[i]; s.Membership != Leaving && s.Placement.Position > 0 {
+			hosts = append(hosts, s)
+		}
+	}
+	slices.SortStableFunc(hosts, func(a, b *State) int { return cmp.Compare(a.Placement.Position, b.Placement.Position) })
+	return hosts
+}
+
+// serverOf returns the node that is in use for a node's server.
+func (r *Ranker) serverOf(s *State) *State {
+	if i := slices.IndexFunc(r.nodes, func(o State) bool { return o.Addr == s.SameAs }); i >= 0 {
+		return &r.nodes[i]
+	}
+	return s
+}
+
+// whyPassedOver returns a relative clause if no order would make a host the one writer now.
+func (r *Ranker) whyPassedOver(host *State) string {
+	switch server := r.serverOf(host); {
+	case !host.acceptsLogins():
+		return ", which is unavailable"
+	case server.Claim.Role == role.ReadOnly:
+		return ", which is read-only"
+	case server.Prohibition() != Allowed:
+		return ", which must not get writes now"
+	default:
+		return ""
+	}
+}
+
+// wherePgxWrites returns a sentence about the host to which a new connection of pgx would send its writes.
+func (r *Ranker) wherePgxWrites(hosts []*State, writer *State) string {
+	pgx := "pgx"
+	for _, host := range hosts {
+		switch server := r.serverOf(host); {
+		case !host.acceptsLogins():
+		case server.Claim.Role == role.ReadOnly:
+			pgx = "pgx with target_session_attrs=read-write" // without that key its writes would fail
+		case server == writer:
+			return fmt.Sprintf("%s would write to %s too.", pgx, host.Addr)
+		default:
+			return fmt.Sprintf("%s would write to %s.", pgx, host.Addr)
+		}
+	}
+	return "pgx would find no writer among the hosts."
+}
