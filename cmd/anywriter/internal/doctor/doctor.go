@@ -58,12 +58,15 @@ func Examine(ctx context.Context, config cluster.Config, limit time.Duration) Di
 	return append(d, Section{"cluster", slices.Concat(rivals, e.whole(report), placement(report), e.foreignKeys(ctx, report), limits(report))})
 }
 
-// placement says which work the driver keeps on one writer, and how to spread it.
-func placement(r status.Report) []Finding {
-	if r.Placement.HowToSpread == "" {
-		return nil
+// placement says which work the driver keeps on one writer, how to spread it, and how to choose that writer.
+func placement(r status.Report) (out []Finding) {
+	if r.Placement.HowToSpread != "" {
+		out = append(out, Finding{Level: Note, What: r.Placement.String()})
 	}
-	return []Finding{{Level: Note, What: r.Placement.String()}}
+	if r.WriterOrderHint != "" {
+		out = append(out, Finding{Level: Note, What: r.WriterOrderHint})
+	}
+	return out
 }
 
 // lockLimit is the limit of an engine with NodeLocalLocks.

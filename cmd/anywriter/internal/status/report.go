@@ -23,6 +23,8 @@ type Report struct {
 	Balancer string   `json:"balancer"`
 	// Placement says which work the driver keeps on one writer.
 	Placement cluster.Placement `json:"placement,omitzero"`
+	// WriterOrderHint is set if the one writer isn't the first host; see cluster.Stats.
+	WriterOrderHint string `json:"writer_order_hint,omitempty"`
 	// DiscoveryError says why the last request for the list of nodes has failed.
 	DiscoveryError string `json:"discovery_error,omitempty"`
 }
@@ -54,7 +56,10 @@ type Node struct {
 
 // Of returns the report of a snapshot, without the servers' own figures.
 func Of(stats cluster.Stats, now time.Time) Report {
-	r := Report{Time: now, Nodes: []Node{}, Writes: []string{}, Reads: []string{}, Placement: stats.Placement, DiscoveryError: stats.Discovery.Error}
+	r := Report{
+		Time: now, Nodes: []Node{}, Writes: []string{}, Reads: []string{},
+		Placement: stats.Placement, WriterOrderHint: stats.WriterOrderHint, DiscoveryError: stats.Discovery.Error,
+	}
 	for _, n := range stats.Nodes {
 		r.Nodes = append(r.Nodes, nodeOf(n))
 		if n.GetsWrites {
@@ -144,6 +149,9 @@ func (r Report) String() string {
 	routes := r.route("write", r.Writes) + r.route("read", r.Reads)
 	if placement := r.Placement.String(); placement != "" {
 		routes += Printable(placement) + "\n"
+	}
+	if r.WriterOrderHint != "" {
+		routes += Printable(r.WriterOrderHint) + "\n"
 	}
 	return b.String() + "\n" + notes.String() + routes
 }
