@@ -52,7 +52,7 @@ func WithNode(ctx context.Context, addr string) context.Context {
 // takes precedence, the key chooses the node on which a checkout begins. On the context that
 // begins a transaction it applies to the first statement.
 //
-// A key moves to another node while its own node is failing, in slow start, a latency outlier, or
+// A key moves to another node while its own node is failing, in slow start, much slower than it was, or
 // overloaded. Overloaded means more than 1.25 times the average number of operations in flight, and
 // at least four. Except on a mesh, a key also leaves a node that answers its work with nothing but
 // conflicts. On multimaster all writes go to one node whatever their key, unless a balancer is named.

@@ -2,10 +2,12 @@ package topology
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/topology/distance"
+	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 )
 
 // Distance orders the nodes within one group of a route. It isn't a part of the view, because it depends on
@@ -18,6 +20,7 @@ func (n *Node) recordProbe(roundTrip time.Duration) {
 		wasDistant := n.times.Distant()
 		n.times.RecordProbe(roundTrip)
 		t.compareDistances()
+		n.warnIfFarWriter()
 		if n.times.Distant() != wasDistant {
 			t.publish()
 		}
@@ -36,6 +39,26 @@ func (t *Topology) compareDistances() {
 	differ := farthest > distance.Window(nearest) && !t.settings.BalancerNamed()
 	if differ != t.distancesDiffer.Load() { // every operation reads that cache line
 		t.distancesDiffer.Store(differ)
+	}
+}
+
+// probesBeforeWarning is enough to tell a far node from a first probe that was slow.
+const probesBeforeWarning = 3
+
+// warnIfFarWriter logs once that writer_order could choose a nearer node, if this one is the one writer.
+func (n *Node) warnIfFarWriter() {
+	t, v := n.topology, n.topology.view.Load()
+	if t.farWriterReported.Load() || !n.times.Distant() || reportOf(t.monitor.View(), n).Probes < probesBeforeWarning {
+		return
+	}
+	writers := v.routes[nodestate.Named][nodestate.Write].groups[0]
+	if !writers.passesOver(n) {
+		return
+	}
+	i, _ := t.ranker(v).OneWriter()
+	if hint := t.writerOrderHint(v); i >= 0 && v.nodes[i] == n && hint != "" {
+		t.farWriterReported.Store(true)
+		t.events.Warn(fmt.Sprintf("node %s is %v away, and another writer is much nearer. %s", n.addr, n.times.RoundTrip().Round(time.Millisecond), hint))
 	}
 }
 
@@ -68,12 +91,14 @@ func (g *routeGroup) farNodes(usable func(*Node) bool, waitFor func(*Node) time.
 // forever is longer than any round trip, and far from an overflow.
 const forever = 24 * time.Hour
 
-// passesOver reports whether a node of the route's best group is too far while the others have free slots.
+// passesOver reports whether the route's work doesn't go to a node of its best group, because that is far.
 func (r *route) passesOver(n *Node) bool {
 	g := r.firstGroup()
-	if g == nil || !n.topology.distancesDiffer.Load() {
-		return false
-	}
+	return g != nil && n.topology.distancesDiffer.Load() && g.passesOver(n)
+}
+
+// passesOver reports whether a node is too far while the others have free slots.
+func (g *routeGroup) passesOver(n *Node) bool {
 	far := g.farNodes(func(*Node) bool { return true }, func(*Node) time.Duration { return 0 })
 	return far.nodes.Has(n.index)
 }

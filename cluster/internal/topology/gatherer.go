@@ -249,9 +249,14 @@ func (t *Topology) writerOrderHint(v *view) string {
 	if len(t.config.Nodes) == 0 { // the DSN names an SRV record, and no host
 		return ""
 	}
+	return t.ranker(v).WriterOrderHint()
+}
+
+// ranker returns the Ranker of a view's states.
+func (t *Topology) ranker(v *view) *nodestate.Ranker {
 	policy := t.policy()
 	policy.Degraded = v.degraded
-	return nodestate.NewRanker(v.states, policy).WriterOrderHint()
+	return nodestate.NewRanker(v.states, policy)
 }
 
 // Placement converts to cluster.Placement.

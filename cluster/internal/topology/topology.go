@@ -128,6 +128,8 @@ type Topology struct {
 	worked, hadWriter atomic.Bool
 	// distancesDiffer is set if one node is clearly farther than another, and the program lets that count.
 	distancesDiffer atomic.Bool
+	// farWriterReported is set once the warning about a far one writer has been logged.
+	farWriterReported atomic.Bool
 	// writerMissedAt is when a writer's new connection last led to a standby, by the clock.
 	writerMissedAt atomic.Int64
 	// unserved counts the operations that found no node, and canceled those whose context ended.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -381,4 +382,31 @@ func TestFarNodesAreExplained(t *testing.T) {
 			require.Equal(r.t, !far, n.GetsWrites)
 		}
 	})
+}
+
+func TestFarOneWriterIsLoggedOnce(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		millis []int
+		params string
+		want   int
+	}{
+		"far":           {[]int{60, 20, 8}, "", 1},
+		"near":          {[]int{8, 20, 60}, "", 0},
+		"in one region": {[]int{10, 8, 8}, "", 0},
+		"listed":        {[]int{8, 20, 60}, "&writer_order=listed", 0},
+	} {
+		virtualtime.Test(t, func(t *testing.T) {
+			sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
+			hosts := strings.Join([]string{sim.Node(3).Addr(), sim.Node(2).Addr(), sim.Node(1).Addr()}, ",")
+			cfg := drivertest.Config(t, "postgres://postgres@"+hosts+"/postgres?sslmode=disable"+c.params)
+			var log strings.Builder // the handler serializes its writes
+			cfg.DialFunc, cfg.Logger = delayedDial(sim, c.millis), slog.New(slog.NewTextHandler(&log, nil))
+			db := sql.OpenDB(driver.NewConnector(cfg))
+			require.NoError(t, db.Ping())
+			time.Sleep(5 * time.Second)
+			require.NoError(t, db.Close())
+			require.Equal(t, c.want, strings.Count(log.String(), "writer_order=listed"), "%s: %s", name, &log)
+		})
+	}
 }
