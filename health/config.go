@@ -34,6 +34,15 @@ type Node struct {
 	// example to fetch a password: now if it still does, zero if it never did. Silences
 	// and round trips are measured from that time.
 	Held func() time.Time
+	// LastResponse returns when the node last sent data on the probe's own connection, or the zero
+	// time. A probe of several queries isn't given up while their responses arrive.
+	LastResponse func() time.Time
+	// QuietUntil returns a time before which the next routine probe doesn't begin, or the zero time.
+	// An event from Observe still brings the probe forward.
+	QuietUntil func() time.Time
+	// UploadBytes returns the size of the largest request that the node hasn't answered yet. Probes
+	// may queue behind it on a slow link; see Outlook.UploadBytes.
+	UploadBytes func() int64
 	// Outside reports whether the node belongs to another cluster or duplicates another
 	// node. Such a node counts neither as a member nor as serving.
 	Outside func() bool
@@ -78,6 +87,15 @@ func (n Node) withDefaults() Node {
 	}
 	if n.Held == nil {
 		n.Held = func() time.Time { return time.Time{} }
+	}
+	if n.LastResponse == nil {
+		n.LastResponse = func() time.Time { return time.Time{} }
+	}
+	if n.QuietUntil == nil {
+		n.QuietUntil = func() time.Time { return time.Time{} }
+	}
+	if n.UploadBytes == nil {
+		n.UploadBytes = func() int64 { return 0 }
 	}
 	return n
 }

@@ -301,7 +301,7 @@ func (m *Monitor) handle(msg message, now time.Time) {
 
 // handleEvent handles an event from Observe or the result of a probe.
 func (m *Monitor) handleEvent(n *monitoredNode, msg message, now time.Time) {
-	ev, peers := msg.Event, m.outlook(n, now)
+	ev, peers := msg.Event, m.outlook(n, now, now)
 	ev.Alive = n.Pulse.Last().After(msg.since)
 	ev.Intact = n.Intact != nil && n.Intact()
 	ev.Short, ev.Alone = 2*peers.OthersServing < peers.Nodes, peers.OthersServing == 0
@@ -313,7 +313,7 @@ func (m *Monitor) handleEvent(n *monitoredNode, msg message, now time.Time) {
 	if ev.Probe {
 		n.scheduleProbe(now, m.cfg.ProbeInterval, m.seed.Load())
 	}
-	if ev.Kind == EventProbeOK {
+	if ev.Kind == EventProbeOK && !now.Before(n.QuietUntil()) {
 		m.calibrate(n, now)
 	}
 }
@@ -483,6 +483,7 @@ func (m *Monitor) judge(n *monitoredNode, now time.Time) {
 	since := later(silentSince, m.clock.epoch)
 	silence, silenceWithStalls := now.Sub(since), now.Sub(silentSince)
 	probeAge := now.Sub(n.waitingSince(n.probe.start))
+	queryAge := min(probeAge, now.Sub(n.LastResponse())) // a probe may take many round trips
 	loggingIn := n.Pulse.login.active.Load()
 	isCut := n.machine.State == Down && n.machine.ejection.cut
 	neverServed := n.machine.State == Unknown || n.machine.State == Down && !n.machine.hasServed()
@@ -496,15 +497,18 @@ func (m *Monitor) judge(n *monitoredNode, now time.Time) {
 	case loggingIn && silence < n.Pulse.LoginTook():
 		return // A distant node is silent for several round trips during a login.
 	case isCut:
-		if silenceWithStalls >= n.schedule.downTimeout() || probeAge >= maxProbeDuration {
+		if silenceWithStalls >= max(n.schedule.downTimeout(), 2*n.detector.Shortest()) || queryAge >= maxProbeDuration {
 			n.probe.abort()
 		}
 		return
 	case n.machine.State == Unknown && silenceWithStalls < downProbeTimeout:
 		return
 	}
-	outlook := m.outlook(n, since)
+	outlook := m.outlook(n, since, now)
 	outlook.Liveness = m.liveness(n, silence, now)
+	if probeAge >= SuspectFloor { // It visits each socket.
+		outlook.UploadBytes = n.UploadBytes()
+	}
 	switch Judge(silence, n.detector, outlook) {
 	case Frozen:
 		if n.readAfterYield(since) {
@@ -523,7 +527,8 @@ func (m *Monitor) judge(n *monitoredNode, now time.Time) {
 			n.OnLate(probeAge)
 		}
 	}
-	if !loggingIn && !n.probe.aborted && m.overdue(n, probeAge, now) {
+	mayBeLost := !loggingIn && queryAge >= uploadSilence(outlook.UploadBytes)
+	if mayBeLost && !n.probe.aborted && m.overdue(n, queryAge, now) {
 		n.schedule.overdue++
 		n.probe.abort()
 	}
@@ -537,11 +542,13 @@ func (m *Monitor) overdue(n *monitoredNode, probeAge time.Duration, now time.Tim
 	return min(probeAge, now.Sub(m.clock.epoch)) >= limit || min(probeAge, m.clock.uptime-n.probe.startUptime) >= 2*limit
 }
 
-// outlook returns the Outlook, without Liveness, for a node that is silent after since.
-func (m *Monitor) outlook(n *monitoredNode, since time.Time) Outlook {
+// outlook returns the Outlook, without Liveness and UploadBytes, for a node that is silent after since.
+func (m *Monitor) outlook(n *monitoredNode, since, now time.Time) Outlook {
 	o := Outlook{Refuses: n.machine.failures.refusals > 0}
 	for peer := range m.all() {
-		o.OtherAnswered = o.OtherAnswered || peer != n && peer.Pulse.Last().After(since)
+		if peer != n && peer.Pulse.Last().After(since) {
+			o.OtherAnswered = o.OtherAnswered || !sharesDelay(peer.probeDelay(now), peer.detector.Shortest(), now.Sub(since))
+		}
 		if peer.Outside() {
 			continue
 		}
@@ -586,7 +593,7 @@ func (m *Monitor) liveness(n *monitoredNode, silence time.Duration, now time.Tim
 		c.unansweredSince, c.answeredAt = time.Time{}, last
 	}
 	// The shortest round trip measures the distance; CutAfter allows for the variation.
-	timeout := max(minCheckTimeout, checkRoundTrips*n.detector.shortest(), n.connectTime())
+	timeout := max(minCheckTimeout, checkRoundTrips*n.detector.Shortest(), n.connectTime())
 	return c.state(now, m.clock.epoch, timeout)
 }
 

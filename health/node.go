@@ -73,6 +73,15 @@ func (n *monitoredNode) silentSince() time.Time {
 	return later(n.waitingSince(n.probe.start), n.Pulse.Last())
 }
 
+// probeDelay returns how long the last probe took, or how long the one in flight has waited for its
+// query if that is longer.
+func (n *monitoredNode) probeDelay(now time.Time) time.Duration {
+	if !n.probe.inFlight() || n.Pulse.login.active.Load() {
+		return n.detector.last()
+	}
+	return max(n.detector.last(), now.Sub(n.waitingSince(n.probe.start)))
+}
+
 // beginProbe records the start of a probe and returns its context.
 func (n *monitoredNode) beginProbe(now time.Time, uptime time.Duration) context.Context {
 	ctx, cancel := context.WithCancel(n.ctx)
@@ -123,7 +132,7 @@ func (n *monitoredNode) scheduleProbe(now time.Time, interval time.Duration, see
 		backoff := min(suspectInterval<<min(s.failed, 8), limit)
 		delay = backoff/2 + time.Duration(s.jitter.Int64N(int64(backoff)/2+1))
 	}
-	s.next = now.Add(delay)
+	s.next = later(now.Add(delay), n.QuietUntil())
 }
 
 // readAfterYield lets other goroutines run, and reports whether the node has sent data

@@ -85,8 +85,11 @@ func (d Detector) distribution() (mean, deviation float64) {
 	return mean, max(deviation, minDeviation.Seconds(), mean/minDeviationShare)
 }
 
-// shortest returns the shortest recent round trip, or zero without samples.
-func (d Detector) shortest() time.Duration { return slices.Min(d.samples[:max(d.count, 1)]) }
+// Shortest returns the shortest recent round trip, or zero without samples.
+func (d Detector) Shortest() time.Duration { return slices.Min(d.samples[:max(d.count, 1)]) }
+
+// last returns the latest round trip, or zero without samples.
+func (d Detector) last() time.Duration { return d.samples[(d.next+window-1)%window] }
 
 // Mean returns the mean of the recent round trips, or zero without samples.
 func (d Detector) Mean() time.Duration {

@@ -36,12 +36,37 @@ type Outlook struct {
 	// OthersServing is the number of other members that are Up or Recovering.
 	OthersServing int
 	// OtherAnswered is true if another node sent data after the silence began, which
-	// shows that the client's network works.
+	// shows that the client's network works. A node whose own probes are delayed too doesn't
+	// count: its data may be what fills the client's link.
 	OtherAnswered bool
 	// Refuses is true if the silent node has refused a dial since its last successful probe.
 	Refuses bool
 	// Liveness is the result of the silent node's liveness check.
 	Liveness Liveness
+	// UploadBytes is the size of the largest request that the silent node hasn't answered.
+	UploadBytes int64
+}
+
+const (
+	// slowestUploadRate is the rate, in bytes a second, that an upload is assumed to get at least:
+	// 256 kbit/s, a poor mobile link. So a request of up to 12 kB fits within CutFloor.
+	slowestUploadRate = 32_000
+	// maxUploadSilence bounds the silence that an upload explains, and so the wait for a node that
+	// freezes meanwhile. Routers queue data for some seconds at most.
+	maxUploadSilence = 30 * time.Second
+)
+
+// uploadSilence returns for how long a request may keep the probes from reaching its node.
+func uploadSilence(sizeBytes int64) time.Duration {
+	const perByte = time.Second / slowestUploadRate
+	return time.Duration(min(sizeBytes, int64(maxUploadSilence/perByte))) * perByte
+}
+
+// sharesDelay reports whether a peer's probe suffers a good part of another node's silence. delay is
+// how long the peer's present or last probe has waited, and shortest is its shortest round trip. The
+// peer's probe may have begun a probe interval later, which leaves it a third of CutFloor.
+func sharesDelay(delay, shortest, silence time.Duration) bool {
+	return delay-2*shortest >= silence/4
 }
 
 // Judge interprets a node's silence during a probe. The silence is measured from
@@ -51,13 +76,17 @@ type Outlook struct {
 // A node that supports liveness checks is Frozen only after one has timed out.
 // Before Ceiling, it must also refuse dials, or else another node must have
 // responded meanwhile and at least half of all nodes must remain serving.
+//
+// A node that accepts dials is only Late for as long as an upload may be ahead of the
+// probe: one second for each 32 kB, and 30 s at most.
 func Judge(silence time.Duration, d Detector, o Outlook) Judgement {
 	unresponsive := o.Liveness == LivenessUnknown || o.Liveness == LivenessLost
 	safeToCut := o.Refuses || o.OtherAnswered && 2*o.OthersServing >= o.Nodes
+	behindUpload := !o.Refuses && silence < uploadSilence(o.UploadBytes)
 	switch {
 	case o.Liveness == LivenessProven:
 		return Busy
-	case unresponsive && (silence >= Ceiling || safeToCut && silence >= d.CutAfter()):
+	case unresponsive && !behindUpload && (silence >= Ceiling || safeToCut && silence >= d.CutAfter()):
 		return Frozen
 	case silence >= d.SuspectAfter():
 		return Late
