@@ -29,7 +29,7 @@ func (p *Pool[T]) Start() {
 func (p *Pool[T]) maintain() {
 	ticker := time.NewTicker(maintenancePeriod)
 	defer ticker.Stop()
-	p.sleep(p.config.WarmupDelay)
+	p.awaitWarmup()
 	p.mu.Lock()
 	p.warmupPending = false
 	p.mu.Unlock()
@@ -41,6 +41,16 @@ func (p *Pool[T]) maintain() {
 			p.sleep(refillDelay)
 		case <-ticker.C:
 			p.destroyExpired()
+		}
+	}
+}
+
+// awaitWarmup returns when the pool may open connections for MinIdleConns, or is closed.
+func (p *Pool[T]) awaitWarmup() {
+	for delay := p.config.WarmupDelay; delay > 0 && p.ctx.Err() == nil; delay = p.config.ExtendWarmup() {
+		p.sleep(delay)
+		if p.config.ExtendWarmup == nil {
+			return
 		}
 	}
 }

@@ -44,6 +44,9 @@ type Config[T any] struct {
 	OpenTime func() time.Duration
 	// WarmupDelay is the time from Start until the pool opens connections for MinIdleConns.
 	WarmupDelay time.Duration
+	// ExtendWarmup, if not nil, is asked at the end of that time and of each extension. It returns
+	// how much longer to wait, or 0. It must not block.
+	ExtendWarmup func() time.Duration
 	// MaxConnLifetime, plus up to MaxConnLifetimeJitter, is the age at which a connection is
 	// closed once it is idle.
 	MaxConnLifetime, MaxConnLifetimeJitter time.Duration

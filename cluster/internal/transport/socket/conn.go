@@ -54,6 +54,12 @@ type Conn struct {
 	aborted     atomic.Bool
 	abortReason atomic.Pointer[string] // abortReason may be nil after an abort. The first reason is kept.
 
+	// requestBytes is the size of the latest run of writes without a read between them, or 0 after
+	// EndRequest. A read alone doesn't clear it: the server answers the first statements of a batch
+	// while the others are still on their way. readSinceWrite makes the next write begin a new run.
+	requestBytes   atomic.Int64
+	readSinceWrite atomic.Bool
+
 	movableMu sync.Mutex
 	movable   Movable
 
@@ -88,6 +94,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.direct.Read(c.Conn, b)
 	if n > 0 {
 		c.lastRead.Store(int64(c.beat.Touch()))
+		c.readSinceWrite.Store(true)
 	}
 	switch {
 	case err == nil:
@@ -101,6 +108,11 @@ func (c *Conn) Read(b []byte) (int, error) {
 // Write writes to the node and counts the bytes. It stops counting after a failure, because
 // pgx then sends Terminate, which isn't part of the statement.
 func (c *Conn) Write(b []byte) (n int, err error) {
+	if c.readSinceWrite.Swap(false) {
+		c.requestBytes.Store(int64(len(b)))
+	} else {
+		c.requestBytes.Add(int64(len(b)))
+	}
 	err = ErrAborted
 	if !c.aborted.Load() {
 		n, err = c.direct.Write(c.Conn, b)
@@ -113,6 +125,13 @@ func (c *Conn) Write(b []byte) (n int, err error) {
 	}
 	c.writeFailed.Store(true)
 	return n, c.ioError(err)
+}
+
+// EndRequest records that nothing that was written is still on its way; see Set.UploadBytes.
+func (c *Conn) EndRequest() {
+	if c.requestBytes.Load() >= minUploadBytes {
+		c.requestBytes.Store(0)
+	}
 }
 
 // ioError returns the error to report for a failed read or write.

@@ -203,3 +203,19 @@ func (s *Set) LastRead() (last time.Duration) {
 	}
 	return last
 }
+
+// minUploadBytes is the size from which a request counts as an upload. A smaller one fits in TCP's
+// initial window, and delays no probe for long.
+const minUploadBytes = 12_000
+
+// UploadBytes returns the size of the largest upload that hasn't ended, or 0.
+func (s *Set) UploadBytes() (largest int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.open {
+		if size := c.requestBytes.Load(); size >= minUploadBytes {
+			largest = max(largest, size)
+		}
+	}
+	return largest
+}
