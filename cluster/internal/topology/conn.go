@@ -142,7 +142,17 @@ func (c *Conn) AnsweredAt(started int64) int64 {
 }
 
 // MarkAnswered records that the server has answered what was sent at started.
-func (c *Conn) MarkAnswered(started int64) { c.answeredAt = c.AnsweredAt(started) }
+func (c *Conn) MarkAnswered(started int64) {
+	c.answeredAt = c.AnsweredAt(started)
+	c.endRequest()
+}
+
+// endRequest records that no upload is under way on the connection, so none explains a late probe.
+func (c *Conn) endRequest() {
+	if c.socket != nil {
+		c.socket.EndRequest()
+	}
+}
 
 // Pooled reports whether the connection is known to lead to a pooler.
 func (c *Conn) Pooled() bool { return c.Node.behindPooler() }
@@ -298,6 +308,7 @@ func (c *Conn) recordLatency(r *Result) {
 func (c *Conn) CountFailure(r *Result) {
 	n, t, kind := c.Node, c.Node.topology, healthEvent(r.Verdict)
 	c.tally.errors.Add(1)
+	c.endRequest()
 	c.write.faulted = c.write.open && (c.write.faulted || isWriteFault(r.Verdict))
 	if r.Verdict.Kind == sqlstate.Conflict {
 		n.counters.conflicts.Add(1)

@@ -537,6 +537,8 @@ type serverConn struct {
 	history, progress optionalQuery
 	historyKnown      bool
 	report            lag.Report
+	// fastestExec is the shortest duration of a successful exec since the prober last took it, or 0.
+	fastestExec time.Duration
 }
 
 // serverConnKey is the key of a connection's serverConn in its custom data.
@@ -554,6 +556,7 @@ func serverConnOf(pg *pgconn.PgConn) *serverConn {
 
 // exec runs queries in one round trip. It returns the results of those before the first error.
 func (c *serverConn) exec(ctx context.Context, queries ...string) (results []*pgconn.Result, err error) {
+	began := time.Now()
 	if c.inTx {
 		// One message, because a pooler in statement mode refuses an open transaction.
 		results, err = c.pg.Exec(ctx, "begin; "+strings.Join(queries, "; ")+"; commit").ReadAll()
@@ -567,6 +570,10 @@ func (c *serverConn) exec(ctx context.Context, queries ...string) (results []*pg
 			batch.ExecParams(sql, nil, nil, nil, nil)
 		}
 		results, err = c.pg.ExecBatch(ctx, &batch).ReadAll()
+	}
+	if err == nil {
+		took := max(time.Since(began), time.Nanosecond)
+		c.fastestExec = min(cmp.Or(c.fastestExec, took), took)
 	}
 	if errors.Is(err, pgconn.ErrConnClosed) {
 		err = fmt.Errorf("%w: %w", err, io.ErrUnexpectedEOF) // pgx loses the cause if no result has begun

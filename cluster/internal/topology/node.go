@@ -75,7 +75,7 @@ type Node struct {
 const defaultConnIdleTime = 30 * time.Minute
 
 // warmupDelay is how long after the start min_idle connections are opened. Programs that end
-// sooner, such as tests, don't pay for the logins.
+// sooner, such as tests, don't pay for the logins. A distant node extends it; see prober.quietUntil.
 const warmupDelay = 250 * time.Millisecond
 
 // newNode returns a node whose pool is started.
@@ -234,7 +234,8 @@ func (n *Node) behindPooler() bool {
 }
 
 // loginPending reports whether the node waits for a login that may only be slow: the first one,
-// or one after the server has closed its connections.
+// or one after the server has closed its connections. A login lasts until the driver's checks of the
+// server have ended, which take many round trips with a commit fence.
 func (n *Node) loginPending() bool {
 	s := n.state()
 	switch err := s.LastError; {
@@ -247,8 +248,14 @@ func (n *Node) loginPending() bool {
 	case n.pool.sockets.Len() > n.pool.openConns():
 		return true
 	default:
-		return !s.Identified && s.LoginRefusal == nil && (err == nil || errors.Is(err, socket.ErrAborted) || health.KindOf(err) == health.EventProbeTimeout)
+		unchecked := !s.Identified || !s.RoleKnown && !s.Mismatch.Found()
+		return unchecked && s.LoginRefusal == nil && (err == nil || givenUp(err))
 	}
+}
+
+// givenUp reports whether a probe or a dial has failed only because the driver has stopped waiting.
+func givenUp(err error) bool {
+	return errors.Is(err, socket.ErrAborted) || errors.Is(err, context.Canceled) || health.KindOf(err) == health.EventProbeTimeout
 }
 
 // starting reports whether a server has accepted the first connection, but hasn't answered yet.
@@ -499,6 +506,7 @@ func (n *Node) monitored() health.Node {
 		OnProbe: n.recordProbe, OnLate: n.recordRoundTrip, Held: n.prober.hookWait.LastWait,
 		Outside: func() bool { return !n.state().Counts() || n.state().Mismatch.Found() },
 		Intact:  n.intact, Pulse: n.pulse, Breaker: n.breaker,
+		LastResponse: n.prober.lastResponse, QuietUntil: n.prober.quietEnd, UploadBytes: n.pool.sockets.UploadBytes,
 	}
 }
 
@@ -578,6 +586,8 @@ func (n *Node) describeWith(waitedForSlot bool) string {
 	add(s.Lagging, s.WhyLagging(t.settings.MaxLag))
 	if s.LastError != nil && (!r.State.Serving() || !s.RoleKnown || s.Offline) {
 		add(true, "last error: "+pgerr.Text(s.LastError))
+	} else if r.State == health.Unknown && s.Identified {
+		add(true, "the driver is still checking its server")
 	} else if r.State == health.Unknown {
 		accepted := n.prober.sockets.Len() > 0
 		add(accepted, "it has accepted a connection, but not answered yet; is it a PostgreSQL server?")

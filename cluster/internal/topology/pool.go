@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -60,7 +59,8 @@ func (p *connPool) start(dial DialFunc) {
 		Constructor: p.connect, Destructor: (*Conn).close, Limiter: p.limiter, Now: t.clock.Nanos, ShouldShrink: t.wantsNoIdleConns,
 		MaxConns: t.settings.MaxConnsPerNode, MinIdleConns: min(t.settings.MinIdle, t.settings.MaxConnsPerNode), WarmupDelay: warmupDelay,
 		MaxConnLifetime: lifetime, MaxConnLifetimeJitter: jitter, MaxConnIdleTime: cmp.Or(t.settings.MaxConnIdleTime, defaultConnIdleTime),
-		WantedConns: n.wantedConns, RefillPaused: t.idle.asleep, OpenTime: func() time.Duration { return n.logins().ExpectedDuration() },
+		ExtendWarmup: n.prober.quietTimeLeft,
+		WantedConns:  n.wantedConns, RefillPaused: t.idle.asleep, OpenTime: func() time.Duration { return n.logins().ExpectedDuration() },
 	})
 	p.Start()
 }
@@ -79,6 +79,9 @@ func (p *connPool) warmUp() {
 			}
 			return dead
 		})
+		if p.node.prober.quietTimeLeft() > 0 {
+			return // the pool's maintenance opens them later
+		}
 		for range t.settings.MinIdle {
 			s := p.node.state()
 			refill := logins.Request{Caller: logins.Refill, Refused: s.Refusal() != nil || s.Mismatch.Found()}
@@ -125,7 +128,7 @@ func (p *connPool) openConns() int {
 // poolWait is how long one node's pool may keep an operation waiting before another node is
 // tried. An idle connection takes a microsecond and a dial on a local network a millisecond; a
 // node that needs longer is busy or in trouble. A connection that is opened too late for its
-// operation is kept for the next one.
+// operation is kept for the next one. A distant node also gets the round trips of a login; see connWait.
 const poolWait = 100 * time.Millisecond
 
 // retryInterval is how soon nodes are tried again after all that could be picked have failed,
@@ -232,10 +235,11 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 
 // release returns a connection to the pool, or closes it if it can't be used again.
 func (p *connPool) release(conn *pool.Conn[*Conn], now int64) {
+	conn.Value.endRequest()
 	p.ReleaseOrDestroy(conn, now, conn.Value.fitForPool())
 }
 
-// await gets a connection that the pool has to open or to wait for, within poolWait. While no dial is
+// await gets a connection that the pool has to open or to wait for, within connWait. While no dial is
 // allowed, it fails at once, unless the caller waits for a connection in use. With skipIdle, a caller
 // that may dial gets a new connection even if others are idle.
 func (p *connPool) await(ctx context.Context, r connRequest, skipIdle bool) (*pool.Conn[*Conn], error) {
@@ -253,6 +257,7 @@ func (p *connPool) await(ctx context.Context, r connRequest, skipIdle bool) (*po
 		wait = seededPoolWait
 	}
 	limit := min(wait, t.settings.AcquireTimeout/4)
+	limit = connWait(limit, p.node.RoundTrips(LoginRoundTrips), p.timeLeft(ctx))
 	verdict := p.limiter.NextDial(logins.Request{
 		Caller: r.caller, MaxWait: limit, BeganAt: r.beganAt, PoolFull: p.Stat().Total >= p.node.slots(),
 	})
@@ -287,6 +292,18 @@ func (p *connPool) await(ctx context.Context, r connRequest, skipIdle bool) (*po
 	return conn, err
 }
 
+// timeLeft returns how long an operation may look for a connection, or noLimit.
+func (p *connPool) timeLeft(ctx context.Context) time.Duration {
+	left, settings := noLimit, &p.node.topology.settings
+	if settings.AcquireLimited() {
+		left = settings.AcquireTimeout
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		left = min(left, time.Until(deadline))
+	}
+	return left
+}
+
 // awaitOpen waits for a connection in use, and returns nil if none is released in time.
 func (p *connPool) awaitOpen(ctx context.Context, r connRequest, limit time.Duration) *pool.Conn[*Conn] {
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -303,7 +320,7 @@ const sessionTimeout = 2*time.Minute + 5*time.Second
 // may take until another program closes a connection. A statement must not be sent before, because
 // it couldn't move to another connection. After an error the caller no longer owns conn.
 func (p *connPool) awaitSession(ctx context.Context, conn *pool.Conn[*Conn]) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, poolWait)
+	ctx, cancel := context.WithTimeout(ctx, connWait(poolWait, p.node.RoundTrips(LoginRoundTrips), p.timeLeft(ctx)))
 	defer cancel()
 	seq := p.node.topology.sequence.Load()
 	var refusal error // read only if the function has returned
@@ -358,20 +375,13 @@ func pingTimeout(roundTrip, left time.Duration) time.Duration {
 // background, so that the next operation doesn't have to.
 func (p *connPool) pingIdle(ctx context.Context, c *Conn) bool {
 	t := p.node.topology
-	left := time.Duration(math.MaxInt64)
-	if t.settings.AcquireLimited() {
-		left = t.settings.AcquireTimeout
-	}
-	if deadline, ok := ctx.Deadline(); ok {
-		left = min(left, time.Until(deadline))
-	}
 	roundTrip, idleSince := reportOf(t.monitor.View(), p.node).RoundTrip, c.answeredAt
-	if c.ping(ctx, pingTimeout(roundTrip, left)) == nil {
+	if c.ping(ctx, pingTimeout(roundTrip, p.timeLeft(ctx))) == nil {
 		return true
 	}
 	if ctx.Err() == nil {
 		p.CheckIdleAsync(idleSince, func(other *Conn) bool {
-			return other.ping(context.Background(), pingTimeout(roundTrip, math.MaxInt64)) == nil
+			return other.ping(context.Background(), pingTimeout(roundTrip, noLimit)) == nil
 		})
 	}
 	return false
@@ -460,7 +470,7 @@ func (p *connPool) takeFromProber(ctx context.Context, lastResort bool) (*Conn, 
 		return nil, nil
 	}
 	c, err := p.prepare(ctx, offered.Conn, offered.ConnectedAt, generation, false)
-	if err == nil && lastResort {
+	if err == nil && lastResort && !offered.First() {
 		c.answeredAt = 0 // the server may be gone, so the connection needs a ping
 	}
 	return c, err

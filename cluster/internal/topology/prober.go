@@ -37,6 +37,13 @@ type prober struct {
 	// stopLock holds one element while stop runs.
 	stopLock chan struct{}
 
+	roundTrip roundTripMeter
+	// socket is that of the last connection, unless the pool has taken it. It may be nil.
+	socket atomic.Pointer[socket.Conn]
+	// quietUntil is when the connections that follow the first one may be opened: the prober's next,
+	// a trial's, and those of min_idle. It is by the topology's clock, and 0 until the first probe has ended.
+	quietUntil atomic.Int64
+
 	// connected is set while conn isn't nil.
 	connected atomic.Bool
 	// sharing is set while a probe uses the only connection of the pool, which an operation then waits for.
@@ -78,11 +85,18 @@ func (p *prober) probe(monitorCtx context.Context) error {
 	if p.loginWanted.Swap(false) {
 		n.pool.limiter.Record(logins.ProberWanted{})
 	}
+	first := p.lastProbeAt == 0
+	if first {
+		p.quietUntil.Store(0)
+	}
 	result := nodestate.ProbeEnded{Err: reach.ErrGoexit, SentAt: time.Now()}
 	defer func() {
 		if result.Err == reach.ErrGoexit { // a function of the application has ended the goroutine
 			p.sockets.AbortAll()
 			p.disconnect()
+		}
+		if first {
+			p.beginQuietTime(result.Err == nil)
 		}
 		p.lastProbeAt = n.topology.clock.Nanos()
 		result.TimedOut = monitorCtx.Err() != nil || health.KindOf(result.Err) == health.EventProbeTimeout
@@ -97,6 +111,38 @@ func (p *prober) probe(monitorCtx context.Context) error {
 		result.Err = n.offlineResult(result.Err)
 	}
 	return result.Err
+}
+
+// beginQuietTime is called after the first probe. If that has succeeded, the first operation gets the
+// time to finish on its connection, so that a short program logs in once however far away the node is.
+func (p *prober) beginQuietTime(answered bool) {
+	n := p.node
+	until := n.topology.clock.Nanos()
+	if answered { // the login bounds a round trip, should the server have been slow to answer
+		until += int64(min(n.RoundTrips(firstCallRoundTrips), firstCallRoundTrips*n.logins().ProberDuration()))
+	}
+	p.quietUntil.Store(until)
+}
+
+// quietTimeLeft returns for how much longer the node's first connection should be its only one. During
+// the first probe it returns when to ask again.
+func (p *prober) quietTimeLeft() time.Duration {
+	until := p.quietUntil.Load()
+	if until == 0 {
+		return warmupDelay
+	}
+	return max(-p.node.topology.clock.Since(until), 0)
+}
+
+// quietEnd is the node's health.Node.QuietUntil.
+func (p *prober) quietEnd() time.Time { return p.node.topology.clock.Time(p.quietUntil.Load()) }
+
+// lastResponse is the node's health.Node.LastResponse.
+func (p *prober) lastResponse() time.Time {
+	if s := p.socket.Load(); s != nil {
+		return p.node.pulse.Base().Add(s.LastRead())
+	}
+	return time.Time{}
 }
 
 // runSteps carries out the steps that nodestate.NextProbe chooses, and returns the probe's result.
@@ -201,6 +247,8 @@ func (p *prober) probeOwnConn(ctx context.Context) (err error) {
 	} else if err == nil {
 		err = n.refresh(ctx, c, onOwnConn)
 	}
+	p.roundTrip.record(c.fastestExec)
+	c.fastestExec = 0
 	if p.conn.IsClosed() {
 		n.recordBrokenConn(p.conn, err)
 	}
@@ -330,6 +378,7 @@ func (p *prober) login(ctx context.Context) error {
 	conn, err := reach.Connect(ctx, &n.pool.connector, p.config, n.pool.handoff.Connect, &p.hookWait, n.pulse)
 	if err == nil {
 		p.conn, p.connectedAt = conn, time.Now()
+		p.socket.Store(socket.Find(conn.Conn()))
 		p.connected.Store(true)
 		n.detectPooler(conn)
 	}
@@ -383,6 +432,7 @@ func (p *prober) trialDue() bool {
 func (p *prober) withdrawOffer() {
 	if p.node.pool.handoff.Withdraw() {
 		p.conn = nil
+		p.socket.Store(nil)
 		p.connected.Store(false)
 	}
 }

@@ -17,7 +17,7 @@ func (c *Conn) removeSetup(ctx context.Context) (clean bool) {
 	hookCtx, cancel := context.WithCancel(t.Context()) // the hooks don't get the caller's values
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
-	resetCtx, cancelReset := context.WithTimeout(hookCtx, resetTimeout)
+	resetCtx, cancelReset := context.WithTimeout(hookCtx, resetTimeout+c.Node.RoundTrips(QueryRoundTrips))
 	defer cancelReset()
 	done := make(chan struct{})
 	// Ends with the contexts. A hook that calls runtime.Goexit must not end the caller's goroutine.

@@ -235,7 +235,7 @@ func (t *Topology) Reset() {
 }
 
 // nodePingTimeout is how long one node may take to answer a Ping before the next one is asked. A
-// second is longer than any healthy answer, and than the monitor needs to find a frozen node.
+// second is longer than any healthy answer nearby, and than the monitor needs to find a frozen node.
 const nodePingTimeout = time.Second
 
 // Ping returns nil as soon as a node that suits the request says that it can take writes. Its
@@ -269,10 +269,11 @@ func (t *Topology) Ping(ctx context.Context, r Request) error {
 			if err != nil {
 				return err
 			}
+			query := l.Node.RoundTrips(QueryRoundTrips)
 			if !limited {
 				deadline = deadline.Add(time.Since(waitBegan)) // acquire has its own limits
 			}
-			timeout := min(time.Until(deadline)/time.Duration(left), nodePingTimeout)
+			timeout := nodePingLimit(time.Until(deadline), left, query, limited)
 			if !limited && (members == 1 || l.Node.state().Health.Reason == health.ReasonBusy) {
 				timeout = math.MaxInt64 // the monitor closes the connection if the node freezes
 			}
@@ -430,7 +431,7 @@ func (t *Topology) resetInBackground(l Lease) bool {
 	return t.tasks.start(func() {
 		hookCtx, cancel := t.withLoginGrace(t.Context(), l.Node.pool.sockets)
 		defer cancel()
-		resetCtx, cancel := context.WithTimeout(context.Background(), resetTimeout)
+		resetCtx, cancel := context.WithTimeout(context.Background(), resetTimeout+l.Node.RoundTrips(QueryRoundTrips))
 		defer cancel()
 		clean := false
 		defer func() { // also if a hook ends the goroutine

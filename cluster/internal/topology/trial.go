@@ -97,14 +97,16 @@ func (n *Node) runTrials() {
 }
 
 // trialMayDial reports whether the next trial may dial. newestAt is when the newest of the waiting
-// operations began.
+// operations began. The prober's first connection serves the first operation once it has been checked.
 func (n *Node) trialMayDial(newestAt int64) bool {
 	stat := n.pool.Stat()
-	return n.pool.limiter.NextDial(logins.Request{
+	allowed := n.pool.limiter.NextDial(logins.Request{
 		Caller:     logins.TrialStart,
 		Opening:    stat.Total > stat.Idle+stat.Acquired,
 		FreshSince: newestAt - int64(n.topology.trialInterval()),
 	}).Allowed()
+	firstConnIsComing := n.prober.connected.Load() && n.prober.quietTimeLeft() > 0
+	return allowed && !firstConnIsComing
 }
 
 // trial tries the node once. If that shows no writer, it finds out where the address leads now.
@@ -184,7 +186,7 @@ func (n *Node) probeAndRelease(ctx context.Context, conn *pool.Conn[*Conn], mode
 	ctx, cancel := n.topology.withLoginGrace(ctx, n.pool.sockets)
 	defer cancel()
 	if mode == inTrial { // the monitor limits the prober's probes
-		ctx, cancel = context.WithTimeout(ctx, health.Ceiling)
+		ctx, cancel = context.WithTimeout(ctx, health.Ceiling+n.RoundTrips(trialRoundTrips))
 		defer cancel()
 	}
 	err := n.probePoolConn(ctx, c, mode)
@@ -209,7 +211,7 @@ func (n *Node) recordBrokenConn(conn *pgconn.PgConn, err error) {
 // writer, the node moves there and the pool keeps the connection. Until then the open connections
 // stay, because the address may accept no others.
 func (n *Node) redialForPrimary(ctx context.Context) (found bool) {
-	ctx, cancel := context.WithTimeout(ctx, poolWait) // the login goes on afterwards
+	ctx, cancel := context.WithTimeout(ctx, poolWait+n.RoundTrips(LoginRoundTrips)) // the login goes on afterwards
 	defer cancel()
 	conn, err := n.pool.AcquireNew(dials.IgnoreBlock(context.WithValue(ctx, waiterKey{}, waiter{redial: true})))
 	if err == nil {

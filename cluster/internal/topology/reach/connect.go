@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -20,15 +21,26 @@ import (
 func Connect(
 	ctx context.Context, hooks *hook.Connector, config *pgx.ConnConfig, connect hook.ConnectFunc, waits *hook.WaitTracker, pulse *health.Pulse,
 ) (*pgconn.PgConn, error) {
+	var dialTook atomic.Int64
+	timed := config.Copy()
+	timed.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		began := time.Now()
+		conn, err := config.DialFunc(ctx, network, address)
+		if err == nil {
+			dialTook.CompareAndSwap(0, int64(min(time.Since(began), hedgeDelay))) // a longer one has lost a packet
+		}
+		return conn, err
+	}
 	return Hedger[*pgconn.PgConn]{
 		Open: func(ctx context.Context, first bool) (*pgconn.PgConn, error) {
 			if !first {
 				return login(ctx, hooks, config, connect, nil)
 			}
-			return login(ctx, hooks, config, connect, waits)
+			return login(ctx, hooks, timed, connect, waits)
 		},
 		Close:            func(conn *pgconn.PgConn) { _ = conn.Close(ctx) }, // it is unused
 		ExpectedDuration: pulse.LoginTook(),
+		DialTook:         func() time.Duration { return time.Duration(dialTook.Load()) },
 		LastActivity: func() time.Time {
 			return slices.MaxFunc([]time.Time{pulse.Last(), waits.LastWait()}, time.Time.Compare)
 		},

@@ -36,6 +36,9 @@ type Conn struct {
 	taken  atomic.Bool // taken is set if the pool owns the connection.
 }
 
+// First reports whether the connection was on its first offer, for which any operation may take it.
+func (c *Conn) First() bool { return c.first.Load() }
+
 // NewHandoff returns a Handoff to the pool whose sockets are in traffic.
 func NewHandoff(traffic *socket.Set) *Handoff { return &Handoff{traffic: traffic} }
 

@@ -1,0 +1,74 @@
+package topology
+
+import (
+	"math"
+	"sync/atomic"
+	"time"
+
+	"github.com/anywriter/anywriter/health"
+)
+
+// The driver's fixed waits are meant for a near server. This file has what they add for a distant one:
+// the round trips of the work that they wait for.
+
+const (
+	// LoginRoundTrips is what a new connection may need: the dial, two round trips for the request for
+	// TLS and its handshake, three for a password, two for the check of the server, and two for hooks.
+	LoginRoundTrips = 10
+	// QueryRoundTrips is what one query of the driver's own is given: its round trip, and one as a margin.
+	QueryRoundTrips = 2
+	// trialRoundTrips is what a trial's probe may need on a new connection, with the fence's examination.
+	trialRoundTrips = 20
+	// firstCallRoundTrips is how long a node's first connection stays the only one. A short transaction
+	// with one prepared statement needs no more.
+	firstCallRoundTrips = 6
+)
+
+// roundTripMeter measures the distance to a node by the prober's queries. The shortest recent query
+// counts, because a busy or stalled server isn't farther away.
+type roundTripMeter struct {
+	// recent belongs to the prober.
+	recent   health.Detector
+	shortest atomic.Int64
+}
+
+// record takes the duration of one query. It ignores 0.
+func (m *roundTripMeter) record(took time.Duration) {
+	if took > 0 {
+		m.recent = m.recent.Observe(took)
+		m.shortest.Store(int64(m.recent.Shortest()))
+	}
+}
+
+// RoundTrips returns how long a number of round trips to the node take, or 0 before its first answer.
+func (n *Node) RoundTrips(count int) time.Duration {
+	return time.Duration(count) * time.Duration(n.prober.roundTrip.shortest.Load())
+}
+
+// FarthestRoundTrips is Node.RoundTrips for work that may run on any member.
+func (t *Topology) FarthestRoundTrips(count int) (longest time.Duration) {
+	for _, n := range t.Members() {
+		longest = max(longest, n.RoundTrips(count))
+	}
+	return longest
+}
+
+// connWait returns how long one node may keep an operation waiting for a connection. near is that time
+// for a near node, and login what the round trips of a login take. left is the time that the operation
+// has left, most of which is kept for other nodes.
+func connWait(near, login, left time.Duration) time.Duration {
+	return max(near, min(near+login, left/4))
+}
+
+// nodePingLimit returns how long one node may take to answer a Ping. left is the time that remains for
+// a number of nodes, and query what the round trips take. Those may exceed left, unless it is strict.
+func nodePingLimit(left time.Duration, nodes int, query time.Duration, strict bool) time.Duration {
+	limit := min(left/time.Duration(nodes), nodePingTimeout) + query
+	if strict {
+		return min(limit, left)
+	}
+	return limit
+}
+
+// noLimit is the time that an operation without a deadline has left.
+const noLimit = time.Duration(math.MaxInt64)
