@@ -12,6 +12,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
 	"github.com/anywriter/anywriter/cluster/internal/commitfence/xid"
 	"github.com/anywriter/anywriter/cluster/internal/decision"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -231,7 +232,8 @@ var errCommittedBySchemaChange = errors.New("the server commits a transaction wh
 // sendRollback rolls the server's transaction back, or gives the connection
 // up.
 func (s *Session) sendRollback() error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmp.Or(s.beginCtx, context.Background())), rollbackTimeout)
+	timeout := rollbackTimeout + s.conn.Node.RoundTrips(topology.QueryRoundTrips)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmp.Or(s.beginCtx, context.Background())), timeout)
 	defer cancel()
 	conn, start := s.conn, s.cluster.attemptStart()
 	err := conn.Rollback(ctx)
@@ -249,7 +251,7 @@ func (s *Session) sendRollback() error {
 
 // rollbackTimeout bounds the ROLLBACK of a transaction whose own context may
 // be over. A server answers ROLLBACK at once; one that doesn't within a second
-// is frozen, and closing the connection does the same.
+// beyond its round trips is frozen, and closing the connection does the same.
 const rollbackTimeout = time.Second
 
 func (s *Session) endTx() {

@@ -23,7 +23,7 @@ const (
 	// maxAge is how long an answer serves where many operations may need one at once: after
 	// deadlines, which pass when the servers are overloaded.
 	maxAge = time.Second
-	// lookupTimeout bounds a lookup after a lost response. It leaves room for a dial.
+	// lookupTimeout bounds a lookup after a lost response. It leaves room for a dial to a near node.
 	lookupTimeout = 500 * time.Millisecond
 	// quickLookupTimeout is short enough that a caller whose context has ended hardly notices it.
 	quickLookupTimeout = 100 * time.Millisecond
@@ -55,7 +55,8 @@ func NewOverloads(t *topology.Topology, clock topology.Clock) *Overloads {
 // LookUp reports whether one of calls is overloaded, by a query that began at or after since.
 // It avoids the node on which the work has failed.
 func (v *Overloads) LookUp(calls stmtclass.Names, failed *topology.Node, since int64) decision.Answer {
-	return v.answer(calls, v.refresh(failed, since, lookupTimeout))
+	timeout := lookupTimeout + v.topology.FarthestRoundTrips(topology.LoginRoundTrips+topology.QueryRoundTrips)
+	return v.answer(calls, v.refresh(failed, since, timeout))
 }
 
 // LookUpQuickly is LookUp for a caller whose context has ended. It accepts a recent answer,

@@ -36,6 +36,9 @@ const (
 	// trips, and a recovered node should be used at once.
 	resolveBase = time.Millisecond
 	resolveCap  = 25 * time.Millisecond
+	// attemptRoundTrips is what one attempt may need: a login, the abort marker, the row, and the
+	// lookup of foreign tables. The time for them is added to the timeouts, which suit a near node.
+	attemptRoundTrips = topology.LoginRoundTrips + 3*topology.QueryRoundTrips
 )
 
 // errUndecided makes package backoff try again. It replaces the real error, which may wrap a
@@ -88,7 +91,7 @@ func (f *Fence) Resolve(caller context.Context, t *topology.Topology, tx InDoubt
 // resolve queries the nodes until one decides the outcome. If the time runs out, it returns
 // the most informative error.
 func (f *Fence) resolve(caller context.Context, t *topology.Topology, tx InDoubtTx) (Resolution, error) {
-	limit := f.newLimit(caller, tx.Node.Profile().Reconfiguration)
+	limit := f.newLimit(caller, tx.Node.Profile().Reconfiguration, t.FarthestRoundTrips(attemptRoundTrips))
 	ctx, cancel := f.resolveContext(caller, limit.latest)
 	defer cancel()
 	// Closing the topology ends the backoff, but lets a running query finish.
@@ -111,7 +114,8 @@ func (f *Fence) resolve(caller context.Context, t *topology.Topology, tx InDoubt
 		if n == nil {
 			return Resolution{}, errUndecided
 		}
-		result, err := f.resolveOnNode(ctx, n, min(queryTimeout, time.Until(limit.end)), tx)
+		timeout := min(queryTimeout+n.RoundTrips(attemptRoundTrips), time.Until(limit.end))
+		result, err := f.resolveOnNode(ctx, n, timeout, tx)
 		switch {
 		case err == nil:
 			return result, nil
@@ -150,15 +154,16 @@ type resolveLimit struct {
 
 // newLimit returns a limit of fence_resolve_timeout. If the application hasn't set that key, a later
 // deadline of the caller extends it, because a failover takes longer than the default. Without a
-// deadline, the engine's reconfiguration does, and so does a failover that is in sight.
-func (f *Fence) newLimit(caller context.Context, reconfiguration time.Duration) resolveLimit {
+// deadline, the engine's reconfiguration does, and so does a failover that is in sight, and the
+// time of an attempt's round trips.
+func (f *Fence) newLimit(caller context.Context, reconfiguration, roundTrips time.Duration) resolveLimit {
 	now, usual, longest := time.Now(), f.timeout, f.timeout
 	switch deadline, bounded := caller.Deadline(); {
 	case !f.usesCallerDeadline:
 	case bounded:
 		usual = max(usual, deadline.Sub(now))
 	default:
-		usual, longest = max(usual, reconfiguration), topology.FailoverTimeout
+		usual, longest = max(usual+roundTrips, reconfiguration), topology.FailoverTimeout
 	}
 	return resolveLimit{end: now.Add(usual), latest: now.Add(max(usual, longest)), timeout: f.timeout}
 }
