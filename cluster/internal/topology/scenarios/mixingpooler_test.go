@@ -116,8 +116,8 @@ func openPooledPair(t *testing.T, old *pgtest.Server, params ...string) *pooledP
 	p.Pool, err = cluster.Open(t.Context(), config)
 	require.NoError(t, err)
 	t.Cleanup(p.Close)
+	require.NoError(t, p.Ping(within(t, 20*time.Second)))
 	p.awaitProbes(t)
-	require.NoError(t, p.Ping(within(t, 20*time.Second))) // before a node has worked, a stall of a second would fail it
 	return p
 }
 
