@@ -21,7 +21,7 @@ import (
 	"github.com/anywriter/anywriter/simnode"
 )
 
-// openAtDistance opens a DB on one node with a password, which makes a login take four round trips.
+// openAtDistance opens a DB on one node with a password. A login takes four round trips, with the dial.
 func openAtDistance(t *testing.T, roundTrip time.Duration, maxConnections int, params ...string) *countedDB {
 	sim := drivertest.StartSim(t, simnode.Config{
 		Nodes: 1, InMemory: true, MaxConnections: maxConnections, Roles: map[string]string{"postgres": "secret"},
@@ -117,6 +117,7 @@ func TestSlotsGrowWhileTheyHelp(t *testing.T) {
 				})
 				time.Sleep(3 * time.Second)
 				call := time.Duration(fastest.Load())
+				time.Sleep(time.Microsecond) // many calls end at the same instant, which must not be a bound
 				require.GreaterOrEqual(t, load.perSecond(10*call), 0.95*float64(c.callers)/call.Seconds())
 				require.LessOrEqual(t, db.sockets.peak.Load(), int64(c.callers+2), "the prober's, and one for max_connections")
 			})

@@ -465,12 +465,12 @@ func (n *Node) abortConns(why string, silentSince time.Time) {
 }
 
 const (
-	// maxDials bounds the concurrent dials to one node: enough to fill a pool in two rounds, and
-	// too few to overload a node that has just come back.
-	maxDials = 8
-	// recoveringDialRate bounds the dials per second to a node that has just come back. A pool of
-	// 16 fills in a fraction of a second, and one of hundreds within the slow start.
-	recoveringDialRate = 50
+	// maxDials bounds the concurrent dials to one node. Each takes a round trip, so a pool gets 200
+	// connections to a node 40 ms away in a quarter of a second.
+	maxDials = 32
+	// recoveringDialRate bounds the dials per second to a node that has just come back, after the first
+	// recoveringDialBurst. A pool of 16 fills in a fraction of a second, and one of hundreds within the slow start.
+	recoveringDialRate, recoveringDialBurst = 50, 8
 )
 
 // limitDials blocks the pool's dials while the node is cut off, and limits their rate from its
@@ -485,7 +485,7 @@ func (n *Node) limitDials(old, next *nodestate.State) {
 		limiter.Unblock()
 	}
 	if inSlowStart(next) {
-		limiter.SetRateLimit(recoveringDialRate, maxDials)
+		limiter.SetRateLimit(recoveringDialRate, recoveringDialBurst)
 	} else if next.Health.State == health.Up || next.Health.State == health.Unknown {
 		limiter.SetRateLimit(0, 0)
 	}

@@ -19,10 +19,12 @@ const (
 	// without a queue.
 	headroom = 1.25
 
-	// Up to cautiousSlots the slots grow by at most Base at a time. They double once doublingSlots are in
-	// use on average. So a saturated server gets more only if several measurements in a row are wrong.
+	// Up to cautiousSlots the slots grow by at most Base at a time. So a saturated server gets more only if
+	// several measurements in a row are wrong.
 	cautiousSlots = 46
-	doublingSlots = 36
+	// Once fastGrowthFrom slots are in use on average, they grow by the factor fastGrowth. That is the
+	// square of tolerance, and so the largest step that slowedBySlots judges by its own size.
+	fastGrowthFrom, fastGrowth = 36, tolerance * tolerance
 
 	// After slots have made the leases slower, the next try waits for a pause that quadruples. The longest
 	// is below the idle time of the surplus connections, so the tries cause no logins.
@@ -128,7 +130,7 @@ func (e Earning) backOff(m measurement, base int, now int64) Earning {
 
 // halved returns the slots with which a new baseline is tested, or 0 for Base.
 func halved(inUse int) int {
-	if inUse/2 < doublingSlots {
+	if inUse/2 < fastGrowthFrom {
 		return 0
 	}
 	return inUse / 2
@@ -139,10 +141,10 @@ func halved(inUse int) int {
 func (e Earning) grow(m measurement, conns, base int, now int64) Earning {
 	var next int
 	switch {
-	case e.slots > 0 && e.last.inUse < doublingSlots && e.followsStep(m):
+	case e.slots > 0 && e.last.inUse < fastGrowthFrom && e.followsStep(m):
 		next = e.slots // a cautious step needs a second window, in case the first had cheaper work
-	case m.inUse >= doublingSlots:
-		next = 2 * m.inUse
+	case m.inUse >= fastGrowthFrom:
+		next = int(fastGrowth * float64(m.inUse))
 	default:
 		next = min(m.inUse+base, cautiousSlots)
 	}
