@@ -514,8 +514,10 @@ func TestFreezeDuringUpload(t *testing.T) {
 					node := sim.Node(frozen + 1)
 					onNode := cluster.WithNode(t.Context(), node.Addr())
 					require.NoError(t, transfers["insert"](onNode, pool, 150_000))
-					time.Sleep(5 * time.Second)
-					require.NoError(t, transfers["insert"](onNode, pool, 150_000))
+					time.Sleep(5 * time.Second) // the detector forgets the probes that the upload has delayed
+					if c.sizeBytes > 0 {
+						require.NoError(t, transfers["insert"](onNode, pool, 1)) // the next statement needs no ping
+					}
 					began := time.Now()
 					defer node.Freeze()()
 					var upload sync.WaitGroup
