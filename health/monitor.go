@@ -497,7 +497,7 @@ func (m *Monitor) judge(n *monitoredNode, now time.Time) {
 	case loggingIn && silence < n.Pulse.LoginTook():
 		return // A distant node is silent for several round trips during a login.
 	case isCut:
-		if silenceWithStalls >= max(n.schedule.downTimeout(), 2*n.detector.Shortest()) || queryAge >= maxProbeDuration {
+		if silenceWithStalls >= max(n.schedule.downTimeout(), 2*n.detector.shortest()) || queryAge >= maxProbeDuration {
 			n.probe.abort()
 		}
 		return
@@ -547,7 +547,7 @@ func (m *Monitor) outlook(n *monitoredNode, since, now time.Time) Outlook {
 	o := Outlook{Refuses: n.machine.failures.refusals > 0}
 	for peer := range m.all() {
 		if peer != n && peer.Pulse.Last().After(since) {
-			o.OtherAnswered = o.OtherAnswered || !sharesDelay(peer.probeDelay(now), peer.detector.Shortest(), now.Sub(since))
+			o.OtherAnswered = o.OtherAnswered || !sharesDelay(peer.probeDelay(now), peer.detector.shortest(), now.Sub(since))
 		}
 		if peer.Outside() {
 			continue
@@ -593,7 +593,7 @@ func (m *Monitor) liveness(n *monitoredNode, silence time.Duration, now time.Tim
 		c.unansweredSince, c.answeredAt = time.Time{}, last
 	}
 	// The shortest round trip measures the distance; CutAfter allows for the variation.
-	timeout := max(minCheckTimeout, checkRoundTrips*n.detector.Shortest(), n.connectTime())
+	timeout := max(minCheckTimeout, checkRoundTrips*n.detector.shortest(), n.connectTime())
 	return c.state(now, m.clock.epoch, timeout)
 }
 

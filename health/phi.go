@@ -85,8 +85,8 @@ func (d Detector) distribution() (mean, deviation float64) {
 	return mean, max(deviation, minDeviation.Seconds(), mean/minDeviationShare)
 }
 
-// Shortest returns the shortest recent round trip, or zero without samples.
-func (d Detector) Shortest() time.Duration { return slices.Min(d.samples[:max(d.count, 1)]) }
+// shortest returns the shortest recent round trip, or zero without samples.
+func (d Detector) shortest() time.Duration { return slices.Min(d.samples[:max(d.count, 1)]) }
 
 // last returns the latest round trip, or zero without samples.
 func (d Detector) last() time.Duration { return d.samples[(d.next+window-1)%window] }

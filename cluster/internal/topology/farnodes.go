@@ -13,20 +13,22 @@ import (
 // Distance orders the nodes within one group of a route. It isn't a part of the view, because it depends on
 // the latest statements, and on which nodes have failed a search or have no slot for it.
 
-// recordProbe takes the round trip of an answered probe.
-func (n *Node) recordProbe(roundTrip time.Duration) {
-	t := n.topology
-	if !t.picker.Active() { // measured times would keep a seed from repeating a run
-		wasDistant := n.times.Distant()
-		n.times.RecordProbe(roundTrip)
-		t.compareDistances()
-		n.warnIfFarWriter()
-		if n.times.Distant() != wasDistant {
-			t.publish()
-		}
+// recordDistance takes the fastest query of a probe, or 0 if none has succeeded. Calls must not overlap.
+func (n *Node) recordDistance(roundTrip time.Duration) {
+	if roundTrip == 0 {
+		return
 	}
-	n.recordRoundTrip(roundTrip)
+	t, wasDistant := n.topology, n.distant()
+	n.times.RecordProbe(roundTrip)
+	t.compareDistances()
+	if n.distant() != wasDistant {
+		t.publish()
+	}
+	n.warnIfFarWriter()
 }
+
+// distant is distance.Times.Distant. Measured times would keep a seed from repeating a run.
+func (n *Node) distant() bool { return n.times.Distant() && !n.topology.picker.Active() }
 
 // compareDistances updates Topology.distancesDiffer.
 func (t *Topology) compareDistances() {
@@ -36,7 +38,7 @@ func (t *Topology) compareDistances() {
 			nearest, farthest = min(nearest, roundTrip), max(farthest, roundTrip)
 		}
 	}
-	differ := farthest > distance.Window(nearest) && !t.settings.BalancerNamed()
+	differ := farthest > distance.Window(nearest) && !t.settings.BalancerNamed() && !t.picker.Active()
 	if differ != t.distancesDiffer.Load() { // every operation reads that cache line
 		t.distancesDiffer.Store(differ)
 	}
@@ -48,7 +50,7 @@ const probesBeforeWarning = 3
 // warnIfFarWriter logs once that writer_order could choose a nearer node, if this one is the one writer.
 func (n *Node) warnIfFarWriter() {
 	t, v := n.topology, n.topology.view.Load()
-	if t.farWriterReported.Load() || !n.times.Distant() || reportOf(t.monitor.View(), n).Probes < probesBeforeWarning {
+	if t.farWriterReported.Load() || !n.distant() || reportOf(t.monitor.View(), n).Probes < probesBeforeWarning {
 		return
 	}
 	writers := v.routes[nodestate.Named][nodestate.Write].groups[0]

@@ -237,7 +237,7 @@ func (v *view) findDegraded() (degraded balancer.Set) {
 		}
 	}
 	for i := range seeded.SlowProbes(writers) {
-		if !v.nodes[i].times.Distant() {
+		if !v.nodes[i].distant() {
 			degraded = degraded.With(i)
 		}
 	}

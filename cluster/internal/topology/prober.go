@@ -37,7 +37,6 @@ type prober struct {
 	// stopLock holds one element while stop runs.
 	stopLock chan struct{}
 
-	roundTrip roundTripMeter
 	// socket is that of the last connection, unless the pool has taken it. It may be nil.
 	socket atomic.Pointer[socket.Conn]
 	// quietUntil is when the connections that follow the first one may be opened: the prober's next,
@@ -247,7 +246,7 @@ func (p *prober) probeOwnConn(ctx context.Context) (err error) {
 	} else if err == nil {
 		err = n.refresh(ctx, c, onOwnConn)
 	}
-	p.roundTrip.record(c.fastestExec)
+	n.recordDistance(c.fastestExec)
 	c.fastestExec = 0
 	if p.conn.IsClosed() {
 		n.recordBrokenConn(p.conn, err)

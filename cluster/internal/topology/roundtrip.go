@@ -2,10 +2,7 @@ package topology
 
 import (
 	"math"
-	"sync/atomic"
 	"time"
-
-	"github.com/anywriter/anywriter/health"
 )
 
 // The driver's fixed waits are meant for a near server. This file has what they add for a distant one:
@@ -24,25 +21,9 @@ const (
 	firstCallRoundTrips = 6
 )
 
-// roundTripMeter measures the distance to a node by the prober's queries. The shortest recent query
-// counts, because a busy or stalled server isn't farther away.
-type roundTripMeter struct {
-	// recent belongs to the prober.
-	recent   health.Detector
-	shortest atomic.Int64
-}
-
-// record takes the duration of one query. It ignores 0.
-func (m *roundTripMeter) record(took time.Duration) {
-	if took > 0 {
-		m.recent = m.recent.Observe(took)
-		m.shortest.Store(int64(m.recent.Shortest()))
-	}
-}
-
 // RoundTrips returns how long a number of round trips to the node take, or 0 before its first answer.
 func (n *Node) RoundTrips(count int) time.Duration {
-	return time.Duration(count) * time.Duration(n.prober.roundTrip.shortest.Load())
+	return time.Duration(count) * n.times.RoundTrip()
 }
 
 // FarthestRoundTrips is Node.RoundTrips for work that may run on any member.

@@ -38,15 +38,3 @@ func TestNodePingLimit(t *testing.T) {
 		assert.Equal(t, c.want, nodePingLimit(c.left, c.nodes, c.query, c.strict), name)
 	}
 }
-
-func TestRoundTripMeter(t *testing.T) {
-	var m roundTripMeter
-	for _, took := range []time.Duration{time.Second, time.Millisecond, 0, time.Minute} {
-		m.record(took)
-	}
-	assert.EqualValues(t, time.Millisecond, m.shortest.Load(), "a stall doesn't move the node")
-	for range 16 {
-		m.record(time.Second)
-	}
-	assert.EqualValues(t, time.Second, m.shortest.Load(), "a longer route does")
-}

@@ -415,7 +415,7 @@ func (t *Topology) newGroup(v *view, indices []int, lastResort bool) *routeGroup
 		n, s := v.nodes[i], &v.states[i]
 		c := balancer.Candidate{
 			Name: n.keyName(s), State: balancer.State(s.Health.State), BreakerOpen: s.Health.Breaker == health.BreakerOpen,
-			Weight: s.Health.Weight, Share: s.Placement.Weight, Local: s.Placement.Local, Distant: n.times.Distant(),
+			Weight: s.Health.Weight, Share: s.Placement.Weight, Local: s.Placement.Local, Distant: n.distant(),
 			Load: n.load, Limit: int64(t.settings.MaxConnsPerNode),
 		}
 		switch {
