@@ -109,10 +109,10 @@ func distantInputs() []distantInput {
 			rampUp: slotsRampUp, window: distantWindow,
 		},
 		{
-			// Ten pools make a hundred calls in ten seconds.
+			// Ten pools make a hundred calls in ten seconds. The last pool begins after 0.9 s.
 			name: "one_read_a_second", text: "nodes at 2, 70 and 140 ms; one read a second",
 			roundTrips: []time.Duration{2 * ms, 70 * ms, 140 * ms}, callers: 10, pause: time.Second, call: readOwnRow,
-			rampUp: loginRampUp, window: 10 * time.Second, comparesTime: true,
+			rampUp: 2 * loginRampUp, window: 10 * time.Second, comparesTime: true,
 		},
 		{
 			name: "8_callers", text: "nodes at 8, 20 and 60 ms; eight readers",
@@ -302,7 +302,10 @@ func withLockNodeLast(b *testing.B, dsn string, addrs []string) []string {
 	conn, err := db.Conn(b.Context())
 	require.NoError(b, err)
 	defer conn.Close()
-	_, err = conn.ExecContext(b.Context(), distantWrite, 0)
+	tx, err := conn.BeginTx(b.Context(), nil) // an autocommit statement may use any writer
+	require.NoError(b, err)
+	defer func() { require.NoError(b, tx.Rollback()) }()
+	_, err = tx.Exec(distantWrite, 0)
 	require.NoError(b, err)
 	explanation, err := driver.Explain(conn)
 	require.NoError(b, err)
