@@ -80,7 +80,7 @@ func pgxConnector(t *testing.T, env *environment, _ uint64) sqldriver.Connector 
 }
 
 func driverConnector(t *testing.T, env *environment, seed uint64) sqldriver.Connector {
-	config, err := cluster.ParseConfig(env.dsn())
+	config, err := cluster.ParseConfig(env.dsn() + env.setup.driverKeys())
 	require.NoError(t, err)
 	config.DialFunc, config.Seed = env.dial, seed
 	connector := driver.NewConnector(config)

@@ -27,8 +27,16 @@ const maxReports = 12
 // TestDifferential runs generated scenarios through pgx and through the driver. Whatever
 // pgx completes, the driver must complete with the same result, at most one probe
 // interval later, unless pgx has used a standby or a superseded primary.
-func TestDifferential(t *testing.T) {
-	first, last := seedRange(longtest.Count(t, 2, 40, 500))
+func TestDifferential(t *testing.T) { searchFaults(t, generate, longtest.Count(t, 2, 40, 500)) }
+
+// TestDifferentialDistantFaults runs the scenarios of TestDifferential on nodes that are up to 300 ms
+// away, with and without the commit fence. The driver may be a few round trips later than there.
+func TestDifferentialDistantFaults(t *testing.T) {
+	searchFaults(t, generateDistant, longtest.Count(t, 1, 40, 500))
+}
+
+func searchFaults(t *testing.T, generate func(seed uint64) scenario, seeds int) {
+	first, last := seedRange(seeds)
 	seedsByKind := map[string][]uint64{}
 	var uses excuseUses
 	for seed := first; seed <= last; seed++ {
@@ -73,7 +81,11 @@ func (s scenario) describeSteps() string {
 }
 
 func (s scenario) replayCommand() string {
-	return fmt.Sprint("replay: go test ./cluster/internal/differential -run 'TestDifferential$' -differential.seed ", s.seed)
+	test := "'TestDifferential$'"
+	if s.setup.distances != nil {
+		test = "TestDifferentialDistantFaults"
+	}
+	return fmt.Sprintf("replay: go test ./cluster/internal/differential -run %s -differential.seed %d", test, s.seed)
 }
 
 // variablePattern matches the parts of an error that differ between similar cases.
@@ -121,6 +133,7 @@ func shorten(t *testing.T, f failure) failure {
 	}
 	try(func(s *scenario) { s.setup.dialer = plainDialer })
 	try(func(s *scenario) { s.setup.maxClients = 0 })
+	try(func(s *scenario) { s.setup.fenced = false })
 	for _, simplify := range simplifications() {
 		try(func(s *scenario) { simplify(&s.program) })
 	}

@@ -28,12 +28,65 @@ type setup struct {
 	maxClients int
 	fullCode   string
 	dialer     dialerKind
+	// distances has what the network adds to each round trip to an address. Nil adds nothing. A pooler
+	// stands beside its server.
+	distances []time.Duration
+	// commitTime is how long a commit of rows takes.
+	commitTime time.Duration
+
+	// The remaining fields are keys of the driver.
+
+	// engine, if set, makes every server a writer.
+	engine string
+	// readsAnywhere is read_from=any.
+	readsAnywhere bool
+	// fenced is commit_fence=table.
+	fenced bool
+}
+
+// distance returns what the network adds to a round trip to address i.
+func (s setup) distance(i int) time.Duration {
+	if s.distances == nil {
+		return 0
+	}
+	return s.distances[i]
+}
+
+// farthest returns the greatest distance.
+func (s setup) farthest() time.Duration {
+	if s.distances == nil {
+		return 0
+	}
+	return slices.Max(s.distances)
+}
+
+// driverKeys returns what the driver's DSN has beyond pgx's, each key after a space.
+func (s setup) driverKeys() (keys string) {
+	if s.engine != "" {
+		keys += " engine=" + s.engine
+	}
+	if s.readsAnywhere {
+		keys += " read_from=any"
+	}
+	if s.fenced {
+		keys += " commit_fence=table"
+	}
+	return keys
 }
 
 func (s setup) String() string {
 	text := fmt.Sprintf("%d servers; addresses lead to %v; %s; %s", s.servers, s.targets, s.front, s.dialer)
 	if s.maxClients > 0 {
 		text += fmt.Sprintf("; at most %d clients, then %s", s.maxClients, s.fullCode)
+	}
+	if s.distances != nil {
+		text += fmt.Sprint("; round trips of ", s.distances)
+	}
+	if s.commitTime > 0 {
+		text += fmt.Sprint("; commits take ", s.commitTime)
+	}
+	if keys := s.driverKeys(); keys != "" {
+		text += "; the driver has" + keys
 	}
 	return text
 }
@@ -77,6 +130,8 @@ func (t target) String() string {
 type address struct {
 	host   string
 	target target
+	// distance never changes, and needs no lock.
+	distance time.Duration
 	// pooler is nil if the address leads straight to a server.
 	pooler *pooler
 	// refusal says how logins fail, or is empty.
@@ -132,6 +187,8 @@ type environment struct {
 	rows map[int64]int64
 	// commits is like rows, but outlives the database.
 	commits map[int64]int
+	// fenceRows has the committed rows of the fence table: whether each is an abort marker, by its key.
+	fenceRows map[int64]bool
 	// servedBy says which kind of server has run the last statement of each operation.
 	servedBy map[int64]source
 	// ranOn describes the session of that statement.
@@ -147,13 +204,15 @@ func newEnvironment(t *testing.T, s setup) *environment {
 	e := &environment{
 		t: t, setup: s, ctx: ctx, changed: make(chan struct{}), statements: map[string]*fakeStatement{},
 		rows: map[int64]int64{}, commits: map[int64]int{}, servedBy: map[int64]source{}, ranOn: map[int64]sessionFacts{},
+		fenceRows: map[int64]bool{},
 	}
 	for i := range s.servers {
-		e.servers = append(e.servers, &fakeServer{number: i, running: true, standby: i > 0, system: 7000, timeline: 1, sessions: map[net.Conn]bool{}})
+		standby := i > 0 && s.engine == ""
+		e.servers = append(e.servers, &fakeServer{number: i, running: true, standby: standby, system: 7000, timeline: 1, sessions: map[net.Conn]bool{}})
 	}
 	e.primary = e.servers[0]
 	for i, target := range s.targets {
-		a := &address{host: fmt.Sprintf("db%d", i), target: target, backends: map[net.Conn]*fakeServer{}}
+		a := &address{host: fmt.Sprintf("db%d", i), target: target, distance: s.distance(i), backends: map[net.Conn]*fakeServer{}}
 		if s.dialer == instanceHostNames {
 			a.host = "shop:europe-west1:" + a.host
 		}
@@ -261,13 +320,13 @@ func connectionRefused() error {
 
 // dial is the program's DialFunc.
 func (e *environment) dial(ctx context.Context, _, addr string) (net.Conn, error) {
-	if err := sleep(ctx, roundTripTime); err != nil {
+	host, _, _ := net.SplitHostPort(addr)
+	i := slices.IndexFunc(e.addresses, func(a *address) bool { return a.host == host })
+	if err := sleep(ctx, roundTripTime+e.setup.distance(max(i, 0))); err != nil {
 		return nil, err
 	}
-	host, _, _ := net.SplitHostPort(addr)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	i := slices.IndexFunc(e.addresses, func(a *address) bool { return a.host == host })
 	if i < 0 || e.ctx.Err() != nil {
 		return nil, connectionRefused()
 	}
@@ -275,7 +334,7 @@ func (e *environment) dial(ctx context.Context, _, addr string) (net.Conn, error
 	if a.refusal == closedPort || a.pooler == nil && !e.resolve(a.target).running {
 		return nil, connectionRefused()
 	}
-	client, server := memoryPipe(addr)
+	client, server := memoryPipe(addr, a.distance)
 	a.conns = append(a.conns, client)
 	e.running.Go(func() { e.serveClient(a, server) })
 	return e.setup.dialer.wrap(client), nil
@@ -337,7 +396,7 @@ func (e *environment) dialServer(a *address, splitRead bool) (net.Conn, error) {
 	if !server.running {
 		return nil, connectionRefused()
 	}
-	client, conn := memoryPipe("server:5432")
+	client, conn := memoryPipe("server:5432", 0)
 	if !splitRead {
 		a.backends[conn] = server
 	}

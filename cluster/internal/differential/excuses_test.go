@@ -44,6 +44,10 @@ const (
 	handleReplacesPool
 	heldHandlesLookIdle
 
+	// The excuses that only the tests at a distance need.
+	fenceExamination
+	nearNodesShare
+
 	// The excuses of TestDifferentialCallers.
 	callOnUntestedConn
 	lossReportedLate
@@ -89,6 +93,9 @@ var excuses = [excuseCount]struct {
 	wrapperSetupTime:     {"the time of a wrapper's settings doesn't count as age", "internals/adr/0001-virtual-sessions.md#age", 2, 40},
 	handleReplacesPool:   {"a new handle that sees no checkout replaces the pool", "internals/adr/0001-virtual-sessions.md#age", 0, 40},
 	heldHandlesLookIdle:  {"held handles without ResetSession take the idle places", "internals/adr/0001-virtual-sessions.md#age", 0, 40},
+
+	fenceExamination: {"a call waits until the fence table has been examined", comparisonDetails, 100, 300},
+	nearNodesShare:   {"nodes at similar distances share the work", "guides/choosing-nodes.md#balancers", 100, 300},
 
 	callOnUntestedConn: {"a caller gets a connection that was just closed", comparisonDetails, 39, 300},
 	lossReportedLate:   {"a handle that sees no checkout reports a loss to its next caller", "guides/operating.md#wrappers", 24, 300},

@@ -74,6 +74,8 @@ type fakeSession struct {
 	status byte
 	// inserted has the rows of the current transaction.
 	inserted []int64
+	// fenceRows has its rows of the fence table, as environment.fenceRows.
+	fenceRows map[int64]bool
 	// sessionReadOnly is the session's default_transaction_read_only, and txReadOnly the
 	// access mode that the transaction has asked for. Each is "on", "off" or "".
 	sessionReadOnly, txReadOnly string
@@ -82,6 +84,8 @@ type fakeSession struct {
 // sessionFacts is what the oracles check of the session that has run a statement.
 type sessionFacts struct {
 	loggedInAt time.Time
+	// serverNumber is the number of the session's server.
+	serverNumber int
 	// hasPath is set while setPathSQL is in effect.
 	hasPath bool
 	// hasTimeout and hasLock are set while setTimeoutSQL and lockSQL are in effect.
@@ -145,7 +149,7 @@ func (s *fakeSession) login(conn net.Conn) bool {
 		return false
 	}
 	e.lastPID++
-	s.pid, s.loggedInAt = e.lastPID, time.Now()
+	s.pid, s.loggedInAt, s.serverNumber = e.lastPID, time.Now(), s.server.number
 	s.server.sessions[conn] = true
 	s.server.usage.logins++
 	s.server.usage.record(len(s.server.sessions))
@@ -170,7 +174,7 @@ func (s *fakeSession) answer(request []message) {
 		if code := s.handle(m); code != "" {
 			code, message, _ := strings.Cut(code, " ")
 			s.send(&pgproto3.ErrorResponse{Severity: "ERROR", SeverityUnlocalized: "ERROR", Code: code, Message: "statement failed " + message})
-			s.inserted = nil
+			s.inserted, s.fenceRows = nil, nil
 			if s.status == 'T' {
 				s.status = 'E'
 			}
@@ -232,7 +236,7 @@ func (s *fakeSession) bind(bind *pgproto3.Bind) (code string) {
 	s.portal = portal{statement: statement, binary: len(formats) > 0 && formats[0] == pgtype.BinaryFormatCode}
 	for _, value := range bind.Parameters {
 		arg, err := strconv.ParseInt(string(value), 10, 64)
-		if err != nil {
+		if err != nil && len(value) >= 8 { // an int8, or enough of a uuid. No statement looks at a text.
 			arg = int64(binary.BigEndian.Uint64(value))
 		}
 		s.portal.args = append(s.portal.args, arg)

@@ -3,6 +3,7 @@ package differential_test
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -71,7 +72,7 @@ func query(columns int, row func(*fakeSession) []any) *fakeStatement {
 func (e *environment) parse(sql string) *fakeStatement {
 	if e.statements[sql] == nil {
 		text := strings.TrimSpace(strings.TrimSuffix(sql, stmtclass.HousekeepingSuffix))
-		e.statements[sql] = cmp.Or(workloadStatement(text), profileStatement(text), sessionStatement(strings.ToLower(text)))
+		e.statements[sql] = cmp.Or(workloadStatement(text), fenceStatement(text), profileStatement(text), sessionStatement(strings.ToLower(text)))
 	}
 	if e.statements[sql] == nil {
 		e.t.Errorf("the fake server doesn't know this statement; add it to fakesql_test.go: %s", sql)
@@ -132,20 +133,30 @@ func (s *fakeSession) commit() {
 		s.env.commits[id]++
 		s.dropsReply = s.env.losesReply(id)
 	}
+	if len(s.inserted) > 0 {
+		s.busyFor += s.env.setup.commitTime
+	}
+	maps.Copy(s.env.fenceRows, s.fenceRows)
 	s.rollback()
 }
 
-func (s *fakeSession) rollback() { s.status, s.inserted, s.txReadOnly = 'I', nil, "" }
+func (s *fakeSession) rollback() {
+	s.status, s.txReadOnly = 'I', ""
+	s.inserted, s.fenceRows = nil, nil
+}
 
 func (s *fakeSession) resetAll() {
 	s.sessionReadOnly = ""
-	s.sessionFacts = sessionFacts{loggedInAt: s.loggedInAt, hasLock: s.hasLock}
+	s.sessionFacts = sessionFacts{loggedInAt: s.loggedInAt, serverNumber: s.serverNumber, hasLock: s.hasLock}
 }
 
-// profileStatement knows the queries of the driver's profile for PostgreSQL.
+// profileStatement knows the queries of the driver's profiles for PostgreSQL and for a synchronous cluster.
 func profileStatement(sql string) *fakeStatement {
 	profile, _ := engine.ByName("postgres")
+	synchronous, _ := engine.ByName("synchronous")
 	switch {
+	case sql == synchronous.SessionCheck:
+		return query(2, func(*fakeSession) []any { return []any{nil, nil} })
 	case sql == profile.Probe:
 		return query(1, func(s *fakeSession) []any { return []any{s.role()} })
 	case sql == profile.History, sql == profile.Timeline:
@@ -271,6 +282,12 @@ func sessionStatement(sql string) *fakeStatement {
 		return command("SELECT 0", func(s *fakeSession) { s.hasLock = true })
 	case sql == allowWritesSQL:
 		return command("SET", func(s *fakeSession) { s.sessionReadOnly = "off" })
+	case strings.HasPrefix(sql, "select pg_catalog.set_config('default_transaction_read_only', 'on', false) where"):
+		return command("SELECT 0", func(s *fakeSession) {
+			if cmp.Or(s.sessionReadOnly, onOff(s.server.readOnlyDefault)) == "off" {
+				s.sessionReadOnly = "on"
+			}
+		})
 	case sql == resetReadOnlySQL:
 		return command("RESET", func(s *fakeSession) { s.sessionReadOnly = "" })
 	case sql == "show transaction_read_only":

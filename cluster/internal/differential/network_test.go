@@ -17,16 +17,29 @@ import (
 type memoryConn struct {
 	peer   *memoryConn
 	remote memoryAddr
+	// delay is how long bytes, and the end of the connection, take to reach the peer.
+	delay time.Duration
 	// loggingIn is set on the server's end while the login takes its time.
 	loggingIn atomic.Bool
 
 	// changed is shared by both ends. Its lock guards the fields below.
-	changed                     *sync.Cond
-	received                    bytes.Buffer
-	closed                      bool
+	changed  *sync.Cond
+	received bytes.Buffer
+	closed   bool
+	// inFlight has what the peer has sent and what hasn't arrived yet, in order.
+	inFlight []segment
+	// sawEOF is set once the peer's Close has arrived.
+	sawEOF                      bool
 	readDeadline, writeDeadline time.Time
 	// usedByProgram is set once a statement of the workload has been written to this end.
 	usedByProgram bool
+}
+
+// segment is the bytes of one Write on their way, or a Close.
+type segment struct {
+	arrival time.Time
+	bytes   []byte
+	eof     bool
 }
 
 type memoryAddr string
@@ -34,10 +47,11 @@ type memoryAddr string
 func (memoryAddr) Network() string  { return "tcp" }
 func (a memoryAddr) String() string { return string(a) }
 
-func memoryPipe(addr string) (client, server *memoryConn) {
+// memoryPipe returns a connection whose two directions each take half of roundTrip.
+func memoryPipe(addr string, roundTrip time.Duration) (client, server *memoryConn) {
 	changed := sync.NewCond(new(sync.Mutex))
-	client = &memoryConn{remote: memoryAddr(addr), changed: changed}
-	server = &memoryConn{remote: "client:1", changed: changed, peer: client}
+	client = &memoryConn{remote: memoryAddr(addr), delay: roundTrip / 2, changed: changed}
+	server = &memoryConn{remote: "client:1", delay: roundTrip / 2, changed: changed, peer: client}
 	client.peer = server
 	return client, server
 }
@@ -48,6 +62,7 @@ func (c *memoryConn) Read(b []byte) (int, error) {
 	c.changed.L.Lock()
 	defer c.changed.L.Unlock()
 	for {
+		c.deliver()
 		switch {
 		case c.closed:
 			return 0, net.ErrClosed
@@ -55,17 +70,36 @@ func (c *memoryConn) Read(b []byte) (int, error) {
 			return 0, os.ErrDeadlineExceeded
 		case c.received.Len() > 0:
 			return c.received.Read(b)
-		case c.peer.closed:
+		case c.sawEOF:
 			return 0, io.EOF
 		}
 		c.wait()
 	}
 }
 
-// wait waits for a change, or for the read deadline.
+// deliver takes the segments that have arrived.
+func (c *memoryConn) deliver() {
+	for len(c.inFlight) > 0 && expired(c.inFlight[0].arrival) {
+		c.received.Write(c.inFlight[0].bytes)
+		c.sawEOF = c.sawEOF || c.inFlight[0].eof
+		c.inFlight = c.inFlight[1:]
+	}
+}
+
+// send puts a segment on its way to the peer.
+func (c *memoryConn) send(s segment) {
+	s.arrival = time.Now().Add(c.delay)
+	c.peer.inFlight = append(c.peer.inFlight, s)
+}
+
+// wait waits for a change, for the next segment, or for the read deadline.
 func (c *memoryConn) wait() {
-	if !c.readDeadline.IsZero() {
-		defer time.AfterFunc(time.Until(c.readDeadline), func() { c.update(func() {}) }).Stop()
+	until := c.readDeadline
+	if len(c.inFlight) > 0 && (until.IsZero() || c.inFlight[0].arrival.Before(until)) {
+		until = c.inFlight[0].arrival
+	}
+	if !until.IsZero() {
+		defer time.AfterFunc(time.Until(until), func() { c.update(func() {}) }).Stop()
 	}
 	c.changed.Wait()
 }
@@ -87,14 +121,18 @@ func (c *memoryConn) Write(b []byte) (n int, err error) {
 			err = os.ErrDeadlineExceeded
 		default:
 			c.usedByProgram = c.usedByProgram || bytes.Contains(b, []byte("orders"))
-			n, err = c.peer.received.Write(b)
+			c.send(segment{bytes: bytes.Clone(b)})
+			n = len(b)
 		}
 	})
 	return n, err
 }
 
 func (c *memoryConn) Close() error {
-	c.update(func() { c.closed = true })
+	c.update(func() {
+		c.closed = true
+		c.send(segment{eof: true})
+	})
 	return nil
 }
 

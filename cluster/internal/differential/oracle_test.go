@@ -37,6 +37,24 @@ const (
 	sleepDelay = 50 * time.Millisecond
 )
 
+const (
+	// allowedRoundTrips is how many round trips to the farthest node an operation may take beyond pgx's:
+	// one for a probe, two for a login, two for the questions to a new connection, and one to prepare.
+	allowedRoundTrips = 6
+	// examinationRoundTrips is what the examination of the fence table takes.
+	examinationRoundTrips = 14
+	// identityWait is how long a new or waking pool may wait for a slow node's identity.
+	identityWait = 750 * time.Millisecond
+)
+
+// allowedDelay is the constant of that name at the setup's distances.
+func (s setup) allowedDelay() time.Duration { return allowedDelay + allowedRoundTrips*s.farthest() }
+
+// startupWaits returns how long the first call may wait on purpose.
+func (s setup) startupWaits() []allowance[time.Duration] {
+	return []allowance[time.Duration]{{fenceExamination, s.fenced, examinationRoundTrips * s.farthest()}}
+}
+
 // violation is a broken promise.
 type violation struct {
 	// rule says which promise is broken, in the same words for similar cases.
@@ -130,7 +148,8 @@ func (c *comparison) runStep(t *testing.T, s step) *violation {
 }
 
 func (c *comparison) runOps(kinds []opKind) *violation {
-	r := &round{justDisrupted: time.Since(c.driverEnv.lastDisruption) <= untestedIdleTime}
+	farthest := c.scenario.setup.farthest()
+	r := &round{farthest: farthest, justDisrupted: time.Since(c.driverEnv.lastDisruption) <= untestedIdleTime+farthest}
 	if cl, ok := c.driver.(sqlClient); ok && cl.db.Stats().OpenConnections == 0 && time.Since(c.idleSince) >= sleepDelay {
 		c.openedAt = time.Now() // the first handle opens the pool, or wakes it
 	}
@@ -183,9 +202,10 @@ func (c *comparison) asksForFewerLogins() bool {
 
 // deliberateWaits returns how long the driver may wait on purpose in a round that begins now.
 func (c *comparison) deliberateWaits() []allowance[time.Duration] {
-	const backoff, identityWait = 500 * time.Millisecond, 750 * time.Millisecond
+	const backoff = 500 * time.Millisecond
 	hasList, hasPoolers := len(c.scenario.setup.targets) > 1, c.scenario.setup.front != noPooler
 	return []allowance[time.Duration]{
+		{fenceExamination, c.scenario.setup.fenced, examinationRoundTrips * c.scenario.setup.farthest()},
 		{slowIdentity, hasList && c.facts[loginsSlowed], max(0, identityWait-time.Since(c.openedAt))},
 		{replacedPoolers, hasList && hasPoolers && c.facts[clusterReplaced], probeInterval},
 		{loginBackoff, c.asksForFewerLogins(), 2 * backoff},
@@ -267,7 +287,7 @@ func (c *comparison) checkWrapperSetting(r *round) *violation {
 
 // checkCommits compares the outcome of each write with what the servers have committed.
 func (c *comparison) checkCommits() *violation {
-	time.Sleep(probeInterval) // for writes that are still on their way
+	time.Sleep(probeInterval + c.scenario.setup.farthest()) // for writes that are still on their way
 	c.driverEnv.mu.Lock()
 	defer c.driverEnv.mu.Unlock()
 	for op, got := range c.writes {

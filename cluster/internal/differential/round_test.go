@@ -14,6 +14,8 @@ type round struct {
 	ops             []operation
 	referee, driver []result
 
+	// farthest is the distance of the farthest node.
+	farthest time.Duration
 	// loginTime is how long the driver may need for a connection that pgx already has.
 	loginTime time.Duration
 	// deliberateWaits is the result of comparison.deliberateWaits.
@@ -38,7 +40,9 @@ type round struct {
 
 // promisedTime is how long each of the driver's operations may take without an excuse. In a burst the
 // order is a matter of chance, so pgx's slowest operation counts.
-func (r *round) promisedTime() time.Duration { return r.refereeTime() + allowedDelay }
+func (r *round) promisedTime() time.Duration {
+	return r.refereeTime() + allowedDelay + allowedRoundTrips*r.farthest
+}
 
 func (r *round) refereeTime() (longest time.Duration) {
 	for _, want := range r.referee {

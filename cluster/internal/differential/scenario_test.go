@@ -104,6 +104,17 @@ func generate(seed uint64) scenario {
 	return s
 }
 
+// generateDistant is generate with addresses at different distances, and in half of the scenarios with
+// the commit fence. The fence refuses writes behind a splitting proxy.
+func generateDistant(seed uint64) scenario {
+	s, random := generate(seed), rand.New(rand.NewPCG(seed, 4))
+	for range s.setup.targets {
+		s.setup.distances = append(s.setup.distances, pickDistance(random))
+	}
+	s.setup.fenced = random.IntN(2) == 0 && !s.setup.front.splits()
+	return s
+}
+
 func generateSetup(random *rand.Rand) setup {
 	s := setup{
 		servers: pick(random, 1, 2, 2, 3),

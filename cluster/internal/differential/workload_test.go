@@ -239,7 +239,7 @@ func openRefereeClient(t *testing.T, env *environment, s scenario) client {
 
 // openDriverClient opens the driver on an environment.
 func openDriverClient(t *testing.T, env *environment, s scenario) (client, error) {
-	config, err := cluster.ParseConfig(env.dsn())
+	config, err := cluster.ParseConfig(env.dsn() + env.setup.driverKeys())
 	if err != nil {
 		return nil, err
 	}
