@@ -28,11 +28,21 @@ import (
 // errors, while their sessions end. No wrapper may change what is stored, or for which tenant. pgx
 // runs the same steps, to show that the rules of checkSafety are fair.
 func TestDifferentialCallers(t *testing.T) {
-	first, last := seedRange(longtest.Count(t, 3, 56, 700))
+	searchCallers(t, generateCallers, sample{}, longtest.Count(t, 3, 56, 700))
+}
+
+// TestDifferentialDistantCallers runs the same callers on a server that is up to 300 ms away, with and
+// without the commit fence.
+func TestDifferentialDistantCallers(t *testing.T) {
+	searchCallers(t, generateDistantCallers, distantCallersSample, longtest.Count(t, 1, 56, 700))
+}
+
+func searchCallers(t *testing.T, generate func(seed uint64) callerScenario, measured sample, seeds int) {
+	first, last := seedRange(seeds)
 	seedsByRule := map[string][]uint64{}
 	var uses excuseUses
 	for seed := first; seed <= last; seed++ {
-		s := generateCallers(seed)
+		s := generate(seed)
 		watchdog := time.AfterFunc(*hangFlag, func() { reportHang(s.String(), s.replayCommand()) })
 		for _, open := range []connectorFunc{pgxConnector, driverConnector} {
 			log, needed, broken := s.run(t, open)
@@ -52,7 +62,7 @@ func TestDifferentialCallers(t *testing.T) {
 	for rule, seeds := range seedsByRule {
 		t.Errorf("%d seeds, such as %v: %s", len(seeds), seeds[:min(len(seeds), 20)], rule)
 	}
-	uses.check(t, int(last-first+1))
+	uses.check(t, measured, int(last-first+1))
 }
 
 // shorten removes the callers and the faults that a broken rule doesn't need, and returns the log.
@@ -133,7 +143,7 @@ type callResult struct {
 func (s callerScenario) run(t *testing.T, open connectorFunc) (log string, needed excuseSet, broken []string) {
 	virtualtime.Test(t, func(t *testing.T) {
 		r := &callerRun{scenario: s, states: map[*caller]*callerState{}}
-		r.env = newEnvironment(t, setup{servers: 1, targets: []target{thePrimary}, front: noPooler})
+		r.env = newEnvironment(t, s.setup)
 		connector := open(t, r.env, s.seed)
 		_, isDriver := connector.(*driver.Connector)
 		if s.program.wrapper != noWrapper {
@@ -144,7 +154,7 @@ func (s callerScenario) run(t *testing.T, open connectorFunc) (log string, neede
 		for _, step := range s.steps {
 			r.runStep(step)
 		}
-		virtualtime.Sleep(probeInterval) // for writes that are still on their way
+		virtualtime.Sleep(probeInterval + s.setup.farthest()) // for writes that are still on their way
 		for _, state := range r.states {
 			if rule := r.check(state, isDriver); rule != "" {
 				broken = append(broken, rule)
@@ -396,7 +406,9 @@ func (r *callerRun) checkCompletion(s *callerState) string {
 		if symptom != noError && symptom != unexplained {
 			earlier[symptom] = true
 		}
-		if errors.Is(c.err, context.DeadlineExceeded) { // its symptom may be a lost session
+		// A deadline's symptom may be a lost session. The fence reports success if the write was committed.
+		fencedAfterDeadline := r.scenario.setup.fenced && c.text == insertSQL && c.timeout != opTimeout && c.err == nil
+		if errors.Is(c.err, context.DeadlineExceeded) || fencedAfterDeadline {
 			earlier[contextEnded] = true
 		}
 	}

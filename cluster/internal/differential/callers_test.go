@@ -11,20 +11,29 @@ import (
 // callerScenario has callers that share one sql.DB on one server, and go on after errors.
 type callerScenario struct {
 	seed    uint64
+	setup   setup
 	program sqlProgram
 	tenancy tenancy
 	steps   []callerStep
 }
 
 func (s callerScenario) String() string {
-	if s.tenancy == noTenants {
-		return s.program.String()
+	text := s.program.String()
+	if s.tenancy != noTenants {
+		text += fmt.Sprint("; the wrapper sets the tenant in Connect, and if it changes ", s.tenancy)
 	}
-	return fmt.Sprintf("%v; the wrapper sets the tenant in Connect, and if it changes %s", s.program, s.tenancy)
+	if s.setup.distances != nil {
+		text += fmt.Sprint("; ", s.setup)
+	}
+	return text
 }
 
 func (s callerScenario) replayCommand() string {
-	return fmt.Sprint("replay: go test ./cluster/internal/differential -run TestDifferentialCallers -differential.seed ", s.seed)
+	test := "TestDifferentialCallers"
+	if s.setup.distances != nil {
+		test = "TestDifferentialDistantCallers"
+	}
+	return fmt.Sprintf("replay: go test ./cluster/internal/differential -run %s -differential.seed %d", test, s.seed)
 }
 
 // callerStep is the next call of each of some callers, a fault, or a pause.
@@ -77,6 +86,7 @@ func generateCallers(seed uint64) callerScenario {
 		maxIdle: pick(random, 0, 0, 1, 8),
 		wrapper: wrappers[seed%uint64(len(wrappers))],
 	}}
+	s.setup = setup{servers: 1, targets: []target{thePrimary}, front: noPooler, dialer: plainDialer}
 	if s.program.wrapper != noWrapper {
 		s.tenancy = pick(random, noTenants, noTenants, noTenants, afterReset, beforeReset, beforeCalls)
 	}
@@ -118,6 +128,14 @@ func generateCallers(seed uint64) callerScenario {
 			}
 		}
 	}
+	return s
+}
+
+// generateDistantCallers is generateCallers at a distance, and in half of the scenarios with the commit fence.
+func generateDistantCallers(seed uint64) callerScenario {
+	s, random := generateCallers(seed), rand.New(rand.NewPCG(seed, 4))
+	s.setup.distances = []time.Duration{pickDistance(random)}
+	s.setup.fenced = random.IntN(2) == 0
 	return s
 }
 

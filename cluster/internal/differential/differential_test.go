@@ -27,15 +27,17 @@ const maxReports = 12
 // TestDifferential runs generated scenarios through pgx and through the driver. Whatever
 // pgx completes, the driver must complete with the same result, at most one probe
 // interval later, unless pgx has used a standby or a superseded primary.
-func TestDifferential(t *testing.T) { searchFaults(t, generate, longtest.Count(t, 2, 40, 500)) }
+func TestDifferential(t *testing.T) {
+	searchFaults(t, generate, sample{}, longtest.Count(t, 2, 40, 500))
+}
 
 // TestDifferentialDistantFaults runs the scenarios of TestDifferential on nodes that are up to 300 ms
 // away, with and without the commit fence. The driver may be a few round trips later than there.
 func TestDifferentialDistantFaults(t *testing.T) {
-	searchFaults(t, generateDistant, longtest.Count(t, 1, 40, 500))
+	searchFaults(t, generateDistant, distantFaultsSample, longtest.Count(t, 1, 40, 500))
 }
 
-func searchFaults(t *testing.T, generate func(seed uint64) scenario, seeds int) {
+func searchFaults(t *testing.T, generate func(seed uint64) scenario, measured sample, seeds int) {
 	first, last := seedRange(seeds)
 	seedsByKind := map[string][]uint64{}
 	var uses excuseUses
@@ -62,7 +64,7 @@ func searchFaults(t *testing.T, generate func(seed uint64) scenario, seeds int) 
 		seeds := seedsByKind[kind]
 		t.Errorf("%d seeds, such as %v: %s", len(seeds), seeds[:min(len(seeds), 20)], kind)
 	}
-	uses.check(t, int(last-first+1))
+	uses.check(t, measured, int(last-first+1))
 }
 
 // reportHang ends the process with the stacks of all goroutines. A goroutine that never

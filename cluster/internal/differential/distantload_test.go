@@ -108,8 +108,10 @@ func pickDistance(random *rand.Rand) time.Duration {
 func generateDistantSetup(random *rand.Rand) setup {
 	s := setup{servers: pick(random, 2, 3, 3), front: noPooler, dialer: plainDialer}
 	switch random.IntN(6) {
-	case 0, 1:
+	case 0:
 		s.servers = 1
+	case 1:
+		s.servers, s.front = 1, pick(random, noPooler, sessionPooler)
 	case 2: // a primary and its standbys
 	case 3:
 		s.readsAnywhere = true
@@ -157,15 +159,19 @@ func (s distantLoad) generatePhase(random *rand.Rand) steadyPhase {
 	if s.setup.readsAnywhere { // pgx would need a second pool for writes
 		p.work = read
 	}
-	callTime := s.callTime(p.work, slices.Min(s.setup.candidates(p.work)))
-	if random.IntN(4) == 0 {
-		p.callers, p.pause = 1, pick(random, 100*time.Millisecond, time.Second)
-		p.window = 30 * (p.pause + callTime)
+	nearest := slices.Min(s.setup.candidates(p.work))
+	callTime := s.callTime(p.work, nearest)
+	p.window = max(time.Second, 5*callTime)
+	mostCallers := maxPhaseRoundTrips / (p.work.roundTrips() * int((rampUpTime+p.window)/callTime))
+	if nearest > 40*time.Millisecond { // the goal for up to 200 callers ends at that distance
+		mostCallers = 40
+	}
+	if random.IntN(4) > 0 && mostCallers > defaultPoolSize {
+		p.callers = min(pick(random, 8, 30, 40, 40, 80, 200), mostCallers)
 		return p
 	}
-	p.window = max(time.Second, 5*callTime)
-	callerRoundTrips := p.work.roundTrips() * int((rampUpTime+p.window)/callTime)
-	p.callers = min(pick(random, 8, 30, 40, 40, 80, 200), max(1, maxPhaseRoundTrips/callerRoundTrips))
+	p.callers, p.pause = pick(random, 1, 1, 8), pick(random, 100*time.Millisecond, time.Second)
+	p.window = 30 * (p.pause + callTime)
 	return p
 }
 
@@ -201,7 +207,7 @@ func (c *steadyClient) run(p steadyPhase, statement time.Duration) []loadCall {
 func (c *steadyClient) call(w steadyWork, statement time.Duration) loadCall {
 	ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
 	defer cancel()
-	call := loadCall{id: c.lastID.Add(1), began: time.Now()}
+	call := loadCall{id: c.lastID.Add(1), began: time.Now(), wakesPool: c.db.Stats().OpenConnections == 0}
 	call.err = w.run(ctx, c.db, call.id, statement)
 	call.took = time.Since(call.began)
 	return call

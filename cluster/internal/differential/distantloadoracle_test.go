@@ -42,7 +42,7 @@ func TestDifferentialDistantLoad(t *testing.T) {
 		seeds := seedsByRule[rule]
 		t.Errorf("%d seeds, such as %v: %s", len(seeds), seeds[:min(len(seeds), 20)], rule)
 	}
-	uses.check(t, int(last-first+1))
+	uses.check(t, distantLoadSample, int(last-first+1))
 }
 
 // distantComparison takes pgx and the driver through a distantLoad, each in its own environment.
@@ -141,9 +141,7 @@ func (c *distantComparison) runFirstCall(t *testing.T, base scenario) (completed
 		return false
 	}
 	var needed excuseSet
-	if bound := want[0].took + s.setup.allowedDelay(); !withinBound(&needed, got[0].took, bound, s.setup.startupWaits()...) {
-		c.fail("the first call is much later than pgx's", "it took %v, and may take %v without an excuse", got[0].took, bound)
-	}
+	c.checkFirstCall(&needed, want[0].took, got[0])
 	c.needed = append(c.needed, needed)
 	if s.setup.servers == 1 {
 		nearSetup := s.setup
@@ -157,6 +155,15 @@ func (c *distantComparison) runFirstCall(t *testing.T, base scenario) (completed
 	return true
 }
 
+// checkFirstCall checks a call that has opened the pool, or woken it. want is pgx's time with a login.
+func (c *distantComparison) checkFirstCall(needed *excuseSet, want time.Duration, got loadCall) {
+	s := c.scenario.setup
+	bound := want + allowedDelay + allowedRoundTrips*s.farthest()
+	if !withinBound(needed, got.took, bound, s.serverChecks()...) {
+		c.fail("a first call is much later than pgx's", "at %v it took %v, and may take %v without an excuse", got.began.Sub(c.start), got.took, bound)
+	}
+}
+
 func (c *distantComparison) runPhase(t *testing.T, p steadyPhase) (completed bool) {
 	began := time.Now()
 	want, got, completed := c.runBoth(t, p, func(client *steadyClient) []loadCall { return client.run(p, c.scenario.statement) })
@@ -165,12 +172,10 @@ func (c *distantComparison) runPhase(t *testing.T, p steadyPhase) (completed boo
 	}
 	var needed excuseSet
 	if p.callers > 0 {
-		from := began.Add(rampUpTime)
-		unqueued := c.scenario.callTime(p.work, slices.Min(c.scenario.setup.candidates(p.work)))
-		c.checkSpeed(&needed, p, p.timePerCall(want, from, unqueued), p.timePerCall(got, from, unqueued))
+		c.checkSpeed(&needed, p, began.Add(rampUpTime), want, got)
 		c.checkNodes(p, got)
 	}
-	c.checkSessions(began)
+	c.checkSessions(&needed, began)
 	c.needed = append(c.needed, needed)
 	return true
 }
@@ -201,9 +206,11 @@ func (s distantLoad) nearLimit(w steadyWork) time.Duration {
 
 // checkSpeed compares the mean times of a call. On one node, callers without a pause must reach 0.95
 // of pgx's throughput. Otherwise a call may take 1.15 times as long as with pgx, plus a millisecond.
-func (c *distantComparison) checkSpeed(needed *excuseSet, p steadyPhase, want, got time.Duration) {
+func (c *distantComparison) checkSpeed(needed *excuseSet, p steadyPhase, from time.Time, wantCalls, gotCalls []loadCall) {
 	s := c.scenario
 	candidates := s.setup.candidates(p.work)
+	unqueued := s.callTime(p.work, slices.Min(candidates))
+	want, got := p.timePerCall(wantCalls, from, unqueued), p.timePerCall(gotCalls, from, unqueued)
 	if len(candidates) == 1 && p.pause == 0 {
 		if ratio := float64(want) / float64(got); ratio < 0.95 {
 			c.fail("the driver has less throughput than pgx", "a ratio of %.2f: a call takes %v, and %v with pgx", ratio, got, want)
@@ -213,7 +220,16 @@ func (c *distantComparison) checkSpeed(needed *excuseSet, p steadyPhase, want, g
 	near := slices.DeleteFunc(slices.Clone(candidates), func(d time.Duration) bool { return d > s.nearLimit(p.work) })
 	slowdown := float64(s.callTime(p.work, slices.Max(near))) / float64(s.callTime(p.work, slices.Min(near)))
 	sharing := allowance[time.Duration]{nearNodesShare, true, time.Duration((slowdown - 1) * float64(want))}
-	if !withinBound(needed, got, want*115/100+time.Millisecond, sharing) {
+	var awake []loadCall
+	for _, call := range gotCalls {
+		if call.wakesPool {
+			c.checkFirstCall(needed, slowest(wantCalls), call)
+		} else {
+			awake = append(awake, call)
+		}
+	}
+	waking := allowance[time.Duration]{poolWakes, s.program.lifetime != 0, got - p.timePerCall(awake, from, unqueued)}
+	if !withinBound(needed, got, want*115/100+time.Millisecond, sharing, waking) {
 		c.fail("a call takes longer than with pgx", "%v on average, and %v with pgx", got, want)
 	}
 }
@@ -234,18 +250,20 @@ func (c *distantComparison) checkNodes(p steadyPhase, got []loadCall) {
 }
 
 // checkSessions compares the sessions of each node since began, and its logins so far, with those of pgx's one node.
-func (c *distantComparison) checkSessions(began time.Time) {
+func (c *distantComparison) checkSessions(needed *excuseSet, began time.Time) {
 	generations := 1
 	if lifetime := c.scenario.program.lifetime; lifetime != 0 {
 		generations += int(time.Since(c.start) / lifetime)
 	}
+	const rotationInterval = 2 * time.Second
+	rotations := allowance[int]{poolerRotation, c.scenario.setup.front != noPooler, int(time.Since(c.start) / rotationInterval)}
 	referee := c.referee.env.usages()[0]
 	refereePeak := referee.peak(began.Add(-settleTime), time.Now())
 	for i, own := range c.driver.env.usages() {
 		if peak := own.peak(began, time.Now()); peak > refereePeak+ownConns {
 			c.fail("the driver has more sessions than pgx", "%d on db%d, and pgx %d", peak, i, refereePeak)
 		}
-		if allowed := 2*referee.logins + ownConns*generations; own.logins > allowed {
+		if allowed := 2*referee.logins + ownConns*generations; !withinBound(needed, own.logins, allowed, rotations) {
 			c.fail("the driver logs in more than twice as often as pgx", "%d logins on db%d, and pgx %d; %d are allowed", own.logins, i, referee.logins, allowed)
 		}
 	}

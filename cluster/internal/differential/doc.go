@@ -1,6 +1,6 @@
 // Package differential has only tests. They run the same work through plain pgx and
 // through the driver, and check that the driver completes whatever pgx completes. They
-// use only the public API, and set no key of the driver.
+// use only the public API, and set no key of the driver unless their subject needs one.
 //
 // TestDifferential does so for generated scenarios, in virtual time; open
 // differential_test.go first. scenario_test.go composes a scenario from the faults in
@@ -13,7 +13,12 @@
 // TestDifferentialCallers, in calleroracle_test.go, runs the callers of callers_test.go, which go
 // on after errors, behind the wrappers of tenantwrapper_test.go.
 //
-// excuses_test.go has the table of what these three tests excuse, and the ceilings on its use.
+// Each of the three has a counterpart with nodes that are up to 300 ms away, with and without the commit
+// fence. TestDifferentialDistantFaults and TestDifferentialDistantCallers run the same scenarios.
+// TestDifferentialDistantLoad, in distantloadoracle_test.go, has the steady loads of distantload_test.go,
+// and compares throughput and the mean time of a call.
+//
+// excuses_test.go has the table of what these tests excuse, and the ceilings on its use.
 //
 // The other tests each cover one situation, most of them on real servers.
 package differential

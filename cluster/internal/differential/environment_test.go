@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // setup is the part of an environment that no step changes.
@@ -248,6 +250,7 @@ func (e *environment) close() {
 			a.closeConns()
 		}
 	})
+	virtualtime.Sleep(2 * e.setup.farthest()) // pgx closes a broken connection in the background
 	e.running.Wait()
 	for _, a := range e.addresses {
 		if a.pooler != nil {

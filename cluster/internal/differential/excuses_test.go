@@ -46,7 +46,11 @@ const (
 
 	// The excuses that only the tests at a distance need.
 	fenceExamination
+	proxyChecks
+	burstTakesTurns
 	nearNodesShare
+	poolerRotation
+	poolWakes
 
 	// The excuses of TestDifferentialCallers.
 	callOnUntestedConn
@@ -94,8 +98,12 @@ var excuses = [excuseCount]struct {
 	handleReplacesPool:   {"a new handle that sees no checkout replaces the pool", "internals/adr/0001-virtual-sessions.md#age", 0, 40},
 	heldHandlesLookIdle:  {"held handles without ResetSession take the idle places", "internals/adr/0001-virtual-sessions.md#age", 0, 40},
 
-	fenceExamination: {"a call waits until the fence table has been examined", comparisonDetails, 100, 300},
-	nearNodesShare:   {"nodes at similar distances share the work", "guides/choosing-nodes.md#balancers", 100, 300},
+	fenceExamination: {"a call waits until the fence table has been examined", comparisonDetails, 0, 500},
+	proxyChecks:      {"a call waits for the checks of a pooler or a proxy", comparisonDetails, 0, 500},
+	burstTakesTurns:  {"a burst takes turns on few connections, because no more are admitted", comparisonDetails, 0, 500},
+	poolerRotation:   {"the driver closes a pooler's session every 2 s, and logs in again", "internals/routing.md#refused-and-slow-logins", 0, 500},
+	poolWakes:        {"the last handle has expired, and the next call waits as a first call does", "internals/routing.md#unused-pools", 0, 500},
+	nearNodesShare:   {"nodes at similar distances share the work", "guides/choosing-nodes.md#near-nodes-first", 0, 500},
 
 	callOnUntestedConn: {"a caller gets a connection that was just closed", comparisonDetails, 39, 300},
 	lossReportedLate:   {"a handle that sees no checkout reports a loss to its next caller", "guides/operating.md#wrappers", 24, 300},
@@ -103,19 +111,35 @@ var excuses = [excuseCount]struct {
 	settingWasReset:    {"a setting that a wrapper makes before a call ends with its checkout", "guides/operating.md#wrappers", 7, 300},
 }
 
+// sample is how often the first seeds of a test have used each excuse.
+type sample struct {
+	seeds int
+	uses  excuseUses
+}
+
+// The tests at a distance use the same excuses at other rates than the table's.
+var (
+	distantFaultsSample  = sample{200, excuseUses{}}
+	distantLoadSample    = sample{60, excuseUses{}}
+	distantCallersSample = sample{150, excuseUses{callOnUntestedConn: 12, lossReportedLate: 10, handleForWaiter: 1, settingWasReset: 4}}
+)
+
 func (e excuse) String() string { return excuses[e].situation }
 
 // expectedUses scales the measured uses to a number of seeds. The measurement is a sample, so it first
-// adds two standard deviations to the count, and takes at least 3.
-func (e excuse) expectedUses(seeds int) float64 {
-	measured := float64(excuses[e].uses)
-	return max(3, measured+2*math.Sqrt(measured)) * float64(seeds) / float64(excuses[e].seeds)
+// adds two standard deviations to the count, and takes at least 3. The zero sample stands for the table.
+func (s sample) expectedUses(e excuse, seeds int) float64 {
+	if s.seeds == 0 {
+		s.seeds, s.uses[e] = excuses[e].seeds, excuses[e].uses
+	}
+	measured := float64(s.uses[e])
+	return max(3, measured+2*math.Sqrt(measured)) * float64(seeds) / float64(s.seeds)
 }
 
 // ceiling returns how often a number of seeds may use the excuse. Uses come in clusters, so the margin is
 // a quarter, four standard deviations of independent uses, and two more for very few seeds.
-func (e excuse) ceiling(seeds int) int {
-	expected := e.expectedUses(seeds)
+func (s sample) ceiling(e excuse, seeds int) int {
+	expected := s.expectedUses(e, seeds)
 	return int(1.25*expected+4*math.Sqrt(expected)) + 2
 }
 
@@ -167,11 +191,11 @@ func (u *excuseUses) add(needed ...excuseSet) {
 }
 
 // aboveCeiling describes each excuse that a number of seeds has used too often.
-func (u *excuseUses) aboveCeiling(seeds int) (lines []string) {
+func (u *excuseUses) aboveCeiling(measured sample, seeds int) (lines []string) {
 	for e := range excuseCount {
-		if u[e] > e.ceiling(seeds) {
+		if u[e] > measured.ceiling(e, seeds) {
 			lines = append(lines, fmt.Sprintf("%d seeds have used an excuse %d times, and at most %d are allowed: %v (docs/%s)",
-				seeds, u[e], e.ceiling(seeds), e, excuses[e].limit))
+				seeds, u[e], measured.ceiling(e, seeds), e, excuses[e].limit))
 		}
 	}
 	return lines
@@ -179,17 +203,17 @@ func (u *excuseUses) aboveCeiling(seeds int) (lines []string) {
 
 // check logs the counts of a search, and fails above a ceiling. A replayed seed has no ceiling: it may
 // have been chosen for its many uses.
-func (u *excuseUses) check(t *testing.T, seeds int) {
+func (u *excuseUses) check(t *testing.T, measured sample, seeds int) {
 	t.Helper()
 	for e := range excuseCount {
 		if u[e] > 0 {
-			t.Logf("%5d uses, ceiling %5d: %v", u[e], e.ceiling(seeds), e)
+			t.Logf("%5d uses, ceiling %5d: %v", u[e], measured.ceiling(e, seeds), e)
 		}
 	}
 	if *seedFlag != 0 {
 		return
 	}
-	for _, line := range u.aboveCeiling(seeds) {
+	for _, line := range u.aboveCeiling(measured, seeds) {
 		t.Error(line)
 	}
 }
@@ -211,9 +235,9 @@ func TestCeilingGrowsWithTheSeeds(t *testing.T) {
 	require.Equal(t, 15, excuses[forbiddenNode].uses, "the figures below are for this count in 500 seeds")
 	for seeds, ceiling := range map[int]int{1: 2, 40: 9, 500: 49, 5000: 346} {
 		uses := excuseUses{forbiddenNode: ceiling}
-		require.Empty(t, uses.aboveCeiling(seeds), "%d seeds", seeds)
+		require.Empty(t, uses.aboveCeiling(sample{}, seeds), "%d seeds", seeds)
 		uses.add(excuseSet{forbiddenNode: true})
-		require.Len(t, uses.aboveCeiling(seeds), 1, "%d seeds", seeds)
+		require.Len(t, uses.aboveCeiling(sample{}, seeds), 1, "%d seeds", seeds)
 	}
 }
 

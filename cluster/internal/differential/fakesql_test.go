@@ -45,6 +45,9 @@ const (
 // depend on how many connections a pool has.
 const slowReadTime = 6 * time.Millisecond
 
+// fakeMaxConnections is the max_connections that the servers report. Half of it is room for every load.
+const fakeMaxConnections = 1000
+
 // fakeStatement is a statement that a fakeServer knows.
 type fakeStatement struct {
 	// tag is the command tag. It is empty for an empty query.
@@ -172,6 +175,8 @@ func profileStatement(sql string) *fakeStatement {
 		return timelineCheck(timelineCheckPattern.FindStringSubmatch(sql))
 	case strings.Contains(sql, "inet_client_port()"):
 		return query(1, func(*fakeSession) []any { return []any{" "} })
+	case strings.HasPrefix(sql, "select pg_catalog.current_setting('max_connections')"):
+		return query(1, func(*fakeSession) []any { return []any{fakeMaxConnections} })
 	case strings.HasPrefix(sql, "show pool_version"):
 		return &fakeStatement{run: func(*fakeSession, []int64) ([]any, string) { return nil, "42704" }}
 	case sql == "reset all":

@@ -180,6 +180,8 @@ type loadCall struct {
 	err  error
 	// afterExpiry is set if database/sql had closed a handle for its age before the call.
 	afterExpiry bool
+	// wakesPool is set if database/sql had no handle before the call. Only steadyClient sets it.
+	wakesPool bool
 }
 
 // call runs the first statement of a checkout, which must pass its ID as $1.

@@ -22,6 +22,8 @@ const (
 	ownConns = 1 + 2
 	// longLease is how long a lease counts against the slots. The driver may notice its end a millisecond late.
 	longLease, longLeaseDelay = 50 * time.Millisecond, time.Millisecond
+	// earningTime is how long work must wait before its node can earn a slot.
+	earningTime = 100 * time.Millisecond
 	// extraConnTime is how long a connection beyond the slots may outlast its use. The driver looks each second.
 	extraConnTime = 31 * time.Second
 	// overhead covers the round trips of one checkout: a login, the driver's queries and the program's.
@@ -63,7 +65,7 @@ func TestDifferentialLoad(t *testing.T) {
 			}
 		})
 	}
-	uses.check(t, int(last-first+1))
+	uses.check(t, sample{}, int(last-first+1))
 }
 
 // The connection that was opened for a wrapper's SET is older than its handle, as it is with pgx.
@@ -146,10 +148,11 @@ func (p phase) slotWait() time.Duration {
 func (p phase) deadline() time.Duration { return p.leaseTime() + p.slotWait() + overhead }
 
 // mostSlots returns how many slots a node may have in a phase: one more for each lease that can be long.
+// The fake servers never get slower, so work that waits for long enough earns a slot for each checkout.
 func (p phase) mostSlots() int {
 	long := p.held
 	switch {
-	case p.leaseTime() >= longLease:
+	case p.leaseTime() >= longLease, p.length+p.slotWait() >= earningTime:
 		long = p.checkouts()
 	case p.holds != "", p.work == nestedTx: // the outer lease lasts while others wait
 		long += p.goroutines

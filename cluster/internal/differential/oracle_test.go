@@ -37,22 +37,25 @@ const (
 	sleepDelay = 50 * time.Millisecond
 )
 
+// At a distance, the driver may take these numbers of round trips to the farthest node beyond pgx's.
 const (
-	// allowedRoundTrips is how many round trips to the farthest node an operation may take beyond pgx's:
-	// one for a probe, two for a login, two for the questions to a new connection, and one to prepare.
+	// allowedRoundTrips are one for a probe, two for a login, two for the checks of a new connection,
+	// and one to prepare a statement.
 	allowedRoundTrips = 6
-	// examinationRoundTrips is what the examination of the fence table takes.
+	// examinationRoundTrips are for the examination of the fence table.
 	examinationRoundTrips = 14
-	// identityWait is how long a new or waking pool may wait for a slow node's identity.
-	identityWait = 750 * time.Millisecond
+	// proxyRoundTrips are for finding out what a pooler or a proxy does, and which server it leads to.
+	proxyRoundTrips = 6
+	// turnRoundTrips are for each operation that uses the same connection earlier.
+	turnRoundTrips = 3
 )
 
-// allowedDelay is the constant of that name at the setup's distances.
-func (s setup) allowedDelay() time.Duration { return allowedDelay + allowedRoundTrips*s.farthest() }
-
-// startupWaits returns how long the first call may wait on purpose.
-func (s setup) startupWaits() []allowance[time.Duration] {
-	return []allowance[time.Duration]{{fenceExamination, s.fenced, examinationRoundTrips * s.farthest()}}
+// serverChecks returns how long the driver's checks of a new or changed server may delay an operation.
+func (s setup) serverChecks() []allowance[time.Duration] {
+	return []allowance[time.Duration]{
+		{proxyChecks, s.front != noPooler, proxyRoundTrips * s.farthest()},
+		{fenceExamination, s.fenced, examinationRoundTrips * s.farthest()},
+	}
 }
 
 // violation is a broken promise.
@@ -153,7 +156,7 @@ func (c *comparison) runOps(kinds []opKind) *violation {
 	if cl, ok := c.driver.(sqlClient); ok && cl.db.Stats().OpenConnections == 0 && time.Since(c.idleSince) >= sleepDelay {
 		c.openedAt = time.Now() // the first handle opens the pool, or wakes it
 	}
-	r.deliberateWaits = c.deliberateWaits()
+	r.deliberateWaits = append(c.deliberateWaits(), c.distanceWaits(len(kinds))...)
 	for _, kind := range kinds {
 		c.lastID++
 		r.ops = append(r.ops, operation{kind: kind, id: c.lastID, readID: c.sharedID})
@@ -202,14 +205,22 @@ func (c *comparison) asksForFewerLogins() bool {
 
 // deliberateWaits returns how long the driver may wait on purpose in a round that begins now.
 func (c *comparison) deliberateWaits() []allowance[time.Duration] {
-	const backoff = 500 * time.Millisecond
+	const backoff, identityWait = 500 * time.Millisecond, 750 * time.Millisecond
 	hasList, hasPoolers := len(c.scenario.setup.targets) > 1, c.scenario.setup.front != noPooler
 	return []allowance[time.Duration]{
-		{fenceExamination, c.scenario.setup.fenced, examinationRoundTrips * c.scenario.setup.farthest()},
 		{slowIdentity, hasList && c.facts[loginsSlowed], max(0, identityWait-time.Since(c.openedAt))},
 		{replacedPoolers, hasList && hasPoolers && c.facts[clusterReplaced], probeInterval},
 		{loginBackoff, c.asksForFewerLogins(), 2 * backoff},
 	}
+}
+
+// distanceWaits returns how long further round trips may take in a round that begins now.
+func (c *comparison) distanceWaits(ops int) []allowance[time.Duration] {
+	s := c.scenario.setup
+	loginTime, canLogIn := c.driverEnv.primaryLoginTime()
+	lacksConns := !canLogIn || loginTime > 0 || s.maxClients != 0 && s.maxClients <= ops
+	turns := allowance[time.Duration]{burstTakesTurns, lacksConns, time.Duration(ops-1) * turnRoundTrips * s.farthest()}
+	return append(s.serverChecks(), turns)
 }
 
 // runAll runs operations concurrently.

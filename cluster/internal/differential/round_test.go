@@ -18,7 +18,7 @@ type round struct {
 	farthest time.Duration
 	// loginTime is how long the driver may need for a connection that pgx already has.
 	loginTime time.Duration
-	// deliberateWaits is the result of comparison.deliberateWaits.
+	// deliberateWaits has the results of comparison.deliberateWaits and comparison.distanceWaits.
 	deliberateWaits []allowance[time.Duration]
 	// lockedOut is set if the driver may have no connection, and can't open one in time.
 	lockedOut bool
