@@ -48,6 +48,7 @@ const (
 	fenceExamination
 	proxyChecks
 	burstTakesTurns
+	newConnChecks
 	nearNodesShare
 	poolerRotation
 	poolWakes
@@ -102,6 +103,7 @@ var excuses = [excuseCount]struct {
 	proxyChecks:      {"a call waits for the checks of a pooler or a proxy", comparisonDetails, 0, 500},
 	burstTakesTurns:  {"a burst takes turns on few connections, because no more are admitted", comparisonDetails, 0, 500},
 	poolerRotation:   {"the driver closes a pooler's session every 2 s, and logs in again", "internals/routing.md#refused-and-slow-logins", 0, 500},
+	newConnChecks:    {"operations wait for a handle, and each needs the checks of a new connection", comparisonDetails, 0, 500},
 	poolWakes:        {"the last handle has expired, and the next call waits as a first call does", "internals/routing.md#unused-pools", 0, 500},
 	nearNodesShare:   {"nodes at similar distances share the work", "guides/choosing-nodes.md#near-nodes-first", 0, 500},
 
@@ -119,8 +121,11 @@ type sample struct {
 
 // The tests at a distance use the same excuses at other rates than the table's.
 var (
-	distantFaultsSample  = sample{200, excuseUses{}}
-	distantLoadSample    = sample{60, excuseUses{}}
+	distantFaultsSample = sample{200, excuseUses{
+		forbiddenNode: 6, failingLogins: 4, slowLogin: 1, loginBetweenTrials: 1, untestedConn: 1, otherPartOfBurst: 1, handlesFillServer: 1,
+		loginBackoff: 4, slowIdentity: 3, fenceExamination: 30, proxyChecks: 26, burstTakesTurns: 7, newConnChecks: 1,
+	}}
+	distantLoadSample    = sample{60, excuseUses{fenceExamination: 8, nearNodesShare: 1, poolWakes: 2}}
 	distantCallersSample = sample{150, excuseUses{callOnUntestedConn: 12, lossReportedLate: 10, handleForWaiter: 1, settingWasReset: 4}}
 )
 

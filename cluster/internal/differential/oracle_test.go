@@ -46,6 +46,8 @@ const (
 	examinationRoundTrips = 14
 	// proxyRoundTrips are for finding out what a pooler or a proxy does, and which server it leads to.
 	proxyRoundTrips = 6
+	// newConnRoundTrips are for the checks of each further connection.
+	newConnRoundTrips = 2
 	// turnRoundTrips are for each operation that uses the same connection earlier.
 	turnRoundTrips = 3
 )
@@ -220,7 +222,10 @@ func (c *comparison) distanceWaits(ops int) []allowance[time.Duration] {
 	loginTime, canLogIn := c.driverEnv.primaryLoginTime()
 	lacksConns := !canLogIn || loginTime > 0 || s.maxClients != 0 && s.maxClients <= ops
 	turns := allowance[time.Duration]{burstTakesTurns, lacksConns, time.Duration(ops-1) * turnRoundTrips * s.farthest()}
-	return append(s.serverChecks(), turns)
+	program := c.scenario.program
+	loginsInTurn := (ops - 1) / cmp.Or(program.maxOpen, ops)
+	logins := allowance[time.Duration]{newConnChecks, program.closesConns(), time.Duration(loginsInTurn) * newConnRoundTrips * s.farthest()}
+	return append(s.serverChecks(), turns, logins)
 }
 
 // runAll runs operations concurrently.
