@@ -59,8 +59,8 @@ func (p *connPool) start(dial DialFunc) {
 		Constructor: p.connect, Destructor: (*Conn).close, Limiter: p.limiter, Now: t.clock.Nanos, ShouldShrink: t.wantsNoIdleConns,
 		MaxConns: t.settings.MaxConnsPerNode, MinIdleConns: min(t.settings.MinIdle, t.settings.MaxConnsPerNode), WarmupDelay: warmupDelay,
 		MaxConnLifetime: lifetime, MaxConnLifetimeJitter: jitter, MaxConnIdleTime: cmp.Or(t.settings.MaxConnIdleTime, defaultConnIdleTime),
-		ExtendWarmup: n.prober.quietTimeLeft,
-		WantedConns:  n.wantedConns, RefillPaused: t.idle.asleep, OpenTime: func() time.Duration { return n.logins().ExpectedDuration() },
+		ExtendWarmup: n.prober.quietTimeLeft, RoundTrip: func() time.Duration { return n.RoundTrips(1) },
+		WantedConns: n.wantedConns, RefillPaused: t.idle.asleep, OpenTime: func() time.Duration { return n.logins().ExpectedDuration() },
 	})
 	p.Start()
 }

@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"math"
 	"time"
 )
@@ -21,9 +22,11 @@ const (
 	firstCallRoundTrips = 6
 )
 
-// RoundTrips returns how long a number of round trips to the node take, or 0 before its first answer.
+// RoundTrips returns how long a number of round trips to the node take. Until a probe has been answered it
+// goes by the last login, which has taken at least two. Without that it returns 0.
 func (n *Node) RoundTrips(count int) time.Duration {
-	return time.Duration(count) * n.times.RoundTrip()
+	roundTrip := cmp.Or(n.times.RoundTrip(), n.logins().UsualDuration()/2)
+	return time.Duration(count) * roundTrip.Truncate(time.Millisecond) // a near node keeps the usual waits
 }
 
 // FarthestRoundTrips is Node.RoundTrips for work that may run on any member.

@@ -716,6 +716,9 @@ func (s *search) timeLeft(ctx context.Context) (left time.Duration, limited bool
 	} else {
 		f.serverFull, f.loginTimeout, f.trialInterval = s.serverFull(), s.loginTimeout(hasDeadline), t.trialInterval()
 		f.reconfiguration, f.stalled = s.reconfiguration(), s.stalled()
+		if !f.timeoutSet { // the default is the time in which a trial finds a node that works again
+			f.timeout += t.FarthestRoundTrips(trialRoundTrips)
+		}
 		if !s.SkipsFailover {
 			f.outage, f.failoverInSight = t.failoverInSight(s.kind)
 		}

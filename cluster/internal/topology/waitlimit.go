@@ -37,7 +37,8 @@ type waitLimit struct {
 type waitFacts struct {
 	// elapsed is the time since the search began.
 	elapsed time.Duration
-	// timeout is acquire_timeout, and timeoutSet says whether the application has set it.
+	// timeout is acquire_timeout, and timeoutSet says whether the application has set it. The default
+	// is longer for distant nodes.
 	timeout    time.Duration
 	timeoutSet bool
 	// hasDeadline is set if the context has a deadline.

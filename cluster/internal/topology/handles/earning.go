@@ -56,19 +56,19 @@ func (e Earning) MayEarn() bool {
 	return e.slots > 0 || leases.count > 0 && leases.measurement().mean >= MinEarningLease
 }
 
-// next returns the state after the leases that have ended at a node.
-func (e Earning) next(n NodeSlots, base int, now int64) Earning {
+// next returns the state after the leases that have ended at a node. waiting is set if work waits for it.
+func (e Earning) next(f SlotFacts, n NodeSlots, waiting bool) Earning {
 	if loginsPending := n.Conns < n.InUse*7/8; loginsPending {
 		e.window = window{skip: n.InUse / 2} // the server doesn't have the whole load yet
 		return e
 	}
-	e.window = e.window.add(n.Ended, now)
-	if !e.window.complete(now) {
+	e.window = e.window.add(n.Ended, f.Now)
+	if !e.window.complete(f.Now) {
 		return e
 	}
 	m, slots := e.window.leases.measurement(), e.slots
-	e = e.judge(m, n.Conns, base, now)
-	e.last, e.window = m, window{beganAt: now}
+	e = e.judge(f, m, n.Conns, waiting)
+	e.last, e.window = m, window{beganAt: f.Now}
 	if e.slots != slots {
 		e.window = window{skip: min(n.InUse, m.inUse)}
 	}
@@ -76,15 +76,18 @@ func (e Earning) next(n NodeSlots, base int, now int64) Earning {
 }
 
 // judge returns the state after a measurement.
-func (e Earning) judge(m measurement, conns, base int, now int64) Earning {
+func (e Earning) judge(f SlotFacts, m measurement, conns int, waiting bool) Earning {
+	slower, faster := ratio(m.typical, e.baseline) > tolerance, ratio(e.baseline, m.typical) > tolerance
 	switch {
 	case m.mean < MinEarningLease:
 		return Earning{}
 	case e.slots == 0:
 		e.baseline = m.typical
 	case e.slowedBySlots(m):
-		return e.backOff(m, base, now)
-	case !deviates(m.typical, e.baseline):
+		return e.backOff(m, f.Base, f.Now)
+	case faster && !waiting && m.inUse <= cautiousSlots:
+		return e // the new baseline matters only for a further step
+	case faster && !waiting, !faster && !slower:
 		e.baseline = min(e.baseline, m.typical)
 	case !e.deviated:
 		e.deviated = true
@@ -94,11 +97,7 @@ func (e Earning) judge(m measurement, conns, base int, now int64) Earning {
 		// deviate again. Otherwise the slots return.
 		return Earning{slots: halved(m.inUse), baseline: m.typical}
 	}
-	return e.grow(m, conns, base, now)
-}
-
-func deviates(typical, baseline time.Duration) bool {
-	return ratio(typical, baseline) > tolerance || ratio(baseline, typical) > tolerance
+	return e.grow(m, conns, f.Base, f.Now)
 }
 
 func ratio[T int | time.Duration](a, b T) float64 { return float64(a) / float64(max(b, 1)) }

@@ -221,3 +221,12 @@ func TestEarnedSlotsOfSeveralNodes(t *testing.T) {
 		require.Equal(t, c.want, slotsOfAll(f), name)
 	}
 }
+
+func TestCheaperWorkCostsNoSlotWhileNoneWaits(t *testing.T) {
+	for _, callers := range []int{30, 60, 200} {
+		l := newClosedLoop(callers)
+		l.run(5*time.Second, withRoom(40*time.Millisecond))
+		mean, _ := l.run(3*time.Second, withRoom(10*time.Millisecond))
+		assert.InDelta(t, callers, mean, 0.01)
+	}
+}

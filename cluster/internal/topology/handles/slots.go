@@ -120,13 +120,13 @@ func (f SlotFacts) earnedSlots(n NodeSlots) Allotment {
 	if n.FoundFullAt != 0 && f.Now-n.FoundFullAt < int64(fullServerPause) {
 		return Allotment{AtLimit: true}
 	}
-	e, ceiling := n.Earning.next(n, f.Base, f.Now), n.MaxConnections/2
+	wanted := f.wantedWith(n)
+	e, ceiling := n.Earning.next(f, n, len(wanted) > 0), n.MaxConnections/2
 	a := Allotment{Slots: min(e.slots, ceiling), Earning: e}
 	tooShort := e.last != measurement{} && e.last.mean < MinEarningLease
 	atCeiling := n.MaxConnections != 0 && n.Slots >= ceiling
 	a.AtLimit = tooShort || atCeiling || f.Now < e.pausedUntil
 
-	wanted := f.wantedWith(n)
 	needsNode := func(nodes balancer.Set) bool { return !f.hasFaster(nodes, e.last.typical) }
 	switch conns := max(n.Conns, n.InUse); {
 	case len(wanted) == 0 && conns <= f.Base:

@@ -168,6 +168,9 @@ func (s *State) LastFailure() Failure { return s.lastFailure }
 // PoolerRefusal returns the last wait for a session, if the pooler has said that it has no server.
 func (s *State) PoolerRefusal() Failure { return s.session.refusal }
 
+// UsualDuration returns how long the last login took that succeeded in the usual time, or 0.
+func (s *State) UsualDuration() time.Duration { return s.timing.usual }
+
 // ExpectedDuration returns how long the next login may take without being late.
 func (s *State) ExpectedDuration() time.Duration { return 2 * s.timing.usual }
 

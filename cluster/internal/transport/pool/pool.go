@@ -17,7 +17,7 @@ import (
 // ErrClosed is the error of a pool after Close.
 var ErrClosed = errors.New("the pool is closed")
 
-// Config configures a Pool. Limiter, MinIdleConns, WantedConns, ShouldShrink, OpenTime,
+// Config configures a Pool. Limiter, MinIdleConns, WantedConns, ShouldShrink, OpenTime, RoundTrip,
 // WarmupDelay and MaxConnLifetimeJitter are optional.
 type Config[T any] struct {
 	// Constructor opens a connection, on its own goroutine. Its context has the values of the
@@ -42,6 +42,8 @@ type Config[T any] struct {
 	// OpenTime returns how long Constructor may be expected to take. For that long, a caller waits
 	// for a connection whose own caller has left, and opens no other. It must not block.
 	OpenTime func() time.Duration
+	// RoundTrip returns the time of one round trip to the server, or 0. It must not block.
+	RoundTrip func() time.Duration
 	// WarmupDelay is the time from Start until the pool opens connections for MinIdleConns.
 	WarmupDelay time.Duration
 	// ExtendWarmup, if not nil, is asked at the end of that time and of each extension. It returns
@@ -112,6 +114,9 @@ func New[T any](config Config[T]) *Pool[T] {
 	}
 	if config.OpenTime == nil {
 		config.OpenTime = func() time.Duration { return 0 }
+	}
+	if config.RoundTrip == nil {
+		config.RoundTrip = func() time.Duration { return 0 }
 	}
 	if config.WantedConns == nil {
 		config.WantedConns = func() int { return 0 }

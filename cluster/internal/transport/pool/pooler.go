@@ -20,8 +20,10 @@ const (
 	// contendedSessionTime is how long a connection keeps its session, on average, while
 	// other clients wait.
 	contendedSessionTime = time.Second
-	// contentionThreshold is the longest response time of a pooler that has a free session.
+	// contentionThreshold is the longest response time of a near pooler that has a free session.
 	contentionThreshold = 50 * time.Millisecond
+	// sessionRoundTrips is added for a distant one: the ping, and the checks of the server behind it.
+	sessionRoundTrips = 8
 )
 
 // HasPoolerSession reports whether AwaitPoolerSession has succeeded for the connection.
@@ -34,7 +36,7 @@ func (c *Conn[T]) HasPoolerSession() bool { return c.poolerSession }
 // back: it goes to the next waiter when ping succeeds. Otherwise the caller still owns it.
 func (p *Pool[T]) AwaitPoolerSession(ctx context.Context, c *Conn[T], ping func(context.Context, T) bool) (bool, error) {
 	result := make(chan bool) // unbuffered, so exactly one side gets the connection
-	began := p.config.Now()
+	contendedAt := p.config.Now() + int64(contentionThreshold+sessionRoundTrips*p.config.RoundTrip())
 	session := &pending{dueAt: math.MaxInt64} // another connection would wait for a session too
 
 	p.wg.Go(func() { // ends with ping, which Close cancels
@@ -53,11 +55,11 @@ func (p *Pool[T]) AwaitPoolerSession(ctx context.Context, c *Conn[T], ping func(
 	select {
 	case ok := <-result:
 		now := p.config.Now()
-		p.setRotation(now, now-began > int64(contentionThreshold))
+		p.setRotation(now, now > contendedAt)
 		return ok, nil
 	case <-ctx.Done():
 		p.abandon(session)
-		if now := p.config.Now(); now-began > int64(contentionThreshold) {
+		if now := p.config.Now(); now > contendedAt {
 			p.setRotation(now, true)
 		}
 		return false, ctx.Err()
