@@ -37,7 +37,8 @@ type prober struct {
 	// stopLock holds one element while stop runs.
 	stopLock chan struct{}
 
-	// socket is that of the last connection, unless the pool has taken it. It may be nil.
+	// socket is that of the last connection, unless the pool has taken it, or that of the pool's
+	// connection on which a probe runs. It may be nil.
 	socket atomic.Pointer[socket.Conn]
 	// quietUntil is when the connections that follow the first one may be opened: the prober's next,
 	// a trial's, and those of min_idle. It is by the topology's clock, and 0 until the first probe has ended.
