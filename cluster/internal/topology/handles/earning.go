@@ -22,7 +22,7 @@ const (
 	// Up to cautiousSlots the slots grow by at most Base at a time. So a saturated server gets more only if
 	// several measurements in a row are wrong.
 	cautiousSlots = 46
-	// Once fastGrowthFrom slots are in use on average, they grow by the factor fastGrowth. That is the
+	// Once fastGrowthFrom of those are in use on average, they grow by the factor fastGrowth. That is the
 	// square of tolerance, and so the largest step that slowedBySlots judges by its own size.
 	fastGrowthFrom, fastGrowth = 36, tolerance * tolerance
 
@@ -38,8 +38,10 @@ type Earning struct {
 	// baseline is the typical lease without a queue at the server: that without earned slots, or a shorter
 	// one since.
 	baseline time.Duration
-	window   window
-	last     measurement
+	// atBase is the last measurement without earned slots. The cautious steps are also compared with its mean.
+	atBase measurement
+	window window
+	last   measurement
 	// deviated is set if last was outside the tolerance. One such window may be a stall.
 	deviated bool
 
@@ -69,20 +71,24 @@ func (e Earning) next(f SlotFacts, n NodeSlots, waiting bool) Earning {
 	m, slots := e.window.leases.measurement(), e.slots
 	e = e.judge(f, m, n.Conns, waiting)
 	e.last, e.window = m, window{beganAt: f.Now}
-	if e.slots != slots {
-		e.window = window{skip: min(n.InUse, m.inUse)}
+	switch skip := min(n.InUse, m.inUse); {
+	case e.slots > slots:
+		e.window = window{skip: skip}
+	case e.slots < slots: // the slowest leases end last, and must not raise a new baseline
+		e.window = window{skip: skip, notBefore: f.Now + int64(LongLease)}
 	}
 	return e
 }
 
 // judge returns the state after a measurement.
 func (e Earning) judge(f SlotFacts, m measurement, conns int, waiting bool) Earning {
-	slower, faster := ratio(m.typical, e.baseline) > tolerance, ratio(e.baseline, m.typical) > tolerance
+	slower, faster := e.totalSlowdown(m) > tolerance, ratio(e.baseline, m.typical) > tolerance
 	switch {
 	case m.mean < MinEarningLease:
-		return Earning{}
+		e.slots = 0
+		return e
 	case e.slots == 0:
-		e.baseline = m.typical
+		e.baseline, e.atBase = m.typical, m
 	case e.slowedBySlots(m):
 		return e.backOff(m, f.Base, f.Now)
 	case faster && !waiting && m.inUse <= cautiousSlots:
@@ -110,13 +116,22 @@ func (e Earning) followsStep(m measurement) bool { return ratio(m.inUse, e.last.
 func (e Earning) slowedBySlots(m measurement) bool {
 	const leastSlowdown = 1.2 // less may be noise
 	step := ratio(m.inUse, e.last.inUse)
-	gainedLittle := ratio(m.typical, e.last.typical) > max(math.Sqrt(step), leastSlowdown)
-	return e.followsStep(m) && (gainedLittle || ratio(m.typical, e.baseline) > tolerance)
+	gainedLittle := m.slowdown(e.last) > max(math.Sqrt(step), leastSlowdown)
+	return e.followsStep(m) && (gainedLittle || e.totalSlowdown(m) > tolerance)
+}
+
+// totalSlowdown returns by which factor the leases are slower than without a queue at the server.
+func (e Earning) totalSlowdown(m measurement) float64 {
+	slowdown := ratio(m.typical, e.baseline)
+	if m.inUse <= cautiousSlots && e.atBase.mean != 0 {
+		return max(slowdown, m.slowdown(e.atBase))
+	}
+	return slowdown
 }
 
 // backOff returns the state after slots have made the leases slower.
 func (e Earning) backOff(m measurement, base int, now int64) Earning {
-	withoutQueue := float64(m.inUse) * ratio(e.baseline, m.typical) // by Little's law
+	withoutQueue := float64(m.inUse) / max(e.totalSlowdown(m), m.slowdown(e.last)) // by Little's law
 	e.knee = max(min(int(headroom*withoutQueue), m.inUse), base)
 	e.pause = min(max(4*e.pause, minPause), maxPause)
 	e.pausedUntil, e.deviated = now+int64(e.pause), false
@@ -142,7 +157,7 @@ func (e Earning) grow(m measurement, conns, base int, now int64) Earning {
 	switch {
 	case e.slots > 0 && e.last.inUse < fastGrowthFrom && e.followsStep(m):
 		next = e.slots // a cautious step needs a second window, in case the first had cheaper work
-	case m.inUse >= fastGrowthFrom:
+	case m.inUse >= fastGrowthFrom && (e.slots == 0 || e.slots >= cautiousSlots):
 		next = int(fastGrowth * float64(m.inUse))
 	default:
 		next = min(m.inUse+base, cautiousSlots)

@@ -92,11 +92,12 @@ func (l *closedLoop) step(s server) {
 
 func TestServerWithRoomEarnsASlotForEachHandle(t *testing.T) {
 	for name, s := range map[string]server{
-		"2 ms":                     withRoom(2 * time.Millisecond),
-		"40 ms":                    withRoom(40 * time.Millisecond),
-		"a tenth takes 40 ms":      mixed(withRoom(200*time.Microsecond), 0.1, 200),
-		"half takes seven times":   mixed(withRoom(5*time.Millisecond), 0.5, 7),
-		"a few wait for some lock": mixed(withRoom(10*time.Millisecond), 0.002, 100),
+		"2 ms":                         withRoom(2 * time.Millisecond),
+		"40 ms":                        withRoom(40 * time.Millisecond),
+		"a tenth takes 40 ms":          mixed(withRoom(200*time.Microsecond), 0.1, 200),
+		"half takes seven times":       mixed(withRoom(5*time.Millisecond), 0.5, 7),
+		"one in a hundred is a report": mixed(withRoom(10*time.Millisecond), 0.01, 30),
+		"a few wait for some lock":     mixed(withRoom(10*time.Millisecond), 0.002, 100),
 	} {
 		for _, callers := range []int{30, 50, 200} {
 			l := newClosedLoop(callers)
@@ -230,3 +231,15 @@ func TestCheaperWorkCostsNoSlotWhileNoneWaits(t *testing.T) {
 		assert.InDelta(t, callers, mean, 0.01)
 	}
 }
+
+// Go's scheduler runs most goroutines at once, and lets a few wait for long.
+func TestBusyProgramEarnsFewSlots(t *testing.T) {
+	_, peak := newClosedLoop(500).run(20*time.Second, func(inUse int, random *rand.Rand) time.Duration {
+		if random.IntN(10) > 0 {
+			return time.Millisecond
+		}
+		return time.Duration(inUse-8) * 1500 * time.Microsecond
+	})
+	require.LessOrEqual(t, peak, cautiousSlots)
+}
+
