@@ -42,6 +42,14 @@ func callerOnStack() caller {
 // is 0 if there are none.
 type wrapperID uintptr
 
+// opensDirectly reports whether its caller, which must be Connect, was called by database/sql for a caller
+// that doesn't wait. A busy DB with few idle places does that for many of its calls, so it reads one frame.
+func opensDirectly() bool {
+	var pc [1]uintptr
+	runtime.Callers(3, pc[:]) // skip Callers, this function and Connect
+	return runtime.FuncForPC(pc[0]-1).Name() == "database/sql."+opensForCaller
+}
+
 // callingWrapper returns the wrapper of its caller, which must be Connect.
 func callingWrapper() (id wrapperID) {
 	var pcs [maxWrapperDepth]uintptr

@@ -58,7 +58,12 @@ func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) {
 		// open DB is never garbage, so the cluster is closed in time.
 		c.cleanup = runtime.AddCleanup(c, func(cluster *cluster.Cluster) { go cluster.Close() }, opened) // ends within seconds: no lease is left
 	})
-	handle := &conn{cluster: opened, session: internals.OpenHandle(opened, openedForWaiter), connector: c, checkoutCtx: ctx}
+	handle := &conn{cluster: opened, connector: c, checkoutCtx: ctx}
+	if opensDirectly() {
+		handle.session = internals.OpenHandle(opened, func() bool { return false })
+		return handle, nil
+	}
+	handle.session = internals.OpenHandle(opened, openedForWaiter)
 	if id := callingWrapper(); id != 0 {
 		handle.wrapper = newWrapperState(handle.session, c.forwardedBy(id))
 	}

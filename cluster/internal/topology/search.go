@@ -850,6 +850,9 @@ func (s *search) serverConnected(n *Node) bool {
 // refused returns an error if every suitable node refuses this client. To go on would only help a
 // server to lock the role out. If a server itself has refused, absent nodes aren't waited for.
 func (s *search) refused() error {
+	if len(s.errs) == 0 && !s.full.Empty() {
+		return nil // a node has only lacked a slot, as it does for each operation of a busy pool
+	}
 	var first *RefusedError
 	anyAbsent := false
 	for _, n := range s.suitable() {
