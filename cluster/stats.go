@@ -82,8 +82,8 @@ type NodeStats struct {
 	// or Stats.Placement keeps all writes on another node.
 	Reserve bool
 	// Far says that the node is passed over for its distance, for reads or for writes: its probes take
-	// more than 1.5 times as long as another node's statements, plus 5 ms. It still gets the work that needs
-	// it, such as that of its keys, and any work that the nearer nodes can't take.
+	// longer than another node's statements, and more than 1.5 times as long as that node's probes, plus 5 ms.
+	// It still gets the work that needs it, such as that of its keys, and work that the nearer nodes can't take.
 	Far bool
 	// Coordinator says that the node is the one of a Citus cluster that takes schema changes.
 	Coordinator bool

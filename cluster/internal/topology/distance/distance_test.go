@@ -15,8 +15,9 @@ func TestReach(t *testing.T) {
 		wait, want time.Duration
 	}{
 		"no statement yet":             {Summary{RoundTrip: 8 * ms}, 0, 17 * ms},
-		"the zones of one region":      {Summary{RoundTrip: ms / 5, Statement: ms}, 0, 6*ms + ms/2},
-		"slow statements":              {Summary{RoundTrip: 8 * ms, Statement: 500 * ms}, 0, 755 * ms},
+		"the zones of one region":      {Summary{RoundTrip: ms / 5, Statement: ms}, 0, 5*ms + 3*ms/10},
+		"a busy machine":               {Summary{RoundTrip: 8 * ms, Statement: 13 * ms}, 0, 17 * ms},
+		"slow statements":              {Summary{RoundTrip: 8 * ms, Statement: 500 * ms}, 0, 500 * ms},
 		"the link has become slow":     {Summary{RoundTrip: 100 * ms, Statement: 8 * ms}, 0, 155 * ms},
 		"a short wait":                 {Summary{RoundTrip: 8 * ms, Statement: 8 * ms}, 5 * ms, 17 * ms},
 		"a wait pays for a round trip": {Summary{RoundTrip: 8 * ms, Statement: 8 * ms}, 30 * ms, 38 * ms},

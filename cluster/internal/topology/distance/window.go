@@ -9,10 +9,11 @@ func Window(best time.Duration) time.Duration { return best*3/2 + 5*time.Millise
 // Reach returns the longest round trip with which another node may get work that one node could take.
 // wait is how long the work would wait for that node.
 //
-// The other node's probes are compared with this node's statements, and not with its probes. So the work
-// leaves a node that answers its probes at once, but nothing else.
+// Nodes of the same region always share the work. Any other node must have a chance to be faster, so its
+// probes are compared with this node's statements. The work then leaves a node that answers its probes at
+// once, but nothing else.
 func Reach(n Summary, wait time.Duration) time.Duration {
-	return max(Window(max(n.RoundTrip, n.Statement)), n.RoundTrip+wait)
+	return max(Window(n.RoundTrip), n.Statement, n.RoundTrip+wait)
 }
 
 // Queue describes the wait for a slot of a node.

@@ -15,6 +15,9 @@ const (
 	MinEarningLease = time.Millisecond
 	// tolerance is the factor by which the typical lease may differ from the baseline.
 	tolerance = 1.5
+	// steadyTolerance applies instead while all work has a slot. A busy machine varies by less, and fewer
+	// slots would make the work wait.
+	steadyTolerance = 2
 	// headroom keeps a saturated server busy: its slots are this factor above the number that it can serve
 	// without a queue.
 	headroom = 1.25
@@ -91,8 +94,8 @@ func (e Earning) judge(f SlotFacts, m measurement, conns int, waiting bool) Earn
 		e.baseline, e.atBase = m.typical, m
 	case e.slowedBySlots(m):
 		return e.backOff(m, f.Base, f.Now)
-	case faster && !waiting && m.inUse <= cautiousSlots:
-		return e // the new baseline matters only for a further step
+	case faster && !waiting && m.inUse <= cautiousSlots, slower && !waiting && e.totalSlowdown(m) <= steadyTolerance:
+		return e // it matters only for a further step
 	case faster && !waiting, !faster && !slower:
 		e.baseline = min(e.baseline, m.typical)
 	case !e.deviated:

@@ -223,12 +223,14 @@ func TestEarnedSlotsOfSeveralNodes(t *testing.T) {
 	}
 }
 
-func TestCheaperWorkCostsNoSlotWhileNoneWaits(t *testing.T) {
+func TestHarmlessChangesCostNoSlotWhileNoWorkWaits(t *testing.T) {
 	for _, callers := range []int{30, 60, 200} {
-		l := newClosedLoop(callers)
-		l.run(5*time.Second, withRoom(40*time.Millisecond))
-		mean, _ := l.run(3*time.Second, withRoom(10*time.Millisecond))
-		assert.InDelta(t, callers, mean, 0.01)
+		for _, lease := range []time.Duration{5 * time.Millisecond, 35 * time.Millisecond} {
+			l := newClosedLoop(callers)
+			l.run(5*time.Second, withRoom(20*time.Millisecond))
+			mean, _ := l.run(3*time.Second, withRoom(lease))
+			assert.InDelta(t, callers, mean, 0.01, "leases of %v", lease)
+		}
 	}
 }
 
@@ -242,4 +244,3 @@ func TestBusyProgramEarnsFewSlots(t *testing.T) {
 	})
 	require.LessOrEqual(t, peak, cautiousSlots)
 }
-

@@ -410,3 +410,12 @@ func TestFarOneWriterIsLoggedOnce(t *testing.T) {
 		})
 	}
 }
+
+// The second node's probes take less than 1.5 times as long as the statements, but it can't be faster.
+func TestLongerStatementsStayOnTheNearNode(t *testing.T) {
+	t.Parallel()
+	inRegions(t, simnode.Config{}, threeRegions, "", func(r regions) {
+		shares, _ := r.run(r.t.Context(), 8, time.Second, 0, "select pg_sleep(0.01)")
+		require.Equal(r.t, []int{100, 0, 0}, shares)
+	})
+}
