@@ -48,9 +48,9 @@ type Outlook struct {
 }
 
 const (
-	// slowestUploadRate is the rate, in bytes a second, that an upload is assumed to get at least:
+	// SlowestUploadRate is the rate, in bytes a second, that an upload is assumed to get at least:
 	// 256 kbit/s, a poor mobile link. So a request of up to 12 kB fits within CutFloor.
-	slowestUploadRate = 32_000
+	SlowestUploadRate = 32_000
 	// maxUploadSilence bounds the silence that an upload explains, and so the wait for a node that
 	// freezes meanwhile. Routers queue data for some seconds at most.
 	maxUploadSilence = 30 * time.Second
@@ -58,7 +58,7 @@ const (
 
 // uploadSilence returns for how long a request may keep the probes from reaching its node.
 func uploadSilence(sizeBytes int64) time.Duration {
-	const perByte = time.Second / slowestUploadRate
+	const perByte = time.Second / SlowestUploadRate
 	return time.Duration(min(sizeBytes, int64(maxUploadSilence/perByte))) * perByte
 }
 

@@ -59,6 +59,8 @@ type Conn struct {
 	// while the others are still on their way. readSinceWrite makes the next write begin a new run.
 	requestBytes   atomic.Int64
 	readSinceWrite atomic.Bool
+	// uploadedAt is when the last write of a run of at least minUploadBytes began, or nil.
+	uploadedAt atomic.Pointer[time.Time]
 
 	movableMu sync.Mutex
 	movable   Movable
@@ -108,11 +110,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 // Write writes to the node and counts the bytes. It stops counting after a failure, because
 // pgx then sends Terminate, which isn't part of the statement.
 func (c *Conn) Write(b []byte) (n int, err error) {
-	if c.readSinceWrite.Swap(false) {
-		c.requestBytes.Store(int64(len(b)))
-	} else {
-		c.requestBytes.Add(int64(len(b)))
-	}
+	c.countRequestBytes(len(b))
 	err = ErrAborted
 	if !c.aborted.Load() {
 		n, err = c.direct.Write(c.Conn, b)
@@ -125,6 +123,28 @@ func (c *Conn) Write(b []byte) (n int, err error) {
 	}
 	c.writeFailed.Store(true)
 	return n, c.ioError(err)
+}
+
+func (c *Conn) countRequestBytes(n int) {
+	size := int64(n)
+	if !c.readSinceWrite.Swap(false) {
+		size += c.requestBytes.Load()
+	}
+	if size >= minUploadBytes {
+		now := time.Now()
+		c.uploadedAt.Store(&now)
+	}
+	c.requestBytes.Store(size)
+}
+
+// uploadBytes returns the size of a large request that may still be on its way, or 0. A statement may run for
+// much longer than the slowest link needs for it.
+func (c *Conn) uploadBytes() int64 {
+	size := c.requestBytes.Load()
+	if size < minUploadBytes || time.Since(*c.uploadedAt.Load()).Seconds()*health.SlowestUploadRate > float64(size) {
+		return 0
+	}
+	return size
 }
 
 // EndRequest records that nothing that was written is still on its way; see Set.UploadBytes.

@@ -213,9 +213,7 @@ func (s *Set) UploadBytes() (largest int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.open {
-		if size := c.requestBytes.Load(); size >= minUploadBytes {
-			largest = max(largest, size)
-		}
+		largest = max(largest, c.uploadBytes())
 	}
 	return largest
 }
