@@ -22,6 +22,8 @@ func TestStatusAndDoctorNameAFarNode(t *testing.T) {
 		require.Equal(t, []string{sim.Node(1).Addr(), sim.Node(2).Addr()}, report.Reads)
 		require.Contains(t, fmt.Sprint(report), sim.Node(3).Addr()+": passed over for its distance")
 		require.NotNil(t, report.Nodes[2].MaxConnections, "status still asks the node")
-		require.Contains(t, diagnose(t, sim.Dial, sim.DSN()), "It is passed over for its distance")
+		findings := diagnose(t, sim.Dial, sim.DSN())
+		require.Contains(t, findings, "It is passed over for its distance")
+		require.Contains(t, findings, "Writes can go to 3 of 3 nodes, reads to 3.")
 	})
 }

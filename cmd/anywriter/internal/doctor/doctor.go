@@ -100,7 +100,7 @@ func (e *examination) foreignKeys(ctx context.Context, r status.Report) []Findin
 		profile, _ := engine.ByName(n.Engine)
 		return profile.NodeLocalLocks && n.Askable()
 	})
-	if i < 0 || len(r.Writes) < 2 || e.count(ctx, r.Nodes[i], "select count(*) from pg_catalog.pg_constraint where contype = 'f'") == 0 {
+	if i < 0 || writersInUse(r) < 2 || e.count(ctx, r.Nodes[i], "select count(*) from pg_catalog.pg_constraint where contype = 'f'") == 0 {
 		return nil
 	}
 	return []Finding{warning("The database has foreign keys, and several nodes get writes. One node may delete a row while another adds a reference to it.",
@@ -165,6 +165,28 @@ func (e *examination) warned(message string) {
 	}
 }
 
+// writersInUse counts the nodes that get writes. That includes the far ones, which programs in their own
+// region use.
+func writersInUse(r status.Report) int {
+	return countNodes(r, func(n cluster.NodeStats) bool {
+		return n.GetsWrites || n.Far && n.Role == cluster.RoleWriter && !n.Reserve
+	})
+}
+
+// readersInUse is writersInUse for reads.
+func readersInUse(r status.Report) int {
+	return countNodes(r, func(n cluster.NodeStats) bool { return n.GetsReads || n.Far })
+}
+
+func countNodes(r status.Report, match func(cluster.NodeStats) bool) (count int) {
+	for _, n := range r.Nodes {
+		if match(n.Stats) {
+			count++
+		}
+	}
+	return count
+}
+
 // promotion is a warning: a primary that this machine can't reach may still serve others.
 const promotion = "Promote a standby only if the primary is certainly stopped, and through the failover manager if there is one."
 
@@ -173,7 +195,7 @@ func (e *examination) whole(r status.Report) []Finding {
 	var out []Finding
 	switch {
 	case len(r.Writes) > 0:
-		out = append(out, Finding{Level: OK, What: fmt.Sprintf("Writes can go to %d of %d nodes, reads to %d.", len(r.Writes), len(r.Nodes), len(r.Reads))})
+		out = append(out, Finding{Level: OK, What: fmt.Sprintf("Writes can go to %d of %d nodes, reads to %d.", writersInUse(r), len(r.Nodes), readersInUse(r))})
 	case slices.ContainsFunc(r.Nodes, func(n status.Node) bool { return errors.As(n.Stats.Err, new(*cluster.FenceError)) }):
 		out = append(out, problem("No node gets writes.", "Solve the problem of the commit fence above."))
 	case len(r.Reads) > 0:
