@@ -198,11 +198,30 @@ func TestEarnedSlotsGoAfterARefusal(t *testing.T) {
 		db := openAtDistance(t, 40*time.Millisecond, 1000)
 		undo, err := db.sim.Node(1).SetMaxConnections(40)
 		require.NoError(t, err)
-		startLoad(t, 60, statementOn(db.DB, "select 1")).perSecond(35 * time.Second)
-		require.LessOrEqual(t, db.sockets.open.Load(), int64(16+2), "the prober has used one while it couldn't log in")
+		startLoad(t, 60, statementOn(db.DB, "select 1")).perSecond(5 * time.Second)
+		require.LessOrEqual(t, db.sockets.open.Load(), int64(16+2), "the prober may use one while it can't log in")
 		undo()
-		time.Sleep(30 * time.Second)
+		time.Sleep(time.Minute)
 		require.EqualValues(t, 60+1, db.sockets.open.Load())
+	})
+}
+
+// Each instance stays within half of the server, but their probers need a connection too.
+func TestTwoInstancesLeaveRoomForAThird(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	virtualtime.Test(t, func(t *testing.T) {
+		first := openAtDistance(t, 45*time.Millisecond, 60)
+		second := openCountedOn(t, first.sim, func(cfg *driver.Config) { cfg.Nodes[0].Conn.Password = "secret" })
+		startLoad(t, 60, statementOn(first.DB, "select 1"))
+		startLoad(t, 60, statementOn(second.DB, "select 1"))
+		fullSeconds := 0
+		for range 70 {
+			time.Sleep(time.Second)
+			if first.sim.Node(1).Status().Connections >= 60 {
+				fullSeconds++
+			}
+		}
+		require.LessOrEqual(t, fullSeconds, 6)
 	})
 }
 

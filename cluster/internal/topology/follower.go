@@ -225,6 +225,9 @@ func (f *Follower) neededConns() int {
 func (f *Follower) closeSurplusOf(n *Node, need retire.Need) {
 	if n.extraConns.Load() > 0 {
 		need.Slots = f.topology.settings.MaxConnsPerNode
+		if at := n.logins().FoundFullAt(); at != 0 && f.topology.clock.Since(at) < retire.ContendedIdleTime {
+			need.Slots, need.Urgent = n.slots(), true
+		}
 		defer f.reviewSlots() // long leases may have ended, and earned slots go with their connections
 	}
 	n.pool.CloseSurplus(need)

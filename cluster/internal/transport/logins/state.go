@@ -30,8 +30,8 @@ type State struct {
 	// lastFailure is the pool's last login, unless that has succeeded. A login often fails after its
 	// operation has stopped waiting for it.
 	lastFailure Failure
-	// foundFullAt is when the server last refused a login of the pool for lack of room, or 0. Unlike
-	// full, it outlasts the next success.
+	// foundFullAt is when the server last refused a login for lack of room, the prober's too, or 0.
+	// Unlike full, it outlasts the next success.
 	foundFullAt int64
 	// trialAt is when a trial was last allowed to dial.
 	trialAt int64
@@ -156,7 +156,7 @@ const (
 // found it gone.
 func (s *State) ServerFull() bool { return s.full.err != nil }
 
-// FoundFullAt returns when the server last refused a login of the pool for lack of room, or 0.
+// FoundFullAt returns when the server last refused a login for lack of room, or 0.
 func (s *State) FoundFullAt() int64 { return s.foundFullAt }
 
 // EverRateLimited reports whether the server has refused any login because of their rate.

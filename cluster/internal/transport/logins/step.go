@@ -166,6 +166,9 @@ func (e ProberLoginEnded) apply(s *State, now int64) {
 type ProberLoginChecked struct{ Result Result }
 
 func (e ProberLoginChecked) apply(s *State, now int64) {
+	if e.Result == Full {
+		s.foundFullAt = now
+	}
 	switch e.Result {
 	case Succeeded, NoLogin:
 		s.prober = prober{}

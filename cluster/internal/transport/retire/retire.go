@@ -65,8 +65,12 @@ type Idle struct {
 type Need struct {
 	// Handles is the number that the handles of database/sql may soon use.
 	Handles int
-	// Slots is the number of operations that may run at once, without the slots that the load has added.
+	// Slots is the number of operations that may run at once. Unless Urgent is set, it omits the slots that
+	// the load has added.
 	Slots int
+	// Urgent is set if the server has just been full, so that other clients wait for the connections
+	// beyond Slots.
+	Urgent bool
 }
 
 // Reason is why a connection is closed. The zero value is Keep.
@@ -140,7 +144,7 @@ func (i *Idle) reason() Reason {
 		return Contended
 	case i.beyond(i.Need.Handles) && i.For >= beyondHandlesIdleTime:
 		return BeyondHandles
-	case i.beyond(i.Need.Slots) && i.For >= beyondSlotsIdleTime:
+	case i.beyond(i.Need.Slots) && (i.Need.Urgent || i.For >= beyondSlotsIdleTime):
 		return BeyondSlots
 	default:
 		return Keep
