@@ -70,7 +70,7 @@ func (v *View) pickByKey(r Request) int {
 			first, firstScore = i, score
 		}
 		if (taken == None || score > takenScore) && c.Load.InFlight() < bound &&
-			c.admits(score) && !c.Load.penalised(r.NowNanos) {
+			c.admits(score) && !c.Load.Penalised(r.NowNanos) {
 			taken, takenScore = i, score
 		}
 	}

@@ -41,7 +41,7 @@ func (v *View) leastLoaded(r Request) int {
 		if !c.admits(random) {
 			load += slowStartPenalty
 		}
-		if c.Load.penalised(r.NowNanos) {
+		if c.Load.Penalised(r.NowNanos) {
 			load += failedPenalty
 		}
 		switch rank := load<<16 | int64(random>>48); {

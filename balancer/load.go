@@ -80,12 +80,12 @@ func (l *Load) ProbeLatency() time.Duration {
 	return time.Duration(l.probe.micros() * float64(time.Microsecond))
 }
 
-// penalised reports whether a connection has failed within the last second.
-func (l *Load) penalised(nowNanos int64) bool { return nowNanos < l.penaltyUntil.Load() }
+// Penalised reports whether a connection has failed within the last second.
+func (l *Load) Penalised(nowNanos int64) bool { return nowNanos < l.penaltyUntil.Load() }
 
 // latencyMicros returns the latency that pickers compare.
 func (l *Load) latencyMicros(nowNanos int64) float64 {
-	if l.penalised(nowNanos) {
+	if l.Penalised(nowNanos) {
 		return refusedLatencyMicros
 	}
 	return l.latency.micros()
@@ -94,7 +94,7 @@ func (l *Load) latencyMicros(nowNanos int64) float64 {
 // responseMicros returns the latency that outlier detection compares. It prefers
 // probes, because a slow query does not make a slow node.
 func (l *Load) responseMicros(nowNanos int64) float64 {
-	if l.penalised(nowNanos) {
+	if l.Penalised(nowNanos) {
 		return refusedLatencyMicros
 	}
 	if m := l.probe.micros(); m > 0 {

@@ -66,5 +66,5 @@ func (v *View) acceptOrExcludeOutliers(i int, r *Request) bool {
 
 // keepsKey reports whether r has a key for which the latency of c doesn't count.
 func (c *Candidate) keepsKey(r *Request) bool {
-	return r.Keyed && c.Distant && !c.Load.penalised(r.NowNanos)
+	return r.Keyed && c.Distant && !c.Load.Penalised(r.NowNanos)
 }

@@ -54,7 +54,7 @@ func (v *View) pickAnyZone(r Request) int {
 // hasCapacity reports whether c can probably serve another operation at once. A
 // quarter of the limit is reserved for keys, node hints and open transactions.
 func (c *Candidate) hasCapacity(nowNanos int64) bool {
-	return (c.Limit <= 0 || 4*c.Load.InFlight() < 3*c.Limit) && !c.Load.penalised(nowNanos)
+	return (c.Limit <= 0 || 4*c.Load.InFlight() < 3*c.Limit) && !c.Load.Penalised(nowNanos)
 }
 
 // admitsLocal reports whether the slow start of c, which has index i, admits r.

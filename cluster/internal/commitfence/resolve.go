@@ -114,7 +114,11 @@ func (f *Fence) resolve(caller context.Context, t *topology.Topology, tx InDoubt
 		if n == nil {
 			return Resolution{}, errUndecided
 		}
-		timeout := min(queryTimeout+n.RoundTrips(attemptRoundTrips), time.Until(limit.end))
+		left, forDistance := time.Until(limit.end), n.RoundTrips(attemptRoundTrips)
+		if len(t.Members()) > 1 {
+			forDistance = min(forDistance, left/2) // a frozen node must leave time for another
+		}
+		timeout := min(queryTimeout+forDistance, left)
 		result, err := f.resolveOnNode(ctx, n, timeout, tx)
 		switch {
 		case err == nil:

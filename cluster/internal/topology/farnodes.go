@@ -32,7 +32,7 @@ func (n *Node) distant() bool { return n.times.Distant() && !n.topology.picker.A
 
 // compareDistances updates Topology.distancesDiffer.
 func (t *Topology) compareDistances() {
-	nearest, farthest := forever, time.Duration(0)
+	nearest, farthest := longerThanAnyRoundTrip, time.Duration(0)
 	for _, n := range t.all() {
 		if roundTrip := n.times.RoundTrip(); roundTrip != 0 {
 			nearest, farthest = min(nearest, roundTrip), max(farthest, roundTrip)
@@ -54,7 +54,7 @@ func (n *Node) warnIfFarWriter() {
 		return
 	}
 	writers := v.routes[nodestate.Named][nodestate.Write].groups[0]
-	if !writers.passesOver(n) {
+	if !writers.isFar(n) {
 		return
 	}
 	i, _ := t.ranker(v).OneWriter()
@@ -72,13 +72,14 @@ type farNodes struct {
 	nearest time.Duration
 }
 
-// farNodes returns the nodes of a group that are beyond the distance.Reach of a healthy one. It considers
-// only the usable nodes. waitFor returns how long the work would wait for a node, or forever.
-func (g *routeGroup) farNodes(usable func(*Node) bool, waitFor func(*Node) time.Duration) (far farNodes) {
-	reach := forever
+// findFar returns the nodes of a group that are beyond the distance.Reach of a healthy one. It considers
+// only the usable nodes. waitFor returns how long the work would wait for a node.
+func (g *routeGroup) findFar(now int64, usable func(*Node) bool, waitFor func(*Node) time.Duration) (far farNodes) {
+	reach := longerThanAnyRoundTrip
 	for i, n := range g.nodes {
 		c, times := g.picks.Candidate(i), n.times.Summary()
-		if takesAllWork := c.Eligible() && c.State == balancer.Up; takesAllWork && times.RoundTrip != 0 && usable(n) {
+		takesAllWork := c.Eligible() && c.State == balancer.Up && !n.load.Penalised(now)
+		if takesAllWork && times.RoundTrip != 0 && usable(n) {
 			reach = min(reach, distance.Reach(times, waitFor(n)))
 		}
 	}
@@ -90,18 +91,18 @@ func (g *routeGroup) farNodes(usable func(*Node) bool, waitFor func(*Node) time.
 	return far
 }
 
-// forever is longer than any round trip, and far from an overflow.
-const forever = 24 * time.Hour
+// longerThanAnyRoundTrip differs from noLimit in that it may be multiplied.
+const longerThanAnyRoundTrip = 24 * time.Hour
 
 // passesOver reports whether the route's work doesn't go to a node of its best group, because that is far.
 func (r *route) passesOver(n *Node) bool {
 	g := r.firstGroup()
-	return g != nil && n.topology.distancesDiffer.Load() && g.passesOver(n)
+	return g != nil && n.topology.distancesDiffer.Load() && g.isFar(n)
 }
 
-// passesOver reports whether a node is too far while the others have free slots.
-func (g *routeGroup) passesOver(n *Node) bool {
-	far := g.farNodes(func(*Node) bool { return true }, func(*Node) time.Duration { return 0 })
+// isFar reports whether a node is too far while the others have free slots.
+func (g *routeGroup) isFar(n *Node) bool {
+	far := g.findFar(n.topology.clock.Nanos(), func(*Node) bool { return true }, func(*Node) time.Duration { return 0 })
 	return far.nodes.Has(n.index)
 }
 
@@ -113,7 +114,7 @@ func (s *search) findFarNodes() {
 	}
 	for _, g := range s.route.groups {
 		if s.far.nodes.Empty() {
-			s.far = g.farNodes(s.mayUse, s.expectedWait)
+			s.far = g.findFar(s.pickedAt, s.mayUse, s.expectedWait)
 			continue
 		}
 		for _, n := range g.nodes { // a far node still goes before those of a later group
@@ -129,7 +130,7 @@ func (s *search) expectedWait(n *Node) time.Duration {
 	case s.waiter == nil && !s.full.Has(n.index):
 		return 0
 	case s.Spare != "", !s.Avoid.Empty(), s.homeTimeLeft() <= 0: // a hedge or a retry doesn't queue beside a free node
-		return forever
+		return longerThanAnyRoundTrip
 	}
 	return distance.ExpectedWait(n.times.Summary(), distance.Queue{
 		Waiters: t.admission.QueueLen(), Slots: n.slots(),

@@ -20,12 +20,15 @@ const (
 	// firstCallRoundTrips is how long a node's first connection stays the only one. A short transaction
 	// with one prepared statement needs no more.
 	firstCallRoundTrips = 6
+	// maxRoundTrip is more than any place on earth takes, by satellite too. A slower node is in trouble.
+	maxRoundTrip = time.Second
 )
 
 // RoundTrips returns how long a number of round trips to the node take. Until a probe has been answered it
 // goes by the last login, which has taken at least two. Without that it returns 0.
 func (n *Node) RoundTrips(count int) time.Duration {
 	roundTrip := cmp.Or(n.times.RoundTrip(), n.logins().UsualDuration()/2)
+	roundTrip = min(roundTrip, maxRoundTrip)
 	return time.Duration(count) * roundTrip.Truncate(time.Millisecond) // a near node keeps the usual waits
 }
 

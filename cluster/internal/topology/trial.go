@@ -188,7 +188,7 @@ func (n *Node) probeAndRelease(ctx context.Context, conn *pool.Conn[*Conn], mode
 	if mode == inTrial { // the monitor limits the prober's probes
 		ctx, cancel = context.WithTimeout(ctx, health.Ceiling+n.RoundTrips(trialRoundTrips))
 		defer cancel()
-	} else { // it does so by the responses on the probe's socket
+	} else { // the monitor watches the socket on which the probe runs
 		own := n.prober.socket.Swap(c.socket)
 		defer n.prober.socket.Store(own)
 	}

@@ -179,7 +179,7 @@ func (c *Controller) ReleasedAt(node int) int64 {
 }
 
 // Wanted returns the sets of nodes whose slots the waiters accept. Of each queue it considers the
-// waiters up to the first that excludes no node.
+// waiters up to the first that no node has failed. Those behind it pass over at least the same far nodes.
 func (c *Controller) Wanted() (sets []balancer.Set) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,6 +1,7 @@
 package distance
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -51,6 +52,10 @@ func TestTimes(t *testing.T) {
 		"a busy machine":         {[]int{1, 30, 30, 30}, []int{30, 2, 30}, Summary{ms, 2 * ms}, false},
 		"too few statements":     {[]int{1}, []int{500, 500}, Summary{ms, 0}, false},
 		"slow statements":        {[]int{1}, []int{1, 500, 400, 500}, Summary{ms, 400 * ms}, false},
+		"rare slow statements":   {[]int{1}, append(slices.Repeat([]int{8}, 13), 5000, 8, 5000), Summary{ms, 8 * ms}, false},
+		"slow writes":            {[]int{1}, slices.Repeat([]int{560, 0}, 8), Summary{ms, 60 * ms}, false},
+		"slow for a minute":      {append([]int{1}, slices.Repeat([]int{70}, 240)...), nil, Summary{70 * ms, 0}, false},
+		"slow for two minutes":   {append([]int{1}, slices.Repeat([]int{70}, 480)...), nil, Summary{70 * ms, 0}, true},
 		"far":                    {[]int{280, 140}, nil, Summary{140 * ms, 0}, true},
 		"far, with a late probe": {[]int{140, 140, 900}, nil, Summary{140 * ms, 0}, true},
 		"far, and then slow":     {[]int{20, 90, 90, 90}, nil, Summary{20 * ms, 0}, false},

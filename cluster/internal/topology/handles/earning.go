@@ -86,6 +86,9 @@ func (e Earning) next(f SlotFacts, n NodeSlots, waiting bool) Earning {
 // judge returns the state after a measurement.
 func (e Earning) judge(f SlotFacts, m measurement, conns int, waiting bool) Earning {
 	slower, faster := e.totalSlowdown(m) > tolerance, ratio(e.baseline, m.typical) > tolerance
+	unchanged := !slower && !faster
+	// While all work has a slot, a change that does no harm needs no new baseline.
+	harmless := !waiting && (faster || slower && e.totalSlowdown(m) <= steadyTolerance)
 	switch {
 	case m.mean < MinEarningLease:
 		e.slots = 0
@@ -94,10 +97,10 @@ func (e Earning) judge(f SlotFacts, m measurement, conns int, waiting bool) Earn
 		e.baseline, e.atBase = m.typical, m
 	case e.slowedBySlots(m):
 		return e.backOff(m, f.Base, f.Now)
-	case faster && !waiting && m.inUse <= cautiousSlots, slower && !waiting && e.totalSlowdown(m) <= steadyTolerance:
-		return e // it matters only for a further step
-	case faster && !waiting, !faster && !slower:
+	case unchanged, harmless && faster && m.inUse > cautiousSlots:
 		e.baseline = min(e.baseline, m.typical)
+	case harmless:
+		return e
 	case !e.deviated:
 		e.deviated = true
 		return e

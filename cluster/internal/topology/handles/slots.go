@@ -47,9 +47,16 @@ type NodeSlots struct {
 	// MaxConnections is the server's limit. It is 0 until the server has been asked, and math.MaxInt if
 	// the server tells none.
 	MaxConnections int
+	// RoundTrip is the node's distance, or 0.
+	RoundTrip time.Duration
 	// FoundFullAt is when the server last refused a login for lack of room, or 0.
 	FoundFullAt int64
 }
+
+// ceiling returns the most slots that the node may earn.
+func (n *NodeSlots) ceiling() int { return n.MaxConnections / 2 }
+
+func (n *NodeSlots) atCeiling() bool { return n.MaxConnections != 0 && n.Slots >= n.ceiling() }
 
 // Allotment is the result of NextSlots.
 type Allotment struct {
@@ -121,13 +128,12 @@ func (f SlotFacts) earnedSlots(n NodeSlots) Allotment {
 		return Allotment{AtLimit: true}
 	}
 	wanted := f.wantedWith(n)
-	e, ceiling := n.Earning.next(f, n, len(wanted) > 0), n.MaxConnections/2
-	a := Allotment{Slots: min(e.slots, ceiling), Earning: e}
+	e := n.Earning.next(f, n, len(wanted) > 0)
+	a := Allotment{Slots: min(e.slots, n.ceiling()), Earning: e}
 	tooShort := e.last != measurement{} && e.last.mean < MinEarningLease
-	atCeiling := n.MaxConnections != 0 && n.Slots >= ceiling
-	a.AtLimit = tooShort || atCeiling || f.Now < e.pausedUntil
+	a.AtLimit = tooShort || n.atCeiling() || f.Now < e.pausedUntil
 
-	needsNode := func(nodes balancer.Set) bool { return !f.hasFaster(nodes, e.last.typical) }
+	needsNode := func(nodes balancer.Set) bool { return !f.hasFaster(nodes, n.RoundTrip, e.last.typical) }
 	switch conns := max(n.Conns, n.InUse); {
 	case len(wanted) == 0 && conns <= f.Base:
 		a.Slots, a.Earning.slots = 0, 0
@@ -139,10 +145,12 @@ func (f SlotFacts) earnedSlots(n NodeSlots) Allotment {
 	return a
 }
 
-// hasFaster reports whether one of some nodes has clearly shorter leases than a typical one.
-func (f SlotFacts) hasFaster(nodes balancer.Set, typical time.Duration) bool {
+// hasFaster reports whether one of some nodes has clearly shorter leases than a node with a round trip and a
+// typical lease. A nearer node doesn't count once it can't grow: its distance explains the difference.
+func (f SlotFacts) hasFaster(nodes balancer.Set, roundTrip, typical time.Duration) bool {
 	for other := range f.alternatives(nodes) {
-		if theirs := other.Earning.last.typical; theirs != 0 && typical > distance.Window(theirs) {
+		nearerButFull := roundTrip > distance.Window(other.RoundTrip) && other.atCeiling()
+		if theirs := other.Earning.last.typical; theirs != 0 && typical > distance.Window(theirs) && !nearerButFull {
 			return true
 		}
 	}

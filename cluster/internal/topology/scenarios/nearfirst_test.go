@@ -196,6 +196,8 @@ func TestWorkThatOnlyConflictsOnTheNearNodeFindsAnother(t *testing.T) {
 			_, err = r.sim.Node(near+1).Fail(simnode.Statements("update %"), "40001", 0)
 			require.NoError(r.t, err)
 			r.run(r.t.Context(), 2, 3*time.Second, 0, "update t set n = n + 1")
+			_, mean := r.run(r.t.Context(), 1, 3*time.Second, 0, "update t set n = n + 1")
+			require.Less(r.t, mean, 3*60*time.Millisecond)
 		})
 	}
 }
@@ -417,5 +419,59 @@ func TestLongerStatementsStayOnTheNearNode(t *testing.T) {
 	inRegions(t, simnode.Config{}, threeRegions, "", func(r regions) {
 		shares, _ := r.run(r.t.Context(), 8, time.Second, 0, "select pg_sleep(0.01)")
 		require.Equal(r.t, []int{100, 0, 0}, shares)
+	})
+}
+
+// The node stays Up, and answers the reads between the writes at once.
+func TestWorkLeavesANearNodeThatFailsOnlyWrites(t *testing.T) {
+	t.Parallel()
+	for name, fault := range map[string]func(*simnode.Node, simnode.Selector) (simnode.Undo, error){
+		"slow": func(n *simnode.Node, s simnode.Selector) (simnode.Undo, error) {
+			return n.Delay(s, 500*time.Millisecond, 0)
+		},
+		"cut": func(n *simnode.Node, s simnode.Selector) (simnode.Undo, error) { return n.CutAfter(s, 0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRegions(t, simnode.Config{}, threeRegions, "", func(r regions) {
+				_, err := r.Exec("create table t (n int)")
+				require.NoError(r.t, err)
+				_, err = fault(r.sim.Node(1), simnode.Statements("insert %"))
+				require.NoError(r.t, err)
+				writes, harmed := 0, 0
+				for end := time.Now().Add(20 * time.Second); time.Now().Before(end); writes++ {
+					began := time.Now()
+					if _, err := r.Exec("insert into t values (1)"); err != nil || time.Since(began) > 400*time.Millisecond {
+						harmed++
+					}
+					for range 2 {
+						require.NoError(r.t, r.QueryRow(regionWork).Scan(new(int)))
+					}
+				}
+				require.Less(r.t, harmed, writes/5)
+			})
+		})
+	}
+}
+
+func TestSecondNearestNodeGrowsWhenTheNearestCannot(t *testing.T) {
+	t.Parallel()
+	longtest.SkipBelow(t, longtest.Full)
+	inRegions(t, simnode.Config{MaxConnections: 60}, []int{20, 40, 300}, "", func(r regions) {
+		r.run(r.t.Context(), 150, 3*time.Second, 0, regionWork)
+		require.Equal(r.t, 30, r.stats().Nodes[1].Conns)
+	})
+}
+
+func TestLongStatementIsNoUpload(t *testing.T) {
+	t.Parallel()
+	inRegions(t, simnode.Config{}, []int{0, 0, 0}, "max_writers=1", func(r regions) {
+		var long sync.WaitGroup
+		defer long.Wait()
+		long.Go(func() { _, _ = r.Exec("select length($1::text), pg_sleep(60)", strings.Repeat("x", 200_000)) }) // ends with the cut
+		time.Sleep(10 * time.Second)
+		began := time.Now()
+		defer r.sim.Node(1).Freeze()()
+		drivertest.WaitState(r.t, r.DB, 0, health.Down)
+		require.Less(r.t, time.Since(began), time.Second)
 	})
 }
