@@ -125,6 +125,24 @@ func TestSlotsGrowWhileTheyHelp(t *testing.T) {
 	}
 }
 
+// Each connection is pinged after the pause, as with pgx. More slots mean more pings, but no slower leases.
+func TestBurstsEarnSlots(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	virtualtime.Test(t, func(t *testing.T) {
+		const callers, roundTrip = 60, 20 * time.Millisecond
+		db := openAtDistance(t, roundTrip, 500)
+		db.SetMaxIdleConns(callers)
+		var took time.Duration
+		for range 20 {
+			time.Sleep(5 * time.Second)
+			began := time.Now()
+			inParallel(callers, func() { execOK(t, db.DB, "select 1") })
+			took = time.Since(began)
+		}
+		require.LessOrEqual(t, took, 2*roundTrip)
+	})
+}
+
 // onTwoCores returns a call that keeps one of a server's two processors busy for a time in microseconds.
 func onTwoCores(db *sql.DB, micros func() int64) func(context.Context) error {
 	var calls atomic.Int64

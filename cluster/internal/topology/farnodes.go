@@ -141,3 +141,11 @@ func (s *search) expectedWait(n *Node) time.Duration {
 
 // passedOver is the note on a far node.
 const passedOver = "passed over for its distance while a nearer node can take the work"
+
+// whyFar is passedOver with the work that a node gets nevertheless.
+func (v *view) whyFar(n *Node) string {
+	if p := v.placement(); p.Node == n.addr {
+		return "passed over for its distance, except as the one writer: it gets " + p.Work
+	}
+	return passedOver
+}

@@ -27,6 +27,8 @@ type Lease struct {
 	reportToBreaker func(health.BreakerResult)
 	// slotAt is when a slot of the node was taken for the lease, or 0 if it holds none.
 	slotAt int64
+	// connWait is how long the operation then waited for its connection, as for the ping of an idle one.
+	connWait time.Duration
 	// movable is set while the lease's only work may be a read, and hasn't had a response.
 	movable bool
 	// parked is set from Park until Unpark or Release.
@@ -166,7 +168,7 @@ func (l *Lease) measure() {
 	n, t := l.Node, l.Node.topology
 	inUse := t.admission.InUse(n.index)
 	if slotsMatter := t.admission.QueueLen() > 0 || inUse > t.settings.MaxConnsPerNode; slotsMatter && t.follower.growsPools() {
-		n.growth.recordLease(t.clock.Since(l.slotAt), inUse)
+		n.growth.recordLease(t.clock.Since(l.slotAt)-l.connWait, inUse)
 	}
 }
 

@@ -136,7 +136,7 @@ func (s *search) leaseFrom(ctx context.Context, n *Node) error {
 		*l = Lease{}
 		return err
 	}
-	l.slotAt = s.pickedAt
+	l.slotAt, l.connWait = s.pickedAt, time.Duration(l.Ready-s.pickedAt)
 	if s.waiter != nil { // on a busy machine, the goroutine may have woken much later
 		l.slotAt = s.waiter.GrantedAt()
 	}
@@ -690,7 +690,8 @@ func (s *search) waitForSpare(ctx context.Context) (int, error) {
 }
 
 // openConnTimeout is how long an operation waits for a connection in use while the server denies
-// new logins. The connections may be held by work that waits for the operation.
+// new logins. The connections may be held by work that waits for the operation. A distant node also gets the
+// round trips of a probe, which may be using the only connection.
 const openConnTimeout = time.Second
 
 // withEndedTx returns a context that has ended if that of the operation's transaction had before the
@@ -821,7 +822,7 @@ func (s *search) denial(n *Node) error {
 	if state.FenceRefusal != nil {
 		return state.FenceRefusal.Err
 	}
-	if s.elapsed() < openConnTimeout && s.serverConnected(n) {
+	if s.elapsed() < openConnTimeout+n.RoundTrips(trialRoundTrips) && s.serverConnected(n) {
 		return nil
 	}
 	for _, e := range s.errs {

@@ -3,6 +3,7 @@ package topology
 import (
 	"cmp"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -99,6 +100,9 @@ func (n *Node) stats(r health.Report) NodeStats {
 	}
 	n.counters.add(&s)
 	s.Note = n.note(state, &s)
+	if s.Far {
+		s.Note = strings.TrimPrefix(s.Note+"; "+v.whyFar(n), "; ")
+	}
 	if !r.State.Serving() && (s.Err == nil || s.Err == v.wrongList) { // that error is about other nodes
 		s.Err = cmp.Or(state.LastError, s.Err)
 	}
@@ -121,8 +125,6 @@ func (n *Node) note(state *nodestate.State, s *NodeStats) string {
 		return pgerr.Text(state.LastError)
 	case state.Lagging:
 		return state.WhyLagging(t.settings.MaxLag)
-	case state.WhyReadOnly() != "" && s.Far:
-		return "takes no writes: " + state.WhyReadOnly() + "; " + passedOver
 	case state.WhyReadOnly() != "":
 		return "takes no writes: " + state.WhyReadOnly()
 	case stalled != nil:
@@ -133,8 +135,6 @@ func (n *Node) note(state *nodestate.State, s *NodeStats) string {
 		return "fails its probes, but answers on the pool's connections"
 	case s.Reserve:
 		return t.view.Load().whyInReserve()
-	case s.Far:
-		return passedOver
 	default:
 		return ""
 	}

@@ -24,9 +24,12 @@ const (
 
 	// Up to cautiousSlots the slots grow by at most Base at a time. So a saturated server gets more only if
 	// several measurements in a row are wrong.
-	cautiousSlots = 46
-	// Once fastGrowthFrom of those are in use on average, they grow by the factor fastGrowth. That is the
-	// square of tolerance, and so the largest step that slowedBySlots judges by its own size.
+	cautiousSlots = 44
+	// burstInUse is the mean number of slots in use while a burst just fills those.
+	burstInUse = cautiousSlots * 2 / 3
+	// Beyond them the slots grow by the factor fastGrowth. That is the square of tolerance, and so the largest
+	// step that slowedBySlots judges by its own size. They do so at once if long leases have brought
+	// fastGrowthFrom slots into use.
 	fastGrowthFrom, fastGrowth = 36, tolerance * tolerance
 
 	// After slots have made the leases slower, the next try waits for a pause that quadruples. The longest
@@ -163,7 +166,7 @@ func (e Earning) grow(m measurement, conns, base int, now int64) Earning {
 	switch {
 	case e.slots > 0 && e.last.inUse < fastGrowthFrom && e.followsStep(m):
 		next = e.slots // a cautious step needs a second window, in case the first had cheaper work
-	case m.inUse >= fastGrowthFrom && (e.slots == 0 || e.slots >= cautiousSlots):
+	case e.slots >= cautiousSlots && m.inUse >= burstInUse, e.slots == 0 && m.inUse >= fastGrowthFrom:
 		next = int(fastGrowth * float64(m.inUse))
 	default:
 		next = min(m.inUse+base, cautiousSlots)

@@ -384,6 +384,12 @@ func TestFarNodesAreExplained(t *testing.T) {
 			require.Equal(r.t, !far, n.GetsWrites)
 		}
 	})
+	inRegions(t, simnode.Config{}, []int{60, 20, 8}, "max_writers=1&read_from=any", func(r regions) {
+		r.shares(1)
+		nodes := r.stats().Nodes
+		require.Equal(r.t, "passed over for its distance, except as the one writer: it gets all writes", nodes[0].Note)
+		require.Regexp(r.t, "^in reserve.*; passed over for its distance while", nodes[1].Note)
+	})
 }
 
 func TestFarOneWriterIsLoggedOnce(t *testing.T) {
