@@ -128,6 +128,15 @@ func TestPingAfterReadOnlyDefaultHasReturned(t *testing.T) {
 	requireNoViolation(t, env, on, work(opRead), pause(1100*time.Millisecond), off, work(opWrite), on, work(opPing))
 }
 
+// The Ping has its connection examined for the fence, as that of a read-only server. By then the server is
+// a writer again, and the connection must not keep the old default.
+func TestExaminationAfterReadOnlyDefaultHasEnded(t *testing.T) {
+	env := setup{servers: 1, targets: []target{thePrimary}, front: noPooler, dialer: plainDialer, fenced: true}
+	steps := readOnlyDefault(nil, env)
+	on, off := steps[0], steps[1]
+	requireNoViolation(t, env, on, work(opRead), pause(1100*time.Millisecond), off, work(opPing), pause(time.Second), work(opWrite))
+}
+
 // An address that is always full never reports its role. It must not count as a writer for ever.
 func TestReadOnlyDefaultBesideFullAddress(t *testing.T) {
 	env := setup{servers: 2, targets: []target{0, 1}, front: noPooler, dialer: plainDialer}

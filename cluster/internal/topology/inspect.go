@@ -306,6 +306,24 @@ func (n *Node) examine(ctx context.Context, c *serverConn, readOnly bool) (err e
 	return err
 }
 
+// examineReadOnlyServer is examine for a server that is read-only by its configuration. If that has changed
+// meanwhile, examine takes the session's old value for the application's and restores it. Such a connection
+// would refuse writes for good, so it is closed.
+func (n *Node) examineReadOnlyServer(ctx context.Context, conn *Conn) error {
+	c := serverConnOf(conn.PG)
+	if n.topology.config.Examine == nil || c.examined {
+		return nil
+	}
+	if err := n.examine(ctx, c, true); err != nil {
+		return err
+	}
+	if claim, err := n.queryRoleOrGuess(ctx, c, false); err != nil || claim.ClientReadOnly {
+		conn.Destroy()
+		return errConnOutdated
+	}
+	return nil
+}
+
 // probePoolConn probes the node on a connection of its pool. While the prober has no connection,
 // the newest one of the pool decides which server the node is.
 func (n *Node) probePoolConn(ctx context.Context, conn *Conn, mode probeMode) error {

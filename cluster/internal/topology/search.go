@@ -160,7 +160,7 @@ func (s *search) checkLease(ctx context.Context) error {
 	case !s.group.lastResort || s.kind.Access == nodestate.Write || !state.Overridable:
 		return errNoLongerSuitable
 	}
-	err := l.Node.examine(ctx, serverConnOf(l.Conn.PG), true)
+	err := l.Node.examineReadOnlyServer(ctx, l.Conn)
 	if err != nil && s.topology.config.Unfit(err) {
 		l.Node.apply(nodestate.FenceRefused{Err: err})
 	}

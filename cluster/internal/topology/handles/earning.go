@@ -10,9 +10,9 @@ import (
 // twice the slots, and a saturated one takes twice as long.
 
 const (
-	// MinEarningLease is the mean duration below which leases earn no slot. The program's own
+	// minEarningLease is the mean duration below which leases earn no slot. The program's own
 	// processors limit such work, and 16 slots allow 16,000 calls a second.
-	MinEarningLease = time.Millisecond
+	minEarningLease = time.Millisecond
 	// tolerance is the factor by which the typical lease may differ from the baseline.
 	tolerance = 1.5
 	// steadyTolerance applies instead while all work has a slot. A busy machine varies by less, and fewer
@@ -61,7 +61,7 @@ type Earning struct {
 // MayEarn reports whether the leases so far are long enough to earn slots, so that the server's limit matters.
 func (e Earning) MayEarn() bool {
 	leases := e.window.leases
-	return e.slots > 0 || leases.count > 0 && leases.measurement().mean >= MinEarningLease
+	return e.slots > 0 || leases.count > 0 && leases.measurement().mean >= minEarningLease
 }
 
 // next returns the state after the leases that have ended at a node. waiting is set if work waits for it.
@@ -93,7 +93,7 @@ func (e Earning) judge(f SlotFacts, m measurement, conns int, waiting bool) Earn
 	// While all work has a slot, a change that does no harm needs no new baseline.
 	harmless := !waiting && (faster || slower && e.totalSlowdown(m) <= steadyTolerance)
 	switch {
-	case m.mean < MinEarningLease:
+	case m.mean < minEarningLease:
 		e.slots = 0
 		return e
 	case e.slots == 0:

@@ -130,7 +130,7 @@ func (f SlotFacts) earnedSlots(n NodeSlots) Allotment {
 	wanted := f.wantedWith(n)
 	e := n.Earning.next(f, n, len(wanted) > 0)
 	a := Allotment{Slots: min(e.slots, n.ceiling()), Earning: e}
-	tooShort := e.last != measurement{} && e.last.mean < MinEarningLease
+	tooShort := e.last != measurement{} && e.last.mean < minEarningLease
 	a.AtLimit = tooShort || n.atCeiling() || f.Now < e.pausedUntil
 
 	needsNode := func(nodes balancer.Set) bool { return !f.hasFaster(nodes, n.RoundTrip, e.last.typical) }
