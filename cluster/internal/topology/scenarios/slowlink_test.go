@@ -458,8 +458,15 @@ func TestTransferDelaysProbes(t *testing.T) {
 		// shared is set if one link leads to all nodes.
 		shared bool
 	}{
-		{4000, 4000, 0, false}, {4000, 4000, 400, true}, {4000, 4000, 0, true}, {4000, 4000, 400, false},
-		{50, 300, 0, false}, {500, 300, 64, true}, {1000, 10_000, 0, true}, {8000, 1000, 256, false}, {3000, 1000, 0, false},
+		{4000, 4000, 0, false},
+		{4000, 4000, 400, true},
+		{4000, 4000, 0, true},
+		{4000, 4000, 400, false},
+		{50, 300, 0, false},
+		{500, 300, 64, true},
+		{1000, 10_000, 0, true},
+		{8000, 1000, 256, false},
+		{3000, 1000, 0, false},
 	} {
 		for name, transfer := range transfers {
 			t.Run(fmt.Sprintf("%s %+v", name, c), func(t *testing.T) {
