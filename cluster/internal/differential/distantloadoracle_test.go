@@ -53,6 +53,8 @@ type distantComparison struct {
 	start           time.Time
 	// needed has the excuses of the first call and of each phase so far.
 	needed []excuseSet
+	// longPauses counts the phases so far in which unused connections had the time to close.
+	longPauses int
 	// log has a line for each phase so far, and one for each broken rule.
 	log []string
 	// broken has the broken rules.
@@ -175,6 +177,9 @@ func (c *distantComparison) runPhase(t *testing.T, p steadyPhase) (completed boo
 		c.checkSpeed(&needed, p, began.Add(rampUpTime), want, got)
 		c.checkNodes(p, got)
 	}
+	if p.callers == 0 && time.Since(began) >= 30*time.Second {
+		c.longPauses++
+	}
 	c.checkSessions(&needed, began)
 	c.needed = append(c.needed, needed)
 	return true
@@ -194,6 +199,9 @@ func (p steadyPhase) timePerCall(calls []loadCall, from time.Time, unqueued time
 		busy += inWindow(end, call.took)
 		count += float64(inWindow(end, unqueued)) / float64(unqueued)
 	}
+	if count == 0 {
+		return slowest(calls)
+	}
 	return time.Duration(float64(busy) / count)
 }
 
@@ -211,8 +219,12 @@ func (c *distantComparison) checkSpeed(needed *excuseSet, p steadyPhase, from ti
 	candidates := s.setup.candidates(p.work)
 	unqueued := s.callTime(p.work, slices.Min(candidates))
 	want, got := p.timePerCall(wantCalls, from, unqueued), p.timePerCall(gotCalls, from, unqueued)
+	renewing := s.renewalAllowance(slices.Min(candidates))
 	if len(candidates) == 1 && p.pause == 0 {
-		if ratio := float64(want) / float64(got); ratio < 0.95 {
+		// A new session takes eight round trips behind a pooler, and delays one of the callers.
+		perRotation := float64(8*candidates[0]) / float64(rotationInterval) / float64(p.callers)
+		rotating := allowance[time.Duration]{poolerRotation, s.setup.front != noPooler, time.Duration(perRotation * float64(want))}
+		if ratio := float64(want) / float64(got); !withinBound(needed, got, want*100/95, rotating, renewing) {
 			c.fail("the driver has less throughput than pgx", "a ratio of %.2f: a call takes %v, and %v with pgx", ratio, got, want)
 		}
 		return
@@ -229,9 +241,23 @@ func (c *distantComparison) checkSpeed(needed *excuseSet, p steadyPhase, from ti
 		}
 	}
 	waking := allowance[time.Duration]{poolWakes, s.program.lifetime != 0, got - p.timePerCall(awake, from, unqueued)}
-	if !withinBound(needed, got, want*115/100+time.Millisecond, sharing, waking) {
+	if !withinBound(needed, got, want*115/100+time.Millisecond, sharing, waking, renewing) {
 		c.fail("a call takes longer than with pgx", "%v on average, and %v with pgx", got, want)
 	}
+}
+
+// rotationInterval is how often the driver closes a pooler's session.
+const rotationInterval = 2 * time.Second
+
+// renewalAllowance returns what a call may take longer if the connections last for only a few logins: a login
+// of the prober and one of its own, with their checks and the fence's examination.
+func (s distantLoad) renewalAllowance(roundTrip time.Duration) allowance[time.Duration] {
+	roundTrips := time.Duration(2 * 6)
+	if s.setup.fenced {
+		roundTrips += 14
+	}
+	lifetime := s.program.lifetime
+	return allowance[time.Duration]{shortLifetime, lifetime != 0 && lifetime < 40*roundTrip, roundTrips * roundTrip}
 }
 
 // checkNodes checks that no call has run on a far node, unless the near ones may have been out of slots.
@@ -255,15 +281,15 @@ func (c *distantComparison) checkSessions(needed *excuseSet, began time.Time) {
 	if lifetime := c.scenario.program.lifetime; lifetime != 0 {
 		generations += int(time.Since(c.start) / lifetime)
 	}
-	const rotationInterval = 2 * time.Second
 	rotations := allowance[int]{poolerRotation, c.scenario.setup.front != noPooler, int(time.Since(c.start) / rotationInterval)}
 	referee := c.referee.env.usages()[0]
 	refereePeak := referee.peak(began.Add(-settleTime), time.Now())
+	reopened := allowance[int]{surplusWasClosed, c.longPauses > 0, c.longPauses * max(referee.peak(c.start, time.Now())-defaultPoolSize, 0)}
 	for i, own := range c.driver.env.usages() {
 		if peak := own.peak(began, time.Now()); peak > refereePeak+ownConns {
 			c.fail("the driver has more sessions than pgx", "%d on db%d, and pgx %d", peak, i, refereePeak)
 		}
-		if allowed := 2*referee.logins + ownConns*generations; !withinBound(needed, own.logins, allowed, rotations) {
+		if allowed := 2*referee.logins + ownConns*generations; !withinBound(needed, own.logins, allowed, rotations, reopened) {
 			c.fail("the driver logs in more than twice as often as pgx", "%d logins on db%d, and pgx %d; %d are allowed", own.logins, i, referee.logins, allowed)
 		}
 	}

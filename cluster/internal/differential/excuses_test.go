@@ -52,6 +52,8 @@ const (
 	nearNodesShare
 	poolerRotation
 	poolWakes
+	shortLifetime
+	surplusWasClosed
 
 	// The excuses of TestDifferentialCallers.
 	callOnUntestedConn
@@ -105,6 +107,8 @@ var excuses = [excuseCount]struct {
 	poolerRotation:   {"the driver closes a pooler's session every 2 s, and logs in again", "internals/routing.md#refused-and-slow-logins", 0, 500},
 	newConnChecks:    {"operations wait for a handle, and each needs the checks of a new connection", comparisonDetails, 0, 500},
 	poolWakes:        {"the last handle has expired, and the next call waits as a first call does", "internals/routing.md#unused-pools", 0, 500},
+	shortLifetime:    {"connections last for less than 40 round trips, so logins and checks set the pace", "guides/deploying.md#distant-nodes-and-slow-links", 0, 500},
+	surplusWasClosed: {"the connections beyond 16 have closed during a pause", "guides/operating.md#sizing-pools", 0, 500},
 	nearNodesShare:   {"nodes at similar distances share the work", "guides/choosing-nodes.md#near-nodes-first", 0, 500},
 
 	callOnUntestedConn: {"a caller gets a connection that was just closed", comparisonDetails, 39, 300},
@@ -125,7 +129,9 @@ var (
 		forbiddenNode: 6, failingLogins: 4, slowLogin: 1, loginBetweenTrials: 1, untestedConn: 1, otherPartOfBurst: 1, handlesFillServer: 1,
 		loginBackoff: 4, slowIdentity: 3, fenceExamination: 30, proxyChecks: 26, burstTakesTurns: 7, newConnChecks: 1,
 	}}
-	distantLoadSample    = sample{60, excuseUses{fenceExamination: 8, nearNodesShare: 1, poolWakes: 2}}
+	distantLoadSample = sample{300, excuseUses{
+		fenceExamination: 44, proxyChecks: 3, nearNodesShare: 3, poolerRotation: 10, poolWakes: 5, shortLifetime: 9, surplusWasClosed: 1,
+	}}
 	distantCallersSample = sample{150, excuseUses{callOnUntestedConn: 12, lossReportedLate: 10, handleForWaiter: 1, settingWasReset: 4}}
 )
 
