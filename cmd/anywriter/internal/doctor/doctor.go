@@ -165,13 +165,8 @@ func (e *examination) warned(message string) {
 	}
 }
 
-// writersInUse counts the nodes that get writes. That includes the far ones, which programs in their own
-// region use.
-func writersInUse(r status.Report) int {
-	return countNodes(r, func(n cluster.NodeStats) bool {
-		return n.GetsWrites || n.Far && n.Role == cluster.RoleWriter && !n.Reserve
-	})
-}
+// writersInUse counts the nodes that get writes, near or far.
+func writersInUse(r status.Report) int { return countNodes(r, status.WriterInUse) }
 
 // readersInUse is writersInUse for reads.
 func readersInUse(r status.Report) int {

@@ -111,6 +111,12 @@ func nodeOf(s cluster.NodeStats) Node {
 // Usable reports whether a node is well and accepts this client.
 func Usable(n cluster.NodeStats) bool { return n.State.Serving() && n.Err == nil }
 
+// WriterInUse reports whether a node gets writes. That includes a far one, which programs in its own
+// region use.
+func WriterInUse(n cluster.NodeStats) bool {
+	return n.GetsWrites || n.Far && n.Role == cluster.RoleWriter && !n.Reserve
+}
+
 // Silent reports whether a node's trouble is that it doesn't answer.
 func Silent(n cluster.NodeStats) bool {
 	return !full(n) && (n.State == health.Unknown || n.Reason == health.ReasonLate || n.Reason == health.ReasonFrozen)

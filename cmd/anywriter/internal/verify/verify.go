@@ -157,7 +157,7 @@ func (v *verifier) connect(ctx context.Context) (writer string, err error) {
 	if stats.Discovery.Error != "" {
 		return "", fmt.Errorf("the nodes can't be discovered: %s", stats.Discovery.Error)
 	}
-	if i := slices.IndexFunc(stats.Nodes, func(n cluster.NodeStats) bool { return n.GetsWrites }); i >= 0 {
+	if i := slices.IndexFunc(stats.Nodes, status.WriterInUse); i >= 0 {
 		v.facts.profile, _ = engine.ByName(stats.Nodes[i].Engine)
 		return stats.Nodes[i].Addr, nil
 	}
