@@ -134,6 +134,9 @@ func generateDistantSetup(random *rand.Rand) setup {
 // maxPhaseRoundTrips roughly bounds the round trips of a phase, and so the test's real time.
 const maxPhaseRoundTrips = 20_000
 
+// callsPerWindow is how many calls of a caller with pauses are measured.
+const callsPerWindow = 30
+
 func generateDistantLoad(seed uint64) distantLoad {
 	random := rand.New(rand.NewPCG(seed, 3))
 	s := distantLoad{seed: seed, setup: generateDistantSetup(random), statement: pick(random, 0, 0, time.Millisecond, 5*time.Millisecond)}
@@ -171,7 +174,7 @@ func (s distantLoad) generatePhase(random *rand.Rand) steadyPhase {
 		return p
 	}
 	p.callers, p.pause = pick(random, 1, 1, 8), pick(random, 100*time.Millisecond, time.Second)
-	p.window = 30 * (p.pause + callTime)
+	p.window = callsPerWindow * (p.pause + callTime)
 	return p
 }
 

@@ -175,7 +175,7 @@ func (c *distantComparison) runPhase(t *testing.T, p steadyPhase) (completed boo
 	var needed excuseSet
 	if p.callers > 0 {
 		c.checkSpeed(&needed, p, began.Add(rampUpTime), want, got)
-		c.checkNodes(p, got)
+		c.checkNodes(&needed, p, got)
 	}
 	if p.callers == 0 && time.Since(began) >= 30*time.Second {
 		c.longPauses++
@@ -241,7 +241,8 @@ func (c *distantComparison) checkSpeed(needed *excuseSet, p steadyPhase, from ti
 		}
 	}
 	waking := allowance[time.Duration]{poolWakes, s.program.lifetime != 0, got - p.timePerCall(awake, from, unqueued)}
-	if !withinBound(needed, got, want*115/100+time.Millisecond, sharing, waking, renewing) {
+	renewingOnce := allowance[time.Duration]{shortLifetime, p.pause != 0 && s.lifetimeIsShort(s.setup.farthest()), renewing.extra / callsPerWindow}
+	if !withinBound(needed, got, want*115/100+time.Millisecond, sharing, waking, renewing, renewingOnce) {
 		c.fail("a call takes longer than with pgx", "%v on average, and %v with pgx", got, want)
 	}
 }
@@ -256,19 +257,25 @@ func (s distantLoad) renewalAllowance(roundTrip time.Duration) allowance[time.Du
 	if s.setup.fenced {
 		roundTrips += 14
 	}
-	lifetime := s.program.lifetime
-	return allowance[time.Duration]{shortLifetime, lifetime != 0 && lifetime < 40*roundTrip, roundTrips * roundTrip}
+	return allowance[time.Duration]{shortLifetime, s.lifetimeIsShort(roundTrip), roundTrips * roundTrip}
+}
+
+func (s distantLoad) lifetimeIsShort(roundTrip time.Duration) bool {
+	return s.program.lifetime != 0 && s.program.lifetime < 40*roundTrip
 }
 
 // checkNodes checks that no call has run on a far node, unless the near ones may have been out of slots.
-func (c *distantComparison) checkNodes(p steadyPhase, got []loadCall) {
+// A far node's examination can outlast a short sleep, so that node may be ready first for the call that ends the sleep.
+func (c *distantComparison) checkNodes(needed *excuseSet, p steadyPhase, got []loadCall) {
 	if p.callers > defaultPoolSize {
 		return
 	}
 	s := c.scenario
 	for _, call := range got {
 		server := target(c.driver.env.sessionOf(call.id).serverNumber)
-		if distance := s.setup.distances[slices.Index(s.setup.targets, server)]; distance > s.nearLimit(p.work) {
+		distance := s.setup.distances[slices.Index(s.setup.targets, server)]
+		readyFirst := allowance[time.Duration]{poolWakes, call.wakesPool && s.setup.fenced && s.lifetimeIsShort(distance), distance}
+		if !withinBound(needed, distance, s.nearLimit(p.work), readyFirst) {
 			c.fail("a far node has run a call", "at %v, %v away", call.began.Sub(c.start), distance)
 			return
 		}
