@@ -53,7 +53,7 @@ func makeTemplate() (*template, error) {
 }
 
 // cachePath returns where the template of these binaries is cached. The path changes
-// when the server is replaced or initdbOptions change.
+// when the server is replaced, or initdbOptions or the installed locales change.
 func cachePath(bin Binaries) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -63,7 +63,8 @@ func cachePath(bin Binaries) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	key := sha256.Sum256(fmt.Append(nil, bin, server.Size(), server.ModTime().UnixNano(), initdbOptions))
+	locales, _ := exec.Command("locale", "-a").Output() // initdb makes collations of them, if it finds the command
+	key := sha256.Sum256(fmt.Append(nil, bin, server.Size(), server.ModTime().UnixNano(), initdbOptions, locales))
 	return filepath.Join(cache, "anywriter-pgtest", fmt.Sprintf("%d-%x", bin.Major, key[:8])), nil
 }
 
