@@ -256,8 +256,7 @@ func (p *connPool) await(ctx context.Context, r connRequest, skipIdle bool) (*po
 	if t.picker.Active() {
 		wait = seededPoolWait
 	}
-	limit := min(wait, t.settings.AcquireTimeout/4)
-	limit = connWait(limit, p.node.RoundTrips(LoginRoundTrips), p.timeLeft(ctx))
+	limit := p.waitLimit(ctx, min(wait, t.settings.AcquireTimeout/4))
 	verdict := p.limiter.NextDial(logins.Request{
 		Caller: r.caller, MaxWait: limit, BeganAt: r.beganAt, PoolFull: p.Stat().Total >= p.node.slots(),
 	})
@@ -292,6 +291,11 @@ func (p *connPool) await(ctx context.Context, r connRequest, skipIdle bool) (*po
 	return conn, err
 }
 
+// waitLimit is connWait for an operation on this node.
+func (p *connPool) waitLimit(ctx context.Context, near time.Duration) time.Duration {
+	return connWait(near, p.node.RoundTrips(LoginRoundTrips), p.timeLeft(ctx))
+}
+
 // timeLeft returns how long an operation may look for a connection, or noLimit.
 func (p *connPool) timeLeft(ctx context.Context) time.Duration {
 	left, settings := noLimit, &p.node.topology.settings
@@ -320,7 +324,7 @@ const sessionTimeout = 2*time.Minute + 5*time.Second
 // may take until another program closes a connection. A statement must not be sent before, because
 // it couldn't move to another connection. After an error the caller no longer owns conn.
 func (p *connPool) awaitSession(ctx context.Context, conn *pool.Conn[*Conn]) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, connWait(poolWait, p.node.RoundTrips(LoginRoundTrips), p.timeLeft(ctx)))
+	ctx, cancel := context.WithTimeout(ctx, p.waitLimit(ctx, poolWait))
 	defer cancel()
 	seq := p.node.topology.sequence.Load()
 	var refusal error // read only if the function has returned

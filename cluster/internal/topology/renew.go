@@ -16,8 +16,7 @@ import (
 func (p *connPool) renew(ctx context.Context, old *pool.Conn[*Conn], sawExpiry bool) *pool.Conn[*Conn] {
 	clock := &p.node.topology.clock
 	mayKeep := !sawExpiry && !p.node.state().Diverted.Found() // an address that has moved gives no connection until they are gone
-	wait := connWait(poolWait, p.node.RoundTrips(LoginRoundTrips), p.timeLeft(ctx))
-	verdict := p.limiter.NextDial(logins.Request{Caller: logins.Renewal, MaxWait: wait})
+	verdict := p.limiter.NextDial(logins.Request{Caller: logins.Renewal, MaxWait: p.waitLimit(ctx, poolWait)})
 	if mayKeep && !verdict.Allowed() {
 		return old
 	}
