@@ -49,9 +49,6 @@ func (p *Pool[T]) maintain() {
 func (p *Pool[T]) awaitWarmup() {
 	for delay := p.config.WarmupDelay; delay > 0 && p.ctx.Err() == nil; delay = p.config.ExtendWarmup() {
 		p.sleep(delay)
-		if p.config.ExtendWarmup == nil {
-			return
-		}
 	}
 }
 

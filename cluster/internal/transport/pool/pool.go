@@ -115,6 +115,9 @@ func New[T any](config Config[T]) *Pool[T] {
 	if config.OpenTime == nil {
 		config.OpenTime = func() time.Duration { return 0 }
 	}
+	if config.ExtendWarmup == nil {
+		config.ExtendWarmup = func() time.Duration { return 0 }
+	}
 	if config.RoundTrip == nil {
 		config.RoundTrip = func() time.Duration { return 0 }
 	}
