@@ -257,6 +257,74 @@ func TestListenerAndThePoolsLimits(t *testing.T) {
 	})
 }
 
+func TestListenerStartsOnAFullNode(t *testing.T) {
+	inListenerFixture(t, "beside 16 held sessions", oneSimNode, func(t *testing.T, f *listenerFixture) {
+		defer drivertest.Hold(t, f.db, f.sim.Node(1), 16)()
+		f.requireHeard(t, f.listen(t))
+	})
+	inListenerFixture(t, "ahead of waiting work", oneSimNode, func(t *testing.T, f *listenerFixture) {
+		f.open(t, f.sim.DSN()+"&max_conns_per_node=2")
+		release := drivertest.Hold(t, f.db, f.sim.Node(1), 2)
+		defer release()
+		notified := make(chan error, 1)
+		go func() { notified <- f.notify(t.Context(), "news", "waited") }() // ends after release
+		virtualtime.Sleep(time.Second)
+		first, second := f.listen(t), f.listen(t)
+		virtualtime.Sleep(time.Second)
+		require.Empty(t, notified, "the limit still holds for work")
+		release()
+		require.NoError(t, <-notified)
+		require.Equal(t, "waited", first.Next(t))
+		require.Equal(t, "waited", second.Next(t))
+	})
+	inListenerFixture(t, "behind a wrapper, with slow logins", oneSimNode, func(t *testing.T, f *listenerFixture) {
+		config := f.config(t, f.sim.DSN()+"&max_conns_per_node=1")
+		config.AfterConnect = func(context.Context, *pgx.Conn) error { virtualtime.Sleep(2 * time.Second); return nil }
+		connector := driver.NewConnector(config)
+		defer connector.Close()
+		f.use(t, sql.OpenDB(closelessConnector{connector}))
+		defer drivertest.Hold(t, f.db, f.sim.Node(1), 1)()
+		f.listen(t)
+		require.Empty(t, f.warningsWith("listener"))
+		require.EqualValues(t, 2, drivertest.ClusterOf(t, f.db).Stats().Nodes[0].Conns)
+	})
+	inListenerFixture(t, "again after a restart", oneSimNode, func(t *testing.T, f *listenerFixture) {
+		f.open(t, f.sim.DSN()+"&max_conns_per_node=1")
+		l := f.listen(t)
+		release := drivertest.Hold(t, f.db, f.sim.Node(1), 1)
+		defer release()
+		restart := f.sim.Node(1).Kill()
+		virtualtime.Sleep(2 * time.Second)
+		restart()
+		require.Equal(t, "connected", l.Next(t))
+		require.Empty(t, f.warningsWith("the listener gets no notifications"))
+		release()
+		f.requireHeard(t, l)
+	})
+	inListenerFixture(t, "of a Pool", oneSimNode, func(t *testing.T, f *listenerFixture) {
+		pool, err := cluster.Open(t.Context(), f.config(t, f.sim.DSN()))
+		require.NoError(t, err)
+		defer pool.Close()
+		for range 16 {
+			tx, err := pool.Begin(t.Context())
+			require.NoError(t, err)
+			defer tx.Rollback(t.Context())
+			_, err = tx.Exec(t.Context(), "select 1")
+			require.NoError(t, err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		listener := &cluster.Listener{
+			Channels:       []string{"news"},
+			OnConnect:      func(context.Context) error { return f.notify(t.Context(), "news", "") },
+			OnNotification: func(context.Context, *pgconn.Notification) error { cancel(); return nil },
+		}
+		require.ErrorIs(t, listener.Listen(ctx, pool), context.Canceled)
+		_, err = pool.Exec(drivertest.Briefly(t), "select 1")
+		require.ErrorIs(t, err, cluster.ErrNoNode, "the listener has left no slot behind")
+	})
+}
+
 // closelessConnector is a wrapper that doesn't forward Close.
 type closelessConnector struct{ sqldriver.Connector }
 

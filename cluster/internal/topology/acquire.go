@@ -47,6 +47,9 @@ type Request struct {
 
 	// waitingSince, if not 0, is when the operation began to wait for a silent node.
 	waitingSince int64
+	// beyondLimit asks for a connection in addition to those of the node's slots. The limit of the node's
+	// pool is then one higher, until the owner of the lease lowers it with Node.AddMaxConns.
+	beyondLimit bool
 }
 
 // bound returns the result of Work.Bound, or nil.

@@ -57,14 +57,13 @@ type ListenerConn struct {
 }
 
 // AcquireListenerConn returns a connection to the node that gets NOTIFY, or to addr if that isn't
-// empty. Its errors are those of Acquire.
+// empty. It doesn't wait for a slot. Its errors are those of Acquire.
 func (t *Topology) AcquireListenerConn(ctx context.Context, addr string) (*ListenerConn, error) {
-	lease, err := t.acquire(ctx, &Request{Node: addr, MustPing: true, Work: listenWork{}}, nil)
+	lease, err := t.acquire(ctx, &Request{Node: addr, MustPing: true, Work: listenWork{}, beyondLimit: true}, nil)
 	if err != nil {
 		return nil, err
 	}
 	lease.Answered()
-	lease.Node.AddMaxConns(1)
 	lease.FreeSlot()
 	lease.Park() // no operation may wait for this connection
 	lease.Node.load.End()

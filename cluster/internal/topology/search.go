@@ -81,7 +81,12 @@ func (s *search) run(ctx context.Context) (int, error) {
 			continue
 		}
 		n := s.group.nodes[i]
-		switch err := s.leaseFrom(ctx, n); {
+		if s.beyondLimit {
+			err = s.leaseBeyondLimit(ctx, n)
+		} else {
+			err = s.leaseFrom(ctx, n)
+		}
+		switch {
 		case err == nil:
 			return i, nil
 		case errors.Is(err, ErrClosed):
@@ -144,6 +149,16 @@ func (s *search) leaseFrom(ctx context.Context, n *Node) error {
 	l.setMovable(s.movable())
 	l.Conn.tally.picks.Add(1)
 	return nil
+}
+
+// leaseBeyondLimit is leaseFrom, but first makes room for the connection in the node's pool.
+func (s *search) leaseBeyondLimit(ctx context.Context, n *Node) error {
+	n.AddMaxConns(1)
+	err := s.leaseFrom(ctx, n)
+	if err != nil {
+		n.AddMaxConns(-1)
+	}
+	return err
 }
 
 // checkLease returns nil if the operation may use the connection that it has got. The node's role
@@ -455,6 +470,9 @@ const maxEarlyRounds = 2
 // nextNode takes a slot of the node to try next, and returns its index in s.group. It returns None
 // if the caller should call it again. A search that has joined the queue waits there.
 func (s *search) nextNode(ctx context.Context) (int, error) {
+	if s.beyondLimit {
+		return s.nextNodeBeyondLimit(ctx)
+	}
 	if s.waiter != nil {
 		return s.wait(ctx)
 	}
@@ -475,6 +493,17 @@ func (s *search) nextNode(ctx context.Context) (int, error) {
 		return s.wait(ctx)
 	}
 	return balancer.None, nil // the operation spills to the other nodes
+}
+
+// nextNodeBeyondLimit is nextNode for a search that waits only for a node, and never for a slot.
+func (s *search) nextNodeBeyondLimit(ctx context.Context) (int, error) {
+	i := s.pick()
+	if i == balancer.None {
+		return s.wait(ctx)
+	}
+	s.leaveQueue()
+	s.topology.admission.ForceAcquire(s.group.nodes[i].index)
+	return i, nil
 }
 
 // releaseSlot releases the slot of a node that gave no connection. A search that had waited for

@@ -72,6 +72,9 @@ func (c *Controller) TryAcquire(node int, class Class) bool {
 	return c.oldestLocked(node, s.classes|class) == nil && s.take()
 }
 
+// ForceAcquire takes a slot of a node ahead of the waiters, even if none is free. The caller must call Release.
+func (c *Controller) ForceAcquire(node int) { c.nodes[node].inUse.Add(1) }
+
 func (s *slots) take() bool {
 	for n := s.inUse.Load(); n < s.capacity.Load(); n = s.inUse.Load() {
 		taken := s.inUse.CompareAndSwap(n, n+1)
