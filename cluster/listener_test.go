@@ -508,12 +508,26 @@ func TestListenerSaysWhyItCannotListen(t *testing.T) {
 		f.open(t, f.sim.DSN()+"&dbname=missing")
 		require.ErrorContains(t, drivertest.StartListener(t.Context(), t, f.db).Err(t), "3D000")
 	})
-	inListenerFixture(t, "a mesh with a balancer", simnode.Config{}, func(t *testing.T, f *listenerFixture) {
-		f.open(t, f.sim.DSN()+"&engine=mesh")
-		f.listen(t)
-		require.Empty(t, f.warningsWith("listener"))
-		f.open(t, f.sim.DSN()+"&engine=mesh&balancer=p2c")
-		f.listen(t)
-		require.Len(t, f.warningsWith("other servers get writes too"), 1)
-	})
+}
+
+// A trigger notifies on the node that gets the write.
+func TestListenerWarnsOfOtherWriters(t *testing.T) {
+	for params, warnings := range map[string]int{
+		"balancer=p2c":                     0, // the simulator tells all nodes
+		"engine=mesh":                      0,
+		"engine=mesh&balancer=p2c":         1,
+		"engine=synchronous":               1,
+		"engine=synchronous&max_writers=1": 0,
+		"engine=synchronous&max_writers=2": 1,
+	} {
+		inListenerFixture(t, params, simnode.Config{}, func(t *testing.T, f *listenerFixture) {
+			f.open(t, f.sim.DSN()+"&"+params)
+			f.listen(t)
+			require.Len(t, f.warningsWith("other servers get writes too"), warnings)
+
+			named := drivertest.StartListener(driver.WithNode(t.Context(), f.sim.Node(2).Addr()), t, f.db)
+			require.Equal(t, "connected", named.Next(t))
+			require.Empty(t, f.warningsWith("listener"))
+		})
+	}
 }

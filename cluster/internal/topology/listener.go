@@ -134,13 +134,17 @@ func (c *ListenerConn) AwaitMove(ctx context.Context) error {
 	}
 }
 
-// MissesWriters reports whether NOTIFY also goes to other servers, which don't tell this one.
+// MissesWriters reports whether NOTIFY also goes to other servers, which don't tell this one. Any
+// write may notify, by a trigger.
 func (c *ListenerConn) MissesWriters() bool {
-	t := c.Node.topology
-	if c.named || !t.config.Mixed && !c.Node.Profile().Mesh {
+	t, profile := c.Node.topology, c.Node.Profile()
+	notifiesLocally := t.config.Mixed || profile.Mesh || profile.NodeLocalLocks
+	if c.named || !notifiesLocally {
 		return false
 	}
-	return len(c.notifyRoute(t.view.Load()).groups[0].nodes) > 1
+	v := t.view.Load()
+	scope := nodestate.Place(v.gathering, nodestate.Work{Writes: true}, false).Scope
+	return len(v.routes[scope][nodestate.Write].groups[0].nodes) > 1
 }
 
 // notifyRoute returns the route that a search for listenWork takes.
