@@ -14,6 +14,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
+	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -530,4 +533,58 @@ func TestListenerWarnsOfOtherWriters(t *testing.T) {
 			require.Empty(t, f.warningsWith("listener"))
 		})
 	}
+}
+
+// cancelCountingConn counts the cancel requests that are written to it.
+type cancelCountingConn struct {
+	net.Conn
+	requests *atomic.Int64
+}
+
+func (c cancelCountingConn) Write(p []byte) (int, error) {
+	if len(p) > 4 && new(pgproto3.CancelRequest).Decode(p[4:]) == nil {
+		c.requests.Add(1)
+	}
+	return c.Conn.Write(p)
+}
+
+func TestListenerWithPgxsCancelRequestHandler(t *testing.T) {
+	open := func(t *testing.T, f *listenerFixture) (requests *atomic.Int64) {
+		requests = new(atomic.Int64)
+		config := f.config(t, f.sim.DSN())
+		config.Nodes[0].Conn.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {
+			return &pgconn.CancelRequestContextWatcherHandler{Conn: conn, DeadlineDelay: 5 * time.Second}
+		}
+		config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := f.sim.Dial(ctx, network, address)
+			return cancelCountingConn{conn, requests}, err
+		}
+		f.use(t, sql.OpenDB(driver.NewConnector(config)))
+		return requests
+	}
+	inListenerFixture(t, "idle", oneSimNode, func(t *testing.T, f *listenerFixture) {
+		requests := open(t, f)
+		l := f.listen(t)
+		virtualtime.Sleep(12 * time.Second)
+		f.requireHeard(t, l)
+		began := time.Now()
+		require.NoError(t, f.db.Close())
+		require.ErrorIs(t, l.Err(t), driver.ErrClosed)
+		assert.Less(t, time.Since(began), time.Second)
+		assert.Zero(t, requests.Load())
+	})
+	inListenerFixture(t, "its ping gets no response", oneSimNode, func(t *testing.T, f *listenerFixture) {
+		open(t, f)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		l := drivertest.StartListener(ctx, t, f.db)
+		require.Equal(t, "connected", l.Next(t))
+		virtualtime.Sleep(4900 * time.Millisecond)
+		defer f.sim.Node(1).Freeze()()
+		virtualtime.Sleep(200 * time.Millisecond)
+		began := time.Now()
+		cancel()
+		require.ErrorIs(t, l.Err(t), context.Canceled)
+		require.Less(t, time.Since(began), time.Second)
+	})
 }

@@ -103,7 +103,7 @@ func (s *Subscription) listen(ctx context.Context) error {
 		commands.WriteString("listen " + pgx.Identifier{name}.Sanitize() + "; ")
 	}
 	// One message, so that a proxy doesn't send the query to a standby.
-	results, err := s.conn.PG.Exec(ctx, "begin; "+commands.String()+"commit; select pg_catalog.pg_listening_channels()").ReadAll()
+	results, err := s.conn.Exec(ctx, "begin; "+commands.String()+"commit; select pg_catalog.pg_listening_channels()")
 	switch {
 	case err != nil:
 		return explainRefusal(err)
@@ -130,7 +130,7 @@ const deliveryTimeout = time.Second
 // channel of its own, so that the pooler's other clients never get the program's notifications.
 func (s *Subscription) checkPooler(ctx context.Context) error {
 	channel := "anywriter_" + strings.ToLower(rand.Text())
-	if err := s.conn.PG.Exec(ctx, "listen "+channel).Close(); err != nil {
+	if _, err := s.conn.Exec(ctx, "listen "+channel); err != nil {
 		return explainRefusal(err)
 	}
 	if err := s.notifyFromOtherConn(ctx, channel); err != nil {
@@ -142,7 +142,7 @@ func (s *Subscription) checkPooler(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.conn.PG.Exec(ctx, "unlisten "+channel).Close(); err != nil {
+	if _, err := s.conn.Exec(ctx, "unlisten "+channel); err != nil {
 		return err
 	}
 	if n == nil { // a notification that was only slow has arrived before that response
@@ -209,7 +209,7 @@ func (s *Subscription) forwardFor(ctx context.Context, period time.Duration) (ca
 // has buffered, and then nil without an error.
 func (s *Subscription) receive(ctx context.Context, channels ...string) (*pgconn.Notification, error) {
 	for {
-		switch n, err := s.conn.Pgx.WaitForNotification(ctx); {
+		switch n, err := s.conn.WaitForNotification(ctx); {
 		case n != nil && slices.Contains(channels, n.Channel):
 			return n, nil
 		case n != nil: // a login hook has asked for it

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
+
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 )
@@ -54,6 +57,10 @@ type ListenerConn struct {
 	lease Lease
 	// named is set if the program has chosen the node.
 	named bool
+	// watcher ends the connection's waits by a deadline, in place of the program's
+	// BuildContextWatcherHandler. That handler is meant for statements: it may send a cancel request,
+	// and wait for an error that an idle session never sends.
+	watcher *ctxwatch.ContextWatcher
 }
 
 // AcquireListenerConn returns a connection to the node that gets NOTIFY, or to addr if that isn't
@@ -68,7 +75,25 @@ func (t *Topology) AcquireListenerConn(ctx context.Context, addr string) (*Liste
 	lease.Park() // no operation may wait for this connection
 	lease.Node.load.End()
 	t.shutdown.notifyWorkEnded()
-	return &ListenerConn{Conn: lease.Conn, lease: lease, named: addr != ""}, nil
+	watcher := ctxwatch.NewContextWatcher(&pgconn.DeadlineContextWatcherHandler{Conn: lease.Conn.PG.Conn()})
+	return &ListenerConn{Conn: lease.Conn, lease: lease, named: addr != "", watcher: watcher}, nil
+}
+
+// Exec runs commands by the simple protocol, and returns their results.
+func (c *ListenerConn) Exec(ctx context.Context, sql string) ([]*pgconn.Result, error) {
+	c.watcher.Watch(ctx)
+	defer c.watcher.Unwatch()
+	return c.PG.Exec(context.Background(), sql).ReadAll()
+}
+
+// WaitForNotification is that of pgx.Conn. It sends nothing when ctx ends.
+func (c *ListenerConn) WaitForNotification(ctx context.Context) (*pgconn.Notification, error) {
+	if ctx.Err() != nil {
+		return c.Pgx.WaitForNotification(ctx) // returns only a buffered notification
+	}
+	c.watcher.Watch(ctx)
+	defer c.watcher.Unwatch()
+	return c.Pgx.WaitForNotification(context.Background())
 }
 
 // terminateTimeout is how long a listener may try to tell its server that the session ends. That is
@@ -102,7 +127,7 @@ func (c *ListenerConn) Ping(ctx context.Context, timeout time.Duration) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := c.PG.Exec(ctx, "begin; "+check.SQL()+"; commit").Close()
+	_, err := c.Exec(ctx, "begin; "+check.SQL()+"; commit")
 	switch {
 	case IsOldPrimary(err):
 		c.LeaveOldPrimary(true)
