@@ -18,6 +18,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/hedge"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/wire/syncrep"
@@ -78,10 +79,10 @@ func (s *Session) waitForTurn(ctx context.Context, o *operation) error {
 // requeueIfContended exchanges a connection that was just acquired for a place in the queue,
 // if the operation became contended while it waited for that connection.
 func (s *Session) requeueIfContended(ctx context.Context, o *operation) error {
-	if !s.contention.BecameContended() || s.used {
+	if !s.contention.BecameContended() || s.use.Used() {
 		return nil
 	}
-	s.releaseLease(s.dirty)
+	s.releaseLease(s.use.Dirty)
 	if err := turnError(s.contention.Resume(ctx)); err != nil {
 		s.tx.markLost(err)
 		return err
@@ -134,7 +135,7 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	}
 	o.Conn.DropOtherStatements(&o.Request)
 	if s.cluster.fence.On {
-		if err := s.cluster.fence.plan(&s.tx, o, sessionModes{set: s.maySetAccessMode(), bound: s.bound}); err != nil {
+		if err := s.cluster.fence.plan(&s.tx, o, sessionModes{set: s.maySetAccessMode(), bound: s.use.Wrote()}); err != nil {
 			return s.failAttempt(ctx, o, err)
 		}
 	}
@@ -169,8 +170,8 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	switch {
 	case o.Guarded(): // the write may come at any row
 		err = rows.readAhead(false)
-	case (!s.used || o.Info.Changes) && !o.Tx.Open() && o.Info.Class != stmtclass.Read && !o.HasMultipleResults():
-		err = rows.readAhead(s.used)
+	case (!s.use.Used() || o.Info.Changes) && !o.Tx.Open() && o.Info.Class != stmtclass.Read && !o.HasMultipleResults():
+		err = rows.readAhead(s.use.Used())
 	default:
 		err = rows.peekRow()
 	}
@@ -188,7 +189,7 @@ func (s *Session) guard(o *operation, h *hints) {
 		o.Tx.Guard = decision.Hedge
 	case o.Tx.First():
 		_, forRawUse := o.Task.(exchange.BeginOnly)
-		s.tx.guarded = s.readerOf(o).followsLostRead() && !s.tx.readOnly() && !s.accessModeSet && !forRawUse && !o.Class().Changes
+		s.tx.guarded = s.readerOf(o).followsLostRead() && !s.tx.readOnly() && !s.use.AccessModeSet && !forRawUse && !o.Class().Changes
 		if s.tx.guarded {
 			o.Tx.Begin = strings.Replace(o.Tx.Begin, " "+string(pgx.ReadWrite), "", 1) + " " + string(pgx.ReadOnly)
 		}
@@ -272,7 +273,7 @@ func (s *Session) endAttempt(ctx context.Context, o *operation) {
 		s.tx.calls |= o.Info.Calls
 		s.tx.queried = s.tx.queried || o.Info.DML
 	}
-	s.accessModeSet = s.accessModeSet || o.Result.Sent && o.Info.SetsReadOnly
+	s.use.AccessModeSet = s.use.AccessModeSet || o.Result.Sent && o.Info.SetsReadOnly
 	if o.Result.Err == nil && o.RolledBack() {
 		o.Result.Err = withReason(ErrTxAborted, s.tx.err)
 	}
@@ -404,7 +405,7 @@ func nodeVerdict(d decision.Decision) sqlstate.Verdict {
 func (s *Session) markDirty(o *operation) {
 	p := o.Conn
 	dirt := o.Info.Dirt
-	s.dirty = s.dirty || o.Info.Dirties(s.cluster.settings.ResetsStrictly())
+	s.use.Dirty = s.use.Dirty || o.Info.Dirties(s.cluster.settings.ResetsStrictly())
 	p.Prepared = p.Prepared || dirt&stmtclass.DirtPrepare != 0
 	p.Loaded = p.Loaded || dirt&stmtclass.DirtLoad != 0
 	if dirt&stmtclass.DirtDiscard != 0 {
@@ -515,20 +516,18 @@ func (s *Session) newFailure(ctx context.Context, o *operation, err error) *fail
 		Explored:         o.Conn.PG.ParameterStatus(exploredParameter) != "",
 	}
 	session.ReadsByText = s.tx.onlyReads(o) && s.tx.readsByText(o) && (o.Tx.Open() || !session.Idempotent)
-	switch {
-	case s.bound, s.tx.started() && !o.Tx.Open():
-		session.Use = decision.Bound
-	case s.used:
-		session.Use = decision.UsedForReads
+	session.Use = s.use.Ran()
+	if txEndedEarly := s.tx.started() && !o.Tx.Open(); txEndedEarly {
+		session.Use = sessionstate.HasWritten
 	}
-	f.bound = s.bound && !node.TakesWrites()
+	f.bound = s.use.Wrote() && !node.TakesWrites()
 	switch {
 	case standby:
 		session.Node = decision.Standby
-		session.CanRedirect = !s.dirty && !s.route.pinned(ctx) && s.cluster.topology.Writable()
+		session.CanRedirect = !s.use.Dirty && !s.route.pinned(ctx) && s.cluster.topology.Writable()
 	case node.Worker() && !s.route.nodeNamed():
 		session.Node = decision.Worker
-		session.CanRedirect = !s.dirty && !s.route.needsWriter
+		session.CanRedirect = !s.use.Dirty && !s.route.needsWriter
 	}
 	return f
 }
@@ -536,8 +535,8 @@ func (s *Session) newFailure(ctx context.Context, o *operation, err error) *fail
 // mayBeReadOnlyByChoice reports whether the program may have made the attempt's transaction
 // read-only: by its options, by a statement of the session, or by the connection's settings.
 func (s *Session) mayBeReadOnlyByChoice(o *operation) bool {
-	byOptions := s.tx.active() && (s.tx.readOnly() || s.accessModeSet)
-	byStatement := s.bound || s.dirty || o.Info.ControlsTx || s.handle.setup.commands.SetsReadOnly()
+	byOptions := s.tx.active() && (s.tx.readOnly() || s.use.AccessModeSet)
+	byStatement := s.use.Wrote() || s.use.Dirty || o.Info.ControlsTx || s.handle.setup.commands.SetsReadOnly()
 	return byOptions || byStatement || s.cluster.config.readsOnly() || o.Conn.Node.Role().ClientReadOnly
 }
 
@@ -568,7 +567,7 @@ func lookUpOverloads(ctx context.Context, overloads *catalog.Overloads, o *opera
 	switch {
 	case ctx.Err() == nil || o.Tx.Open():
 		return overloads.LookUp(f.calls, f.node, f.started)
-	case o.WantsRows && f.facts.Session.Use != decision.Unused:
+	case o.WantsRows && f.facts.Session.Use != sessionstate.Unused:
 		return overloads.Last(f.calls) // database/sql may be waiting to close the rows
 	default:
 		return overloads.LookUpQuickly(f.calls, f.node)
@@ -687,7 +686,7 @@ func (s *Session) committedWrite(o *operation) bool {
 	case !s.tx.wrote:
 		return false
 	case o.Commit, o.Result.CommitSent:
-		return !s.tx.readOnly() || s.accessModeSet
+		return !s.tx.readOnly() || s.use.AccessModeSet
 	case !o.Tx.Open() && !o.Info.EndsTx && o.Conn.PG.TxStatus() != 'I':
 		return false // the text has begun a transaction
 	default:

@@ -95,7 +95,7 @@ func (c causalOp) advance(ctx context.Context) {
 		Connected:      s.lease.Held(),
 	})
 	if err != nil && s.conn.PG.IsClosed() {
-		s.used = true
+		s.use.RecordRead()
 		s.loseLease(err)
 	}
 }

@@ -61,7 +61,7 @@ type hedgedRead struct {
 // eligible reports whether the statement is certainly a read, and any node will do for it.
 func (r hedgedRead) eligible(ctx context.Context) bool {
 	s, o := r.session, r.op
-	hasState := s.used || s.dirty || s.tx.active() || !o.acquired && !o.acquiredEarly
+	hasState := s.use.Used() || s.use.Dirty || s.tx.active() || !o.acquired && !o.acquiredEarly
 	pinned := s.route.pinned(ctx) || hintsOf(ctx).key != ""
 	if hasState || pinned || o.Task != nil || o.attempts > 1 || ctx.Err() != nil {
 		return false

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -65,7 +65,7 @@ func (s *Session) offLockNode(h *hints) bool {
 // leavesForLockNode reports whether the session gives up its connection for one to the lock node.
 // The nodes have the same rows, so its writes don't keep it; its state and its transaction do.
 func (s *Session) leavesForLockNode(o *operation, h *hints) bool {
-	return s.offLockNode(h) && s.use() != nodestate.HasState && s.workload(o, h).NeedsLockNode()
+	return s.offLockNode(h) && s.level() != sessionstate.HasState && s.workload(o, h).NeedsLockNode()
 }
 
 // checkExposure is checkLockNode for the server connection itself, whose locks the session doesn't see.
@@ -105,9 +105,9 @@ func (s *Session) checkLockNode(ctx context.Context, o *operation, h *hints) err
 		s.route.wasOnLockNode = true
 		return nil
 	}
-	use, inTx, mayHoldLocks := s.workload(o, h).lockUse(), s.conn.PG.TxStatus() == 'T', s.dirty && s.route.wasOnLockNode
+	use, inTx, mayHoldLocks := s.workload(o, h).lockUse(), s.conn.PG.TxStatus() == 'T', s.use.Dirty && s.route.wasOnLockNode
 	switch {
-	case use < mayLock, use == mayLock && mayHoldLocks, !inTx && !s.dirty:
+	case use < mayLock, use == mayLock && mayHoldLocks, !inTx && !s.use.Dirty:
 		return nil
 	case !inTx, mayHoldLocks:
 		s.conn.Destroy()
@@ -116,7 +116,7 @@ func (s *Session) checkLockNode(ctx context.Context, o *operation, h *hints) err
 	s.cluster.txOnLockNode.Store(true)
 	// The server's transaction must fail too, so that it can't commit without the statement. SQL has no RAISE.
 	_ = s.conn.PG.Exec(ctx, "select '"+wrongLockNode+"'::pg_catalog.int4").Close()
-	if s.dirty || s.conn.PG.TxStatus() != 'E' {
+	if s.use.Dirty || s.conn.PG.TxStatus() != 'E' {
 		s.conn.Destroy()
 	}
 	return &pgconn.PgError{

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/internal/spread"
 	"github.com/anywriter/anywriter/internal/stmtclass"
@@ -73,7 +74,7 @@ func (s *Session) placeWork(ctx context.Context, o *operation, h *hints) error {
 	}
 	target := s.beginWrite(o, h)
 	if s.misplaced(target) {
-		s.releaseLease(s.dirty)
+		s.releaseLease(s.use.Dirty)
 		s.route.node = "" // yieldConn has tied the session to its node
 		if err := s.newLease(ctx, o, h); err != nil {
 			return err
@@ -99,7 +100,7 @@ func (s *Session) needsPlacement(h *hints) bool {
 // beginWrite counts an operation on the session's node, and returns its target after that.
 func (s *Session) beginWrite(o *operation, h *hints) nodestate.Target {
 	facts := s.workload(o, h).Facts()
-	facts.Keyed, facts.Session = facts.Keyed || s.route.choice.Keyed(), s.use()
+	facts.Keyed, facts.Session = facts.Keyed || s.route.choice.Keyed(), s.level()
 	t := s.cluster.topology
 	s.lease.BeginWrite(t.Place(facts))
 	return t.Place(facts)
@@ -111,18 +112,13 @@ func (s *Session) misplaced(target nodestate.Target) bool {
 	return target.MovesSession && !s.lease.Node.Serves(target.Scope) && !s.route.choice.Overrides(target.Scope)
 }
 
-// use says what the session would lose with its connection.
-func (s *Session) use() nodestate.SessionUse {
-	switch {
-	case s.dirty, s.tx.started(), s.inServerTx():
-		return nodestate.HasState
-	case s.bound, s.route.node != "":
-		return nodestate.HasWritten
-	case s.used:
-		return nodestate.HasRead
-	default:
-		return nodestate.Unused
+// level says what the session would lose with its connection.
+func (s *Session) level() sessionstate.Level {
+	level := s.use.Level(s.tx.started() || s.inServerTx())
+	if s.route.node != "" {
+		return max(level, sessionstate.HasWritten)
 	}
+	return level
 }
 
 // endWrite ends the write of placeWork, unless the server's transaction is still open.

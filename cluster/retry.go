@@ -126,13 +126,13 @@ func noteLostRuns(err error) {
 func (s *Session) resetForRetry(advice decision.Advice, node *topology.Node) {
 	node.CountRetry()
 	s.cluster.events.retry(node, advice.Kind)
-	if s.used && advice.Retry == sqlstate.RetryAnyNode {
+	if s.use.Used() && advice.Retry == sqlstate.RetryAnyNode {
 		return // the session stays on its connection
 	}
 	if s.lease.Held() {
-		s.releaseLease(s.dirty)
+		s.releaseLease(s.use.Dirty)
 	}
-	s.dirty, s.accessModeSet, s.lost = false, false, nil
+	s.use.Dirty, s.use.AccessModeSet, s.lost = false, false, nil
 	s.tx.restart()
 	s.route.follow(advice, node)
 }
@@ -189,7 +189,7 @@ func (s *Session) backOff(ctx context.Context, t *retryState, advice decision.Ad
 	}
 	if conflict != nil { // other operations can use the permits and the connection meanwhile
 		s.contention.Suspend()
-		if s.lease.Held() && !s.used && !s.dirty {
+		if s.lease.Held() && !s.use.Used() && !s.use.Dirty {
 			s.releaseLease(false)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/internal/sqlstate"
@@ -33,7 +34,7 @@ func (s *Session) keepOrReplaceLease(ctx context.Context, o *operation, h *hints
 		if keep, err := s.keepsLease(ctx, o, h); keep || err != nil {
 			return err
 		}
-		s.releaseLease(s.dirty)
+		s.releaseLease(s.use.Dirty)
 	}
 	return s.newLease(ctx, o, h)
 }
@@ -63,7 +64,7 @@ func (s *Session) newLease(ctx context.Context, o *operation, h *hints) error {
 	if work.writesOnSubscriber(s.lease.Node) { // yieldConn has tied the session to it
 		return asNotSent(s.Node(), errBound)
 	}
-	if s.bound { // it has left its connection for the lock node
+	if s.use.Wrote() { // it has left its connection for the lock node
 		return s.forgetSequences(ctx)
 	}
 	return nil
@@ -105,7 +106,9 @@ func (s *Session) nodeIsNamed(h *hints) bool {
 }
 
 // movable reports whether the session would lose nothing with its connection.
-func (s *Session) movable() bool { return !s.bound && !s.dirty && !s.tx.started() && !s.inServerTx() }
+func (s *Session) movable() bool {
+	return s.use.Level(s.tx.started() || s.inServerTx()) <= sessionstate.HasRead
+}
 
 // inServerTx reports whether the server last said that the session is in a transaction. A statement
 // may have begun it, so s.tx doesn't show that.
@@ -169,10 +172,11 @@ func (s *Session) dropDeadLease(ctx context.Context) error {
 // markUsed records that a statement has run. A write, or a change of state that a reset would
 // undo, binds the session to its connection.
 func (s *Session) markUsed(o *operation) {
-	s.used = true
 	read := o.ReadOnly || o.Info.Class == stmtclass.Read || o.Info.Class == stmtclass.Empty
 	if !read || o.Info.Dirties(s.cluster.settings.ResetsStrictly()) {
-		s.bound = true
+		s.use.RecordWrite()
+	} else {
+		s.use.RecordRead()
 	}
 }
 
@@ -185,14 +189,14 @@ func (s *Session) releaseLease(dirty bool) {
 // loseLease discards a broken connection. The session can continue only if it was unused.
 func (s *Session) loseLease(cause error) {
 	s.brokenConn = s.conn.Pgx
-	if s.used || s.tx.active() {
+	if s.use.Used() || s.tx.active() {
 		s.lost = cause
 		if s.lost == nil {
 			s.lost = pgconn.ErrConnClosed
 		}
 	}
 	s.releaseLease(false)
-	s.dirty = false
+	s.use.Dirty = false
 }
 
 // route is what a session has learned about the node that its next attempt should get.

@@ -43,7 +43,7 @@ func RunTx(ctx context.Context, s *Session, opts *RunOptions, fn func(ctx contex
 	if opts == nil {
 		opts = &RunOptions{}
 	}
-	movable := !s.used && !s.lease.Held()
+	movable := !s.use.Used() && !s.lease.Held()
 	first := true
 	retry := Retry
 	if !opts.ReadOnly { // a read-only transaction needs no turn on its key

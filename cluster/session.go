@@ -13,6 +13,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/sqlstate"
@@ -32,15 +33,7 @@ type Session struct {
 	// lease is the server connection, and conn its state. Both are zero while none is held.
 	lease topology.Lease
 	conn  *exchange.ServerConn
-	// used is set once a statement has run in this checkout. bound is set if one may have left
-	// something behind on the connection, so that the session can't change its node.
-	used, bound bool
-	// dirty is set if the server session must be reset before its next user.
-	dirty bool
-	// onlySettings is set while the checkout has made settings, and nothing has used them.
-	onlySettings bool
-	// accessModeSet is set if a statement may have changed whether transactions are read-only.
-	accessModeSet bool
+	use   sessionstate.Use
 	// admitted is set if the session's call began before Close, which then waits for it.
 	admitted bool
 	// lost is why the connection broke after it was used. Nothing more can run then.
@@ -115,8 +108,9 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result err
 		ctx, c = s.cluster.beginCall(ctx, o)
 		defer func() { c.finish(result, s.openOp) }()
 	}
-	onlySettings := s.onlySettings || !s.used
-	s.onlySettings = false
+	s.handle.setup.useBefore = s.use
+	onlySettings := s.use.OnlySettings || !s.use.Used()
+	s.use.OnlySettings = false
 	o.Mode, o.effects = s.cluster.execMode, effectsOf(ctx)
 	for e := o.effects; e.needsCounts(); e = e.outer {
 		e.cluster.Store(s.cluster)
@@ -137,7 +131,7 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result err
 	}
 	if err == nil {
 		s.markUsed(o)
-		s.onlySettings = onlySettings && o.onlySets()
+		s.use.OnlySettings = onlySettings && o.onlySets()
 	}
 	return err
 }
@@ -181,7 +175,7 @@ func (s *Session) reuseOperation() *operation {
 // commands, which can't be prepared, or while the session can't run statements. The
 // execution reports mistakes then.
 func (s *Session) Prepare(ctx context.Context, sql string) error {
-	s.onlySettings = false
+	s.use.OnlySettings = false
 	if s.cluster.settings.Prepare == dsn.PrepareLazy || s.cluster.checked.Has(sql) {
 		return nil
 	}
@@ -260,14 +254,15 @@ func (s *Session) acquireForRawUse(ctx context.Context) error {
 
 // expose notes that the application gets the server connection, and may do anything with it.
 func (s *Session) expose() {
-	s.onlySettings = false
 	s.lease.Pin()
 	s.conn.WatchRawCalls(s.handle.setup.commands)
 	s.checkExposure()
 	s.tokens.Expose()
 	s.tx.content.AddUnseen()
 	s.observers.commitRequested()
-	s.used, s.bound, s.dirty, s.tx.wrote, s.conn.Prepared = true, true, true, true, true
+	s.use.RecordRawUse()
+	s.tx.wrote = true
+	s.conn.Prepared = true
 }
 
 // Release gives the server connection back and makes the session ready for
@@ -283,11 +278,11 @@ func (s *Session) Release() {
 			s.handle.setup.overridden = true
 			s.conn.DisownSetup()
 		}
-		s.lease.Release(s.dirty)
+		s.lease.Release(s.use.Dirty)
 	}
 	s.contention.Release()
 	s.tokens.Release()
-	cluster, exec, handle, unused := s.cluster, s.spareOp, s.handle, s.onlySettings
+	cluster, exec, handle, unused := s.cluster, s.spareOp, s.handle, s.use.OnlySettings
 	*s = Session{}
 	s.cluster, s.spareOp, s.handle = cluster, exec, handle
 	if unused {
@@ -322,7 +317,7 @@ func (s *Session) Explain() Explanation {
 	switch {
 	case s.lost != nil:
 		x.Session = "its server connection is lost"
-	case s.dirty:
+	case s.use.Dirty:
 		x.Session = "changed; it is reset before the connection is reused"
 	case s.lease.Held():
 		x.Session = "clean"
@@ -338,7 +333,7 @@ func (s *Session) scopeOf(o *operation) scope {
 		return scopeFirst
 	case o.Tx.Open() || s.tx.active():
 		return scopeInside
-	case s.used:
+	case s.use.Used():
 		return scopeUsedSession
 	default:
 		return scopeAutocommit
@@ -403,7 +398,7 @@ func (s *Session) discardConn(cause error) {
 	s.contention.EndStatement(false) // the open rows will never be read
 	if s.lease.Held() {
 		s.conn.Destroy()
-		s.used = true // later statements must not move to another connection
+		s.use.RecordRead() // later statements must not move to another connection
 		s.loseLease(cause)
 	}
 }
@@ -421,7 +416,7 @@ func (s *Session) yieldConn(extra *extraConns) (moved bool) {
 	if !l.Held() || s.tx.active() || s.openOp != nil {
 		return false
 	}
-	if !s.dirty && !s.inServerTx() { // with state, the application may be using the connection itself
+	if !s.use.Dirty && !s.inServerTx() { // with state, the application may be using the connection itself
 		l.Park()
 	}
 	// Idle sessions hold at most half of the slots, since each of them has found no more
@@ -429,9 +424,9 @@ func (s *Session) yieldConn(extra *extraConns) (moved bool) {
 	if !l.Contended() {
 		return false
 	}
-	if !s.dirty && l.Conn.Reusable() {
+	if !s.use.Dirty && l.Conn.Reusable() {
 		next := Session{cluster: c, handle: s.handle, spareOp: s.spareOp, last: s.last, route: route{choice: s.route.choice}} // Explain may still need them
-		if s.bound {
+		if s.use.Wrote() {
 			next.route.node = l.Node.Addr()
 		}
 		s.Release()
@@ -451,7 +446,7 @@ func (s *Session) yieldConn(extra *extraConns) (moved bool) {
 // a checkout begins.
 func (s *Session) releaseIfBroken() {
 	switch {
-	case s.tx.active(), s.inServerTx(), s.openOp != nil, s.dirty, s.lost != nil:
+	case s.tx.active(), s.inServerTx(), s.openOp != nil, s.use.Dirty, s.lost != nil:
 	case !s.lease.Held(), s.conn.Unusable(s.cluster.clock.Nanos()):
 		s.Release()
 	}
@@ -503,7 +498,7 @@ func (k statementCheck) run(ctx context.Context) (result error) {
 // table hasn't reached it yet.
 func (k statementCheck) replicaMayLag(ctx context.Context) bool {
 	s, o := k.session, k.op
-	return s.lease.Held() && !s.used && !s.lease.Node.TakesWrites() && !s.route.pinned(ctx) &&
+	return s.lease.Held() && !s.use.Used() && !s.lease.Node.TakesWrites() && !s.route.pinned(ctx) &&
 		sqlstate.ClassOf(pgerr.Code(o.Result.Err)) == sqlstate.ClassSyntaxErrorOrAccessRuleViolation
 }
 
@@ -543,7 +538,7 @@ func (k statementCheck) attempt(ctx context.Context) error {
 			conn.Stmts.Drop(o.SQL) // it is executed without a description
 		}
 		s.cluster.checked.Add(o.SQL)
-	case !o.Tx.Open() && !s.bound && s.handle.setup.commands == nil:
+	case !o.Tx.Open() && !s.use.Wrote() && s.handle.setup.commands == nil:
 		s.cluster.checked.Add(o.SQL)
 	case conn.Stmts.Capacity() > 0: // other sessions may lack the objects that it names
 		conn.Stmts.Put(o.SQL, entry)

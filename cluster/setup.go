@@ -7,6 +7,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -25,6 +26,8 @@ type handleSetup struct {
 	// The wrapper may remember that statement's value, such as a tenant, and not set it again. So
 	// the handle must get no further checkout, which would have the value of commands.
 	overridden bool
+	// useBefore is the session's use before its last statement, which may turn out to be a wrapper's.
+	useBefore sessionstate.Use
 }
 
 // noteOverride is called for a statement whose settings aren't kept. It reports whether the
@@ -39,10 +42,6 @@ func (h *handleSetup) add(command exchange.Setting) {
 	h.commands = h.commands.With(command)
 }
 
-// sessionUse is what ties a session to its connection at some time. It is an alias, so that package
-// driver can hold it.
-type sessionUse = struct{ Bound, Dirty bool }
-
 // lastStatement returns the class of the statement that has run last, or whose rows are open.
 func (s *Session) lastStatement() *stmtclass.Info {
 	if s.openOp != nil {
@@ -52,10 +51,10 @@ func (s *Session) lastStatement() *stmtclass.Info {
 }
 
 // keepSettings makes the settings of the statement that has just succeeded outlast Release. args
-// are in text format, or nil if they have none. before is the session's use before the statement.
+// are in text format, or nil if they have none.
 // Other state that the statement has left is reset as usual, and keptAll is false then.
-func (s *Session) keepSettings(ctx context.Context, sql string, args [][]byte, before sessionUse) (keptAll bool, err error) {
-	s.onlySettings = false
+func (s *Session) keepSettings(ctx context.Context, sql string, args [][]byte) (keptAll bool, err error) {
+	s.use.OnlySettings = false
 	info := s.lastStatement()
 	callsFunction := info.Dirt&stmtclass.DirtUnknownCall != 0
 	if callsFunction {
@@ -72,14 +71,15 @@ func (s *Session) keepSettings(ctx context.Context, sql string, args [][]byte, b
 	if err := s.conn.RecheckSession(ctx); err != nil {
 		return keptAll, fmt.Errorf("anywriter: check the settings that a wrapper has made: %w", err)
 	}
+	before := s.handle.setup.useBefore
 	mayHaveOtherState := before.Dirty || s.cluster.settings.ResetsStrictly() && info.Dirt != stmtclass.DirtSetting
 	switch {
 	case !keptAll, mayHaveOtherState:
-	case before.Bound, callsFunction:
-		s.dirty = false
+	case before.Wrote(), callsFunction:
+		s.use.Dirty = false
 		s.conn.ForgetServerSession()
 	default: // the handle may become idle, and its user may need another node
-		s.dirty = false
+		s.use.Dirty = false
 		s.Release()
 	}
 	return keptAll, nil
@@ -145,7 +145,7 @@ func (s *Session) applySetup(ctx context.Context) error {
 // setupToRepeat returns the settings that must precede each transaction behind a pooler. Once the
 // checkout has changed its server session, they could undo that change.
 func (s *Session) setupToRepeat() *exchange.Setup {
-	if s.dirty {
+	if s.use.Dirty {
 		return nil
 	}
 	return s.handle.setup.commands
@@ -189,7 +189,7 @@ func (s *Session) releaseSetupSession(ctx context.Context) {
 // maySetAccessMode reports whether a statement or the handle's settings may have changed whether
 // transactions are read-only.
 func (s *Session) maySetAccessMode() bool {
-	return s.accessModeSet || s.handle.setup.commands.SetsReadOnly()
+	return s.use.AccessModeSet || s.handle.setup.commands.SetsReadOnly()
 }
 
 // settingWarnings records which mistakes with settings a cluster has reported. The messages show
@@ -211,9 +211,6 @@ func (c *Cluster) warnOfUnusedSetting() {
 	}
 }
 
-// SessionUse returns the argument for KeepSettings.
-func (driverAPI) SessionUse(s *Session) sessionUse { return sessionUse{Bound: s.bound, Dirty: s.dirty} }
-
 // SessionChange returns the ways in which the last statement may have changed the server session. A
 // call of the application's function counts only if the session keeps settings. A statement that has
 // failed may not have been classified, so sql is its text.
@@ -232,9 +229,9 @@ func (driverAPI) SessionChange(s *Session, sql string, failed bool) stmtclass.Di
 
 // KeepInitialSettings calls Session.keepSettings for a statement of a wrapper's Connect. That is
 // still running, so the handle's age begins anew.
-func (driverAPI) KeepInitialSettings(ctx context.Context, s *Session, sql string, args [][]byte, before sessionUse) error {
+func (driverAPI) KeepInitialSettings(ctx context.Context, s *Session, sql string, args [][]byte) error {
 	s.handle.followed = s.cluster.topology.Follower().Reopen(s.handle.followed, s.lease.Conn)
-	keptAll, err := s.keepSettings(ctx, sql, args, before)
+	keptAll, err := s.keepSettings(ctx, sql, args)
 	if !keptAll {
 		s.cluster.warnOfLostSetup()
 	}
@@ -242,8 +239,8 @@ func (driverAPI) KeepInitialSettings(ctx context.Context, s *Session, sql string
 }
 
 // KeepSettings calls Session.keepSettings for a statement of a wrapper's ResetSession.
-func (driverAPI) KeepSettings(ctx context.Context, s *Session, sql string, args [][]byte, before sessionUse) error {
-	_, err := s.keepSettings(ctx, sql, args, before)
+func (driverAPI) KeepSettings(ctx context.Context, s *Session, sql string, args [][]byte) error {
+	_, err := s.keepSettings(ctx, sql, args)
 	return err
 }
 

@@ -89,7 +89,7 @@ func (s *Session) begin(ctx context.Context, opts *pgx.TxOptions, key string) er
 	}
 	s.observeRawTxEnd() // of an earlier transaction
 	s.tx.begin(beginSQL(opts), access)
-	s.accessModeSet = s.accessModeSet || opts.BeginQuery != ""
+	s.use.AccessModeSet = s.use.AccessModeSet || opts.BeginQuery != ""
 	h := hintsOf(ctx)
 	s.route.node = h.node
 	s.tokens.Begin(h.token)
@@ -155,7 +155,7 @@ func (s *Session) commit(ctx context.Context) error {
 	s.tokens.Include(hintsOf(ctx).token)
 	ctx = o.TraceCommit(ctx)
 	s.openOp = o
-	withRow, err := s.cluster.fence.prepareCommit(ctx, &s.tx, o, sessionModes{set: s.maySetAccessMode(), bound: s.bound})
+	withRow, err := s.cluster.fence.prepareCommit(ctx, &s.tx, o, sessionModes{set: s.maySetAccessMode(), bound: s.use.Wrote()})
 	if err == nil && s.needsCounts(o) {
 		err = s.countCommit(o)
 	}

@@ -127,11 +127,10 @@ func (c *conn) ExecContext(ctx context.Context, query string, named []driver.Nam
 		}
 		defer c.wrapper.afterCall(&err)
 	}
-	before := internals.SessionUse(c.session)
 	tag, err := c.session.Exec(ctx, query, c.argValues(named))
 	clear(c.args)
 	if c.wrapper != nil {
-		if keep := c.wrapper.settings.observe(ctx, statement{query, named, before}, err); keep != nil {
+		if keep := c.wrapper.settings.observe(ctx, statement{query, named}, err); keep != nil {
 			err = keep(nil)
 		}
 	}
@@ -158,12 +157,11 @@ func (c *conn) QueryContext(ctx context.Context, query string, named []driver.Na
 		r, values = new(rows), new(scratch)
 	}
 	r.scratch, r.inUse = values, true
-	before := internals.SessionUse(c.session)
 	err = internals.QueryInto(ctx, c.session, &r.rows, query, c.argValues(named))
 	clear(c.args)
 	var keep keepFunc
 	if c.wrapper != nil {
-		keep = c.wrapper.settings.observe(ctx, statement{query, named, before}, err)
+		keep = c.wrapper.settings.observe(ctx, statement{query, named}, err)
 	}
 	if err != nil {
 		*r = rows{}

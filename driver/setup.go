@@ -25,11 +25,10 @@ type settingWatcher struct {
 	unknown bool
 }
 
-// statement is a statement that has run. before is the session's use before it.
+// statement is a statement that has run.
 type statement struct {
-	query  string
-	named  []driver.NamedValue
-	before struct{ Bound, Dirty bool }
+	query string
+	named []driver.NamedValue
 }
 
 // keepFunc keeps the settings of a wrapper's statement when its result has been read. It takes the
@@ -63,9 +62,9 @@ func (w *settingWatcher) keeper(ctx context.Context, st statement, from caller) 
 			w.noteOverride(st, from, err)
 			return err
 		case from == inConnect:
-			return internals.KeepInitialSettings(ctx, w.session, st.query, args, st.before)
+			return internals.KeepInitialSettings(ctx, w.session, st.query, args)
 		default:
-			return internals.KeepSettings(ctx, w.session, st.query, args, st.before)
+			return internals.KeepSettings(ctx, w.session, st.query, args)
 		}
 	}
 }

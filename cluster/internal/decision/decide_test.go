@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -61,7 +62,7 @@ func TestUsualCases(t *testing.T) {
 		{"a lost write", "postgres", write, lost, Lookups{}, Session{}, NoResponse, RepeatNothing, never},
 		{"a lost idempotent write", "postgres", write, lost, Lookups{}, Session{Idempotent: true}, NoResponse, RepeatStatement, otherNode},
 		{"a lost read", "postgres", read, lost, Lookups{}, Session{}, NothingToCommit, RepeatStatement, otherNode},
-		{"a lost read in a used session", "postgres", read, lost, Lookups{}, Session{Use: Bound}, NothingToCommit, RepeatWork, otherNode},
+		{"a lost read in a used session", "postgres", read, lost, Lookups{}, Session{Use: sessionstate.HasWritten}, NothingToCommit, RepeatWork, otherNode},
 		{"a lost statement of a transaction", "postgres", later, lost, Lookups{}, Session{}, CommitNotSent, RepeatWork, otherNode},
 		{"a shutdown at a first statement", "postgres", first, shutdown, Lookups{}, Session{}, CommitNotSent, RepeatWork, otherNode},
 		{"the same in a plain transaction", "postgres", first, shutdown, Lookups{}, plain, CommitNotSent, RepeatStatement, otherNode},
@@ -70,7 +71,7 @@ func TestUsualCases(t *testing.T) {
 		{"its lost read with COMMIT", "postgres", firstAndCommit, lost, Lookups{}, plain, NothingToCommit, RepeatWork, otherNode},
 		{"its conflict", "postgres", first, conflictInTx, Lookups{}, plain, ServerRolledBack, RepeatWork, anyNode},
 		{"its lost schema change", "yugabyte", firstDDL, lost, Lookups{}, plain, PartlyCommitted, RepeatNothing, never},
-		{"it follows a read", "postgres", first, lost, Lookups{}, Session{PlainTx: true, Use: UsedForReads}, CommitNotSent, RepeatWork, otherNode},
+		{"it follows a read", "postgres", first, lost, Lookups{}, Session{PlainTx: true, Use: sessionstate.HasRead}, CommitNotSent, RepeatWork, otherNode},
 		{"its lost DELETE", "postgres", first, lost, Lookups{}, Session{PlainTx: true, Deletes: true}, CommitNotSent, RepeatStatement, otherNode},
 		{"it may leave an orphan", "multimaster", first, lost, Lookups{}, Session{PlainTx: true, Deletes: true}, CommitNotSent, RepeatWork, otherNode},
 		{"it is explored", "postgres", first, lost, Lookups{}, Session{PlainTx: true, Explored: true}, CommitNotSent, RepeatWork, otherNode},

@@ -4,6 +4,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 )
 
 // Facts is everything that Decide knows of a failed attempt.
@@ -217,7 +218,8 @@ const (
 
 // Session has the facts that decide only about another attempt, and never about the outcome.
 type Session struct {
-	Use  Use
+	// Use is what the session has run before the statement: at most HasWritten.
+	Use  sessionstate.Level
 	Node NodeRole
 	// CanRedirect is set if the statement may leave a standby for a writer, or a worker for the
 	// coordinator: there is one, and the program hasn't named the node.
@@ -244,18 +246,6 @@ type Session struct {
 	// program's statements by their position, which a repeated statement would shift.
 	Explored bool
 }
-
-// Use says what the session has run before the statement.
-type Use uint8
-
-const (
-	// Unused is a session that has run nothing, so the statement may use any connection.
-	Unused Use = iota
-	// UsedForReads is a session that has left nothing behind on its connection.
-	UsedForReads
-	// Bound is a session that has written or changed its state, and must keep its connection.
-	Bound
-)
 
 // NodeRole tells apart the nodes that refuse work for which another node exists.
 type NodeRole uint8

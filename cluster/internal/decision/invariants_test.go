@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/outcome"
 	"github.com/anywriter/anywriter/internal/sqlstate"
@@ -95,7 +96,7 @@ func allSessions() (sessions []Session) {
 	for n := digits(0); ; n++ {
 		d := n
 		s := Session{
-			Use: Use(d.next(int(Bound) + 1)), Node: NodeRole(d.next(int(Worker) + 1)), CanRedirect: d.flag(), ChoseReadOnly: d.flag(),
+			Use: sessionstate.Level(d.next(int(sessionstate.HasWritten) + 1)), Node: NodeRole(d.next(int(Worker) + 1)), CanRedirect: d.flag(), ChoseReadOnly: d.flag(),
 			Idempotent: d.flag(), Cached: d.flag(), InputConsumed: d.flag(), TakesSessionLock: d.flag(), ReadsByText: true,
 			PlainTx: true, // it only adds repetitions
 		}
@@ -336,7 +337,7 @@ func TestRetriesAreSafe(t *testing.T) {
 				staysConnected := d.Retry == sqlstate.RetrySameSession || d.Retry == sqlstate.RetryAnyNode
 				c.holds(!mayBeCommitted || req.Scope != FirstInTx || !LostRun(&g, reason), "a transaction whose COMMIT is lost doesn't begin again", &g)
 				c.holds(!s.InputConsumed, "a COPY can't be repeated without its rows", &g)
-				c.holds(s.Use != Bound || staysConnected && f.Response.Conn != ConnClosed, "a session keeps its state", &g)
+				c.holds(s.Use != sessionstate.HasWritten || staysConnected && f.Response.Conn != ConnClosed, "a session keeps its state", &g)
 				c.holds(req.losesNothing() || f.Response.Failure == UnreadableRows && req.looksLikeRead(), "a transaction keeps its statements", &g)
 			}
 		}

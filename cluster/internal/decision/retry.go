@@ -1,6 +1,7 @@
 package decision
 
 import (
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 	"github.com/anywriter/anywriter/internal/outcome"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
@@ -12,7 +13,7 @@ func advise(f *Facts, v sqlstate.Verdict, reason Reason) Advice {
 	a := Advice{Kind: v.Kind, Node: v.Node, Retry: v.Retry, DropStatement: v.DropStatement || suggestsOutdatedTypes(v, errorCode)}
 	a.NeedsGuard = s.ReadsByText && mayHaveCommittedRead(f, reason)
 	canReplan := s.Cached && req.losesNothing() && req.Commit != CommitInside && v.Effect == sqlstate.Undone
-	canRedirect := s.CanRedirect && s.Use != Bound && req.losesNothing() && !s.InputConsumed
+	canRedirect := s.CanRedirect && s.Use != sessionstate.HasWritten && req.losesNothing() && !s.InputConsumed
 	switch {
 	case f.Response.Failure == EarlierError:
 		// The earlier error's advice stands.
@@ -26,7 +27,7 @@ func advise(f *Facts, v sqlstate.Verdict, reason Reason) Advice {
 		a.Retry, a.OmitFenceRow = sqlstate.RetrySameSession, true // the statement alone is within the limit
 	case v.Kind == sqlstate.InDoubt && reason == RuledOutByFence:
 		a.Retry = sqlstate.RetryOtherNode // as after a lost connection
-	case v.Kind == sqlstate.Reconfiguring && s.Use != Unused:
+	case v.Kind == sqlstate.Reconfiguring && s.Use != sessionstate.Unused:
 		a.Retry = sqlstate.RetryAnyNode // the session can't leave, but its node is usually back in a moment
 	case v.Kind == sqlstate.NotWritable && s.ChoseReadOnly:
 		a.Node, a.Retry = sqlstate.NodeFine, sqlstate.RetryNever // every node would refuse the write
@@ -59,7 +60,7 @@ func mayHaveCommittedRead(f *Facts, reason Reason) bool {
 // the caller has declared idempotent and whose outcome is unknown.
 func findRepeat(f *Facts, v sqlstate.Verdict, reason Reason, a Advice) Repeat {
 	safe := reason.Outcome().SafeToRepeat()
-	idempotent := f.Session.Idempotent && f.Request.Scope == Autocommit && f.Session.Use == Unused
+	idempotent := f.Session.Idempotent && f.Request.Scope == Autocommit && f.Session.Use == sessionstate.Unused
 	switch {
 	case a.Retry == sqlstate.RetryNever, reason.Outcome() == outcome.Committed:
 		return RepeatNothing
@@ -95,14 +96,14 @@ func statementCanRepeat(f *Facts, v sqlstate.Verdict, reason Reason, a Advice) b
 		return false
 	case a.Retry == sqlstate.RetrySameSession:
 		return connected
-	case s.Use != Unused && a.Retry == sqlstate.RetryAnyNode:
+	case s.Use != sessionstate.Unused && a.Retry == sqlstate.RetryAnyNode:
 		// The statement stays on its connection after a conflict. The session's locks outlive
 		// an attempt there, so a deadlock would recur and a lock would be taken twice.
-		keepsLocks := s.TakesSessionLock || s.Use == Bound && code(f) == sqlstate.DeadlockDetected
+		keepsLocks := s.TakesSessionLock || s.Use == sessionstate.HasWritten && code(f) == sqlstate.DeadlockDetected
 		return connected && scope == Autocommit && !keepsLocks
-	case s.Use == Bound:
+	case s.Use == sessionstate.HasWritten:
 		return false
-	case s.Use == UsedForReads && a.Kind != sqlstate.NotWritable && !a.RecoveryConflict:
+	case s.Use == sessionstate.HasRead && a.Kind != sqlstate.NotWritable && !a.RecoveryConflict:
 		return false // such a session changes its node only for work that the node can't do
 	case scope == FirstInTx:
 		// A conflict is left to the caller, whose transaction it concerns as a whole.

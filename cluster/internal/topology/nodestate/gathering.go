@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 )
 
 // Work is spread over the writers only where that can't change its result. Other work gathers on
@@ -69,22 +70,8 @@ type Work struct {
 	AsksBackendPID bool
 	// Keyed is set if a key of the program's chooses the node, or has chosen the session's.
 	Keyed   bool
-	Session SessionUse
+	Session sessionstate.Level
 }
-
-// SessionUse says what a session would lose with its connection. Each value includes those before it.
-type SessionUse uint8
-
-const (
-	// Unused is a session that has run no statement.
-	Unused SessionUse = iota
-	// HasRead is a session that has only read.
-	HasRead
-	// HasWritten is a session whose writes are all committed.
-	HasWritten
-	// HasState is a session with settings, locks, temporary objects or an open transaction.
-	HasState
-)
 
 // Target says where an operation runs. The zero value leaves it to the ranking and the balancer.
 type Target struct {
@@ -108,10 +95,10 @@ const GatherFor = time.Minute
 // Place returns the target of some work. following is set while the pool's writes follow work with
 // Target.Gathers.
 func Place(g Gathering, w Work, following bool) Target {
-	oneWriter := Target{Scope: LockNode, MovesSession: w.Session <= HasRead, Tracked: w.Writes, AwaitsHandover: w.Writes}
+	oneWriter := Target{Scope: LockNode, MovesSession: w.Session <= sessionstate.HasRead, Tracked: w.Writes, AwaitsHandover: w.Writes}
 	switch {
 	case g == ForForeignKeys && (w.Writes || w.AsksBackendPID):
-		oneWriter.MovesSession = w.Session <= HasWritten // every node has the session's commits
+		oneWriter.MovesSession = w.Session <= sessionstate.HasWritten // every node has the session's commits
 		return oneWriter
 	case g == NoGathering, !w.Writes:
 		return Target{}
@@ -123,7 +110,7 @@ func Place(g Gathering, w Work, following bool) Target {
 		return oneWriter
 	case w.Unrepeatable, following, w.SkipsLocked, w.Reserves:
 		return Target{
-			Scope: PreferLockNode, MovesSession: w.Session == Unused, Tracked: true,
+			Scope: PreferLockNode, MovesSession: w.Session == sessionstate.Unused, Tracked: true,
 			AwaitsHandover: w.Unrepeatable || following, Gathers: w.Unrepeatable,
 		}
 	default:

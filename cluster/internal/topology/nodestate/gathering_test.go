@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 )
 
 func TestGathering(t *testing.T) {
@@ -63,17 +64,17 @@ func TestPlace(t *testing.T) {
 		"RunTx after a plain transaction":   {ForRowLocks, Work{Writes: true}, true, follows},
 		"a plain transaction":               {ForRowLocks, Work{Writes: true, Unrepeatable: true}, false, leads},
 		"a plain transaction with a key":    {ForRowLocks, Work{Writes: true, Unrepeatable: true, Keyed: true}, true, anyNode},
-		"a plain transaction after a read":  {ForRowLocks, Work{Writes: true, Unrepeatable: true, Session: HasRead}, false, stays(leads)},
+		"a plain transaction after a read":  {ForRowLocks, Work{Writes: true, Unrepeatable: true, Session: sessionstate.HasRead}, false, stays(leads)},
 		"SKIP LOCKED":                       {ForRowLocks, Work{Writes: true, SkipsLocked: true}, false, Target{Scope: PreferLockNode, MovesSession: true, Tracked: true}},
 		"Acquire":                           {ForRowLocks, Work{Writes: true, Reserves: true}, false, Target{Scope: PreferLockNode, MovesSession: true, Tracked: true}},
 		"multimaster: a read":               {ForForeignKeys, Work{}, false, anyNode},
 		"multimaster: pg_backend_pid":       {ForForeignKeys, Work{AsksBackendPID: true}, false, Target{Scope: LockNode, MovesSession: true}},
 		"multimaster: a key":                {ForForeignKeys, Work{Writes: true, Keyed: true}, false, oneWriter},
-		"multimaster: a second write":       {ForForeignKeys, Work{Writes: true, Session: HasWritten}, false, oneWriter},
-		"multimaster: a session with state": {ForForeignKeys, Work{Writes: true, Session: HasState}, false, stays(oneWriter)},
+		"multimaster: a second write":       {ForForeignKeys, Work{Writes: true, Session: sessionstate.HasWritten}, false, oneWriter},
+		"multimaster: a session with state": {ForForeignKeys, Work{Writes: true, Session: sessionstate.HasState}, false, stays(oneWriter)},
 		"max_writers=1: a key":              {ForMaxWriters, Work{Writes: true, Keyed: true}, false, oneWriter},
-		"mesh: a write after a read":        {ForMesh, Work{Writes: true, Session: HasRead}, false, oneWriter},
-		"mesh: a session keeps its commits": {ForMesh, Work{Writes: true, Session: HasWritten}, false, stays(oneWriter)},
+		"mesh: a write after a read":        {ForMesh, Work{Writes: true, Session: sessionstate.HasRead}, false, oneWriter},
+		"mesh: a session keeps its commits": {ForMesh, Work{Writes: true, Session: sessionstate.HasWritten}, false, stays(oneWriter)},
 		"mesh: a key":                       {ForMesh, Work{Writes: true, Keyed: true}, false, anyNode},
 		"copies: a write":                   {ForCopies, Work{Writes: true}, false, oneWriter},
 	} {
