@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/causal"
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -33,7 +34,7 @@ func (c causalOp) await(ctx context.Context, h *hints) error {
 	s := c.session
 	request := causal.Request{Token: h.token, Affinity: causal.AnyNode, InTx: s.tx.started()}
 	switch {
-	case !s.movable():
+	case s.use.Level(s.hasOpenTx()) > sessionstate.HasRead:
 		request.Affinity = causal.SameConn
 	case s.route.pinned(ctx):
 		request.Affinity = causal.SameNode

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
@@ -126,6 +127,13 @@ func (driverAPI) NewYielder() *extraConns { return new(extraConns) }
 // caller. The zero value is ready.
 type extraConns struct {
 	nodes []*topology.Node
+}
+
+func (e *extraConns) add(n *topology.Node) {
+	if !slices.Contains(e.nodes, n) {
+		n.AddMaxConns(1)
+		e.nodes = append(e.nodes, n)
+	}
 }
 
 // Yield calls Session.yieldConn.

@@ -6,8 +6,6 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
-	"github.com/anywriter/anywriter/internal/spread"
-	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // Placement says which work the driver keeps on one writer, because spreading it could change its
@@ -36,35 +34,6 @@ func (p Placement) String() string {
 	return text
 }
 
-// Facts implements [topology.Work].
-func (w *workload) Facts() nodestate.Work {
-	o := w.op
-	if spread.Requested(w.ctx) || o != nil && o.purpose == toPrepare {
-		return nodestate.Work{}
-	}
-	facts := nodestate.Work{Writes: !w.MayRead(), Unrepeatable: w.unrepeatable(), Reserves: w.route.reserving, Keyed: w.keyed}
-	if o != nil {
-		info := o.Class()
-		facts.SkipsLocked, facts.AsksBackendPID = info.SkipsLocked, info.AsksBackendPID
-	}
-	return facts
-}
-
-// unrepeatable reports whether a conflict of the work would reach the program.
-func (w *workload) unrepeatable() bool {
-	o := w.op
-	switch {
-	case w.tx.active():
-		return !w.tx.retried
-	case o == nil:
-		return !w.route.reserving // the application gets the connection, often for COPY
-	}
-	info := o.Class()
-	beginsTx := info.Control == stmtclass.ControlBegin || info.ControlsTx && info.Commands > 1
-	inRetry := o.effects != nil
-	return info.Procedural || (beginsTx || info.CopyIn) && !inRetry
-}
-
 // placeWork is called when the session holds a connection for an operation. If the operation begins
 // a write, the session may have to move to the writer on which the pool's writes gather, and wait
 // there for those that are still open elsewhere.
@@ -73,8 +42,11 @@ func (s *Session) placeWork(ctx context.Context, o *operation, h *hints) error {
 		return nil
 	}
 	target := s.beginWrite(o, h)
-	if s.misplaced(target) {
-		s.releaseLease(s.use.Dirty)
+	f := s.facts(sessionstate.BeforeStatement)
+	f.Node.OffTarget = s.lease.Node.Misses(target) && !s.route.choice.Overrides(target.Scope)
+	f.Work.MovesUpTo = target.MovesUpTo
+	if sessionstate.Next(&f) == sessionstate.Move {
+		s.releaseLease(false)
 		s.route.node = "" // yieldConn has tied the session to its node
 		if err := s.newLease(ctx, o, h); err != nil {
 			return err
@@ -94,31 +66,16 @@ func (s *Session) placeRawUse() {
 
 // needsPlacement reports whether the session's next operation may begin a write that gathers.
 func (s *Session) needsPlacement(h *hints) bool {
-	return s.cluster.topology.Gathers() && !s.lease.Writing() && !s.route.reserving && !s.nodeIsNamed(h)
+	return s.cluster.topology.Gathers() && !s.lease.Writing() && !s.route.reserving && !s.route.named(h, &s.tx)
 }
 
 // beginWrite counts an operation on the session's node, and returns its target after that.
 func (s *Session) beginWrite(o *operation, h *hints) nodestate.Target {
 	facts := s.workload(o, h).Facts()
-	facts.Keyed, facts.Session = facts.Keyed || s.route.choice.Keyed(), s.level()
+	facts.Keyed = facts.Keyed || s.route.choice.Keyed()
 	t := s.cluster.topology
 	s.lease.BeginWrite(t.Place(facts))
 	return t.Place(facts)
-}
-
-// misplaced reports whether the session must leave its node for a target. It stays if another search
-// would lead to the same node.
-func (s *Session) misplaced(target nodestate.Target) bool {
-	return target.MovesSession && !s.lease.Node.Serves(target.Scope) && !s.route.choice.Overrides(target.Scope)
-}
-
-// level says what the session would lose with its connection.
-func (s *Session) level() sessionstate.Level {
-	level := s.use.Level(s.tx.started() || s.inServerTx())
-	if s.route.node != "" {
-		return max(level, sessionstate.HasWritten)
-	}
-	return level
 }
 
 // endWrite ends the write of placeWork, unless the server's transaction is still open.

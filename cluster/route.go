@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -11,9 +10,7 @@ import (
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
-	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
-	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -25,18 +22,6 @@ func (s *Session) leaseFor(ctx context.Context, o *operation, h *hints) error {
 		return err
 	}
 	return s.placeWork(ctx, o, h)
-}
-
-// keepOrReplaceLease gets a new connection, unless the statement can run on the session's.
-func (s *Session) keepOrReplaceLease(ctx context.Context, o *operation, h *hints) error {
-	if s.lease.Held() {
-		s.lease.Unpark()
-		if keep, err := s.keepsLease(ctx, o, h); keep || err != nil {
-			return err
-		}
-		s.releaseLease(s.use.Dirty)
-	}
-	return s.newLease(ctx, o, h)
 }
 
 // newLease gets a connection for a session that holds none.
@@ -68,46 +53,6 @@ func (s *Session) newLease(ctx context.Context, o *operation, h *hints) error {
 		return s.forgetSequences(ctx)
 	}
 	return nil
-}
-
-// keepsLease reports whether a statement runs on the connection that the session holds. It
-// returns an error if that connection won't do and the session can't leave it.
-func (s *Session) keepsLease(ctx context.Context, o *operation, h *hints) (bool, error) {
-	node, movable := s.lease.Node, s.movable()
-	switch alive := s.verifyLease(ctx, o); {
-	case !alive && movable:
-		return false, nil
-	case !alive:
-		return false, s.dropDeadLease(ctx)
-	case s.leavesForLockNode(o, h):
-		return false, nil
-	case node.TakesWrites() && !node.Worker() && !node.Subscriber():
-		return true, nil
-	}
-	work := s.workload(o, h)
-	switch {
-	case !node.TakesWrites() && movable && !work.MayRead():
-		return false, nil
-	case work.writesOnSubscriber(node):
-		return false, asNotSent(node.Addr(), errBound)
-	case !node.Worker():
-		return true, nil
-	}
-	leaves, err := work.leavesWorker(movable)
-	if err != nil {
-		return false, asNotSent(node.Addr(), err)
-	}
-	return !leaves, nil
-}
-
-// nodeIsNamed reports whether the program has asked for the session's node.
-func (s *Session) nodeIsNamed(h *hints) bool {
-	return s.route.nodeNamed() || h.node != "" || s.route.node != "" && s.tx.active()
-}
-
-// movable reports whether the session would lose nothing with its connection.
-func (s *Session) movable() bool {
-	return s.use.Level(s.tx.started() || s.inServerTx()) <= sessionstate.HasRead
 }
 
 // inServerTx reports whether the server last said that the session is in a transaction. A statement
@@ -226,6 +171,19 @@ func (r *route) pinned(ctx context.Context) bool { return r.node != "" || hintsO
 // nodeNamed reports whether the program has chosen the current node with WithNode.
 func (r *route) nodeNamed() bool { return r.choice.Hinted() && r.node == "" }
 
+// namedByStatement reports whether the context of this statement or of an earlier one names the node.
+func (r *route) namedByStatement(h *hints) bool { return r.nodeNamed() || h.node != "" }
+
+// named is like namedByStatement, but the context of Begin counts too.
+func (r *route) named(h *hints, tx *transaction) bool {
+	return r.namedByStatement(h) || r.node != "" && tx.active()
+}
+
+// offLockNode reports whether n is another node than the lock node, although the program hasn't named it.
+func (r *route) offLockNode(n *topology.Node, h *hints, tx *transaction) bool {
+	return !n.SharesLocks() && !r.named(h, tx)
+}
+
 // follow directs the next attempt as the advice about a failure on node says.
 func (r *route) follow(advice decision.Advice, node *topology.Node) {
 	r.needsWriter = r.needsWriter || advice.Kind == sqlstate.NotWritable
@@ -246,159 +204,5 @@ func (r *route) leaveStandby(ctx context.Context, t *topology.Topology, standby 
 	r.avoid, r.renew = r.avoid.With(standby.Index()), topology.Renewal{}
 	if times >= standbyMoves && !r.pinned(ctx) && t.HasHealthyWriter() {
 		r.needsWriter = true
-	}
-}
-
-// workload says what a statement needs of a node. It implements [topology.Work].
-type workload struct {
-	cluster *Cluster
-	route   *route
-	tx      *transaction
-	// op is nil if the application uses the server connection directly.
-	op    *operation
-	hints *hints
-	// keyed is set if the statement or its transaction has a key of the program's.
-	keyed bool
-	// ctx is the context of the latest statement that has needed a connection.
-	ctx context.Context
-	// txContext is the context of Begin, if that bounds the transaction.
-	txContext context.Context
-}
-
-// Access says what the work needs of a server.
-func (w *workload) Access() nodestate.Access {
-	o := w.op
-	switch {
-	case w.MayRead():
-		return nodestate.Read
-	case w.route.needsWriter:
-		return nodestate.Write
-	case w.route.reserving, w.tx.active() && w.tx.beginModes().SetsReadOnly:
-		return nodestate.ReadWrite // after Acquire, the first statement may still move the session
-	case o == nil:
-		return nodestate.MayWrite
-	}
-	switch info := o.Class(); {
-	case info.SetsReadOnly:
-		return nodestate.ReadWrite
-	case info.DML && info.Changes, info.Commands == 1 && (info.CopyIn || info.Schema && !info.AltersSystem):
-		return nodestate.Write
-	case w.tx.active(), info.ControlsTx:
-		return nodestate.MayWrite
-	default:
-		return nodestate.ReadWrite // if the server refuses it, the next attempt waits for a writer
-	}
-}
-
-// MayRead reports whether a statement may run on a node that takes no writes.
-func (w *workload) MayRead() bool {
-	o := w.op
-	switch {
-	case w.route.needsWriter:
-		return false
-	case w.tx.active():
-		return w.tx.readOnly() || w.tx.access == "" && w.cluster.config.readsOnly()
-	case o == nil:
-		return false
-	case o.Class().NeedsPrimary && w.cluster.topology.Writable():
-		return false
-	case w.hints.readOnly:
-		return true
-	}
-	class := o.Class().Class
-	return class == stmtclass.Read || class == stmtclass.Empty
-}
-
-// Movable is MayRead, but leaves the classification of a text for later.
-func (w *workload) Movable() topology.Movable {
-	if w.op == nil || w.op.Info.Class != stmtclass.Unknown || w.route.needsWriter || w.tx.active() || w.hints.readOnly {
-		return topology.Movable{Always: w.MayRead()}
-	}
-	return topology.Movable{If: isPlainRead, Text: w.op.SQL}
-}
-
-func isPlainRead(sql string) bool {
-	info := stmtclass.Classify(sql)
-	return !info.NeedsPrimary && (info.Class == stmtclass.Read || info.Class == stmtclass.Empty)
-}
-
-// writesOnSubscriber reports whether the statement may write on a one-way subscriber that the
-// program hasn't named. A standby would refuse such a statement, but a subscriber commits it.
-func (w *workload) writesOnSubscriber(n *topology.Node) bool {
-	if w.op == nil || !n.Subscriber() || w.route.nodeNamed() || w.hints.node != "" {
-		return false
-	}
-	return w.op.Class().Class == stmtclass.Write && !w.MayRead()
-}
-
-// Bound returns the context of Begin, if it bounds the search for the transaction's node.
-func (w *workload) Bound() context.Context {
-	if !w.tx.pending() {
-		return nil
-	}
-	return w.txContext
-}
-
-// A Citus worker has the distributed tables, but its catalog, locks, large objects and
-// notifications are its own. The topology gives the coordinator all work by default. The rules
-// in this file apply when the program spreads its work, and while the coordinator is down.
-
-// Scope says what the statement needs of a cluster with a coordinator.
-func (w *workload) Scope() nodestate.Scope {
-	o := w.op
-	if o == nil {
-		return nodestate.Coordinator
-	}
-	switch info := o.Class(); {
-	case wrongOnWorker(o), w.route.needsWriter, w.cluster.refusedByWorker.Has(o.SQL):
-		return nodestate.Coordinator
-	case info.Dirt&stmtclass.DirtUnknownCall != 0:
-		return nodestate.Coordinator // the function may take a lock
-	case !info.DML, info.Dirt != 0, stmtclass.ReadsCatalog(o.SQL):
-		return nodestate.PreferCoordinator
-	default:
-		return nodestate.Default
-	}
-}
-
-// wrongOnWorker reports whether a worker would accept a statement, but apply it to its own
-// server only.
-func wrongOnWorker(o *operation) bool {
-	info := o.Class()
-	return info.Schema || info.ServerLocal
-}
-
-// errOnWorker refuses a statement in a session that can't move to the coordinator.
-var errOnWorker = errors.New("schema changes, locks, large objects and notifications must run on the coordinator, " +
-	"but an earlier statement ties the session to a worker; run this statement first, or name the coordinator with WithNode")
-
-// pinnedNode returns the address to which the session is tied, or "". A session leaves a worker
-// for an operation that needs the coordinator, which sees the worker's commits. Likewise it goes
-// to the lock node, unless Begin has named its node.
-func (w *workload) pinnedNode() string {
-	addr := w.route.node
-	if addr == "" {
-		return ""
-	}
-	switch n := w.cluster.topology.NodeByAddr(addr); {
-	case n == nil:
-	case n.Worker() && w.Scope() == nodestate.Coordinator, !n.SharesLocks() && !w.tx.active() && w.NeedsLockNode():
-		return ""
-	}
-	return addr
-}
-
-// leavesWorker reports whether a session on a worker should get another connection for the
-// statement. It returns errOnWorker if the session has to leave and isn't movable.
-func (w *workload) leavesWorker(movable bool) (bool, error) {
-	switch {
-	case w.route.nodeNamed(), w.hints.node != "":
-		return false, nil
-	case movable:
-		return w.Scope() != nodestate.Default, nil
-	case w.op != nil && wrongOnWorker(w.op):
-		return false, errOnWorker
-	default:
-		return false, nil
 	}
 }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -400,55 +399,6 @@ func (s *Session) discardConn(cause error) {
 		s.conn.Destroy()
 		s.use.RecordRead() // later statements must not move to another connection
 		s.loseLease(cause)
-	}
-}
-
-// yieldConn keeps an idle session from holding a connection that other sessions need. A caller
-// that isn't told when a checkout ends calls it after every other method.
-//
-// The session keeps its connection unless the lease is contended. Otherwise it releases the
-// connection and acquires another for its next statement. If the session has written, it stays on
-// the same node, and yieldConn returns true. A session that has changed session state keeps its
-// connection, which then counts in extra and not in max_conns_per_node. yieldConn does nothing
-// during a transaction or while rows are open.
-func (s *Session) yieldConn(extra *extraConns) (moved bool) {
-	l, c := &s.lease, s.cluster
-	if !l.Held() || s.tx.active() || s.openOp != nil {
-		return false
-	}
-	if !s.use.Dirty && !s.inServerTx() { // with state, the application may be using the connection itself
-		l.Park()
-	}
-	// Idle sessions hold at most half of the slots, since each of them has found no more
-	// than that in use. Working sessions hold the others, and soon free them.
-	if !l.Contended() {
-		return false
-	}
-	if !s.use.Dirty && l.Conn.Reusable() {
-		next := Session{cluster: c, handle: s.handle, spareOp: s.spareOp, last: s.last, route: route{choice: s.route.choice}} // Explain may still need them
-		if s.use.Wrote() {
-			next.route.node = l.Node.Addr()
-		}
-		s.Release()
-		*s = next
-		return next.route.node != ""
-	}
-	if !slices.Contains(extra.nodes, l.Node) {
-		l.Node.AddMaxConns(1)
-		extra.nodes = append(extra.nodes, l.Node)
-	}
-	l.FreeSlot()
-	return false
-}
-
-// releaseIfBroken releases a session without state if its server connection is gone or dead, so
-// that the next statement may use any node. It is for a caller of yieldConn that isn't told when
-// a checkout begins.
-func (s *Session) releaseIfBroken() {
-	switch {
-	case s.tx.active(), s.inServerTx(), s.openOp != nil, s.use.Dirty, s.lost != nil:
-	case !s.lease.Held(), s.conn.Unusable(s.cluster.clock.Nanos()):
-		s.Release()
 	}
 }
 

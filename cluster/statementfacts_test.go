@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 )
@@ -47,22 +48,22 @@ func workloadOf(begin, sql string) *workload {
 func TestLockUseOfStatements(t *testing.T) {
 	for _, c := range []struct {
 		begin, sql string
-		want       lockUse
+		want       sessionstate.LockUse
 	}{
-		{"begin isolation level serializable", "select 1", locks},
-		{"begin /* need not be serializable */", "select 1", noLocks},
-		{"", "start transaction isolation level SERIALIZABLE", locks},
-		{"", "set default_transaction_isolation = 'serializable'", locks},
-		{"", "select set_config('transaction_isolation', 'serializable', true)", locks},
-		{"", "savepoint serializable_part", prefersLockNode},
-		{"", "begin; insert into t values ('serializable')", prefersLockNode},
-		{"", "select pg_advisory_unlock(1)", noLocks},
-		{"", "select pg_advisory_unlock(id) from held_advisory_locks", noLocks},
-		{"", "select pg_advisory_unlock(1), pg_advisory_lock(2)", locks},
-		{"", "select pg_advisory_unlock(1), pg_notify('done', '')", locks},
-		{"", "lock table t -- before pg_advisory_unlock", locks},
-		{"", "select to_regclass('t')", prefersLockNode},
-		{"", "select to_region from routes", noLocks},
+		{"begin isolation level serializable", "select 1", sessionstate.Locks},
+		{"begin /* need not be serializable */", "select 1", sessionstate.NoLocks},
+		{"", "start transaction isolation level SERIALIZABLE", sessionstate.Locks},
+		{"", "set default_transaction_isolation = 'serializable'", sessionstate.Locks},
+		{"", "select set_config('transaction_isolation', 'serializable', true)", sessionstate.Locks},
+		{"", "savepoint serializable_part", sessionstate.PrefersLockNode},
+		{"", "begin; insert into t values ('serializable')", sessionstate.PrefersLockNode},
+		{"", "select pg_advisory_unlock(1)", sessionstate.NoLocks},
+		{"", "select pg_advisory_unlock(id) from held_advisory_locks", sessionstate.NoLocks},
+		{"", "select pg_advisory_unlock(1), pg_advisory_lock(2)", sessionstate.Locks},
+		{"", "select pg_advisory_unlock(1), pg_notify('done', '')", sessionstate.Locks},
+		{"", "lock table t -- before pg_advisory_unlock", sessionstate.Locks},
+		{"", "select to_regclass('t')", sessionstate.PrefersLockNode},
+		{"", "select to_region from routes", sessionstate.NoLocks},
 	} {
 		assert.Equal(t, c.want, workloadOf(c.begin, c.sql).lockUse(), "%s; %s", c.begin, c.sql)
 	}

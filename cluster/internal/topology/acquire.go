@@ -74,7 +74,7 @@ type Work interface {
 	Scope() nodestate.Scope
 	// NeedsLockNode says whether it needs the scope LockNode, if locks belong to one node.
 	NeedsLockNode() bool
-	// Facts describes it for nodestate.Place, as the work of an unused session.
+	// Facts describes it for nodestate.Place.
 	Facts() nodestate.Work
 	// Bound returns the context of the operation's transaction if that limits it too, or nil. BEGIN
 	// waits for the first statement, which may have another context.

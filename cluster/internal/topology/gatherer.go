@@ -131,6 +131,11 @@ func (n *Node) Serves(scope nodestate.Scope) bool {
 	return n.topology.view.Load().routes[scope][nodestate.Write].has(n)
 }
 
+// Misses reports whether work with a target belongs on another node.
+func (n *Node) Misses(target nodestate.Target) bool {
+	return target.Scope != nodestate.Default && !n.Serves(target.Scope)
+}
+
 // Writing reports whether BeginWrite has counted a write that hasn't ended.
 func (l *Lease) Writing() bool { return l.Held() && l.Conn.write.open }
 

@@ -69,16 +69,15 @@ type Work struct {
 	// AsksBackendPID is set for a call of pg_backend_pid, whose result holds until the session moves.
 	AsksBackendPID bool
 	// Keyed is set if a key of the program's chooses the node, or has chosen the session's.
-	Keyed   bool
-	Session sessionstate.Level
+	Keyed bool
 }
 
 // Target says where an operation runs. The zero value leaves it to the ranking and the balancer.
 type Target struct {
 	// Scope is Default, PreferLockNode or LockNode.
 	Scope Scope
-	// MovesSession is set if a session on another node gives up its connection.
-	MovesSession bool
+	// MovesUpTo is the highest level at which a session on another node gives up its connection.
+	MovesUpTo sessionstate.Level
 	// Tracked is set if a handover must wait for the work.
 	Tracked bool
 	// AwaitsHandover is set if the work waits for the tracked work on other nodes.
@@ -95,10 +94,10 @@ const GatherFor = time.Minute
 // Place returns the target of some work. following is set while the pool's writes follow work with
 // Target.Gathers.
 func Place(g Gathering, w Work, following bool) Target {
-	oneWriter := Target{Scope: LockNode, MovesSession: w.Session <= sessionstate.HasRead, Tracked: w.Writes, AwaitsHandover: w.Writes}
+	oneWriter := Target{Scope: LockNode, MovesUpTo: sessionstate.HasRead, Tracked: w.Writes, AwaitsHandover: w.Writes}
 	switch {
 	case g == ForForeignKeys && (w.Writes || w.AsksBackendPID):
-		oneWriter.MovesSession = w.Session <= sessionstate.HasWritten // every node has the session's commits
+		oneWriter.MovesUpTo = sessionstate.HasWritten // every node has the session's commits
 		return oneWriter
 	case g == NoGathering, !w.Writes:
 		return Target{}
@@ -110,7 +109,7 @@ func Place(g Gathering, w Work, following bool) Target {
 		return oneWriter
 	case w.Unrepeatable, following, w.SkipsLocked, w.Reserves:
 		return Target{
-			Scope: PreferLockNode, MovesSession: w.Session == sessionstate.Unused, Tracked: true,
+			Scope: PreferLockNode, MovesUpTo: sessionstate.Unused, Tracked: true,
 			AwaitsHandover: w.Unrepeatable || following, Gathers: w.Unrepeatable,
 		}
 	default:

@@ -44,39 +44,33 @@ func TestPlace(t *testing.T) {
 	var (
 		anyNode   = Target{}
 		tracked   = Target{Tracked: true}
-		leads     = Target{Scope: PreferLockNode, MovesSession: true, Tracked: true, AwaitsHandover: true, Gathers: true}
-		follows   = Target{Scope: PreferLockNode, MovesSession: true, Tracked: true, AwaitsHandover: true}
-		oneWriter = Target{Scope: LockNode, MovesSession: true, Tracked: true, AwaitsHandover: true}
+		leads     = Target{Scope: PreferLockNode, Tracked: true, AwaitsHandover: true, Gathers: true}
+		follows   = Target{Scope: PreferLockNode, Tracked: true, AwaitsHandover: true}
+		oneWriter = Target{Scope: LockNode, MovesUpTo: sessionstate.HasRead, Tracked: true, AwaitsHandover: true}
 	)
-	stays := func(target Target) Target {
-		target.MovesSession = false
-		return target
-	}
+	lockNode := oneWriter
+	lockNode.MovesUpTo = sessionstate.HasWritten
 	for name, c := range map[string]struct {
 		gathering Gathering
 		work      Work
 		following bool
 		want      Target
 	}{
-		"another engine":                    {NoGathering, Work{Writes: true, Unrepeatable: true}, true, anyNode},
-		"a read-only transaction":           {ForRowLocks, Work{Unrepeatable: true}, true, anyNode},
-		"RunTx":                             {ForRowLocks, Work{Writes: true}, false, tracked},
-		"RunTx after a plain transaction":   {ForRowLocks, Work{Writes: true}, true, follows},
-		"a plain transaction":               {ForRowLocks, Work{Writes: true, Unrepeatable: true}, false, leads},
-		"a plain transaction with a key":    {ForRowLocks, Work{Writes: true, Unrepeatable: true, Keyed: true}, true, anyNode},
-		"a plain transaction after a read":  {ForRowLocks, Work{Writes: true, Unrepeatable: true, Session: sessionstate.HasRead}, false, stays(leads)},
-		"SKIP LOCKED":                       {ForRowLocks, Work{Writes: true, SkipsLocked: true}, false, Target{Scope: PreferLockNode, MovesSession: true, Tracked: true}},
-		"Acquire":                           {ForRowLocks, Work{Writes: true, Reserves: true}, false, Target{Scope: PreferLockNode, MovesSession: true, Tracked: true}},
-		"multimaster: a read":               {ForForeignKeys, Work{}, false, anyNode},
-		"multimaster: pg_backend_pid":       {ForForeignKeys, Work{AsksBackendPID: true}, false, Target{Scope: LockNode, MovesSession: true}},
-		"multimaster: a key":                {ForForeignKeys, Work{Writes: true, Keyed: true}, false, oneWriter},
-		"multimaster: a second write":       {ForForeignKeys, Work{Writes: true, Session: sessionstate.HasWritten}, false, oneWriter},
-		"multimaster: a session with state": {ForForeignKeys, Work{Writes: true, Session: sessionstate.HasState}, false, stays(oneWriter)},
-		"max_writers=1: a key":              {ForMaxWriters, Work{Writes: true, Keyed: true}, false, oneWriter},
-		"mesh: a write after a read":        {ForMesh, Work{Writes: true, Session: sessionstate.HasRead}, false, oneWriter},
-		"mesh: a session keeps its commits": {ForMesh, Work{Writes: true, Session: sessionstate.HasWritten}, false, stays(oneWriter)},
-		"mesh: a key":                       {ForMesh, Work{Writes: true, Keyed: true}, false, anyNode},
-		"copies: a write":                   {ForCopies, Work{Writes: true}, false, oneWriter},
+		"another engine":                  {NoGathering, Work{Writes: true, Unrepeatable: true}, true, anyNode},
+		"a read-only transaction":         {ForRowLocks, Work{Unrepeatable: true}, true, anyNode},
+		"RunTx":                           {ForRowLocks, Work{Writes: true}, false, tracked},
+		"RunTx after a plain transaction": {ForRowLocks, Work{Writes: true}, true, follows},
+		"a plain transaction":             {ForRowLocks, Work{Writes: true, Unrepeatable: true}, false, leads},
+		"a plain transaction with a key":  {ForRowLocks, Work{Writes: true, Unrepeatable: true, Keyed: true}, true, anyNode},
+		"SKIP LOCKED":                     {ForRowLocks, Work{Writes: true, SkipsLocked: true}, false, Target{Scope: PreferLockNode, Tracked: true}},
+		"Acquire":                         {ForRowLocks, Work{Writes: true, Reserves: true}, false, Target{Scope: PreferLockNode, Tracked: true}},
+		"multimaster: a read":             {ForForeignKeys, Work{}, false, anyNode},
+		"multimaster: pg_backend_pid":     {ForForeignKeys, Work{AsksBackendPID: true}, false, Target{Scope: LockNode, MovesUpTo: sessionstate.HasWritten}},
+		"multimaster: a key":              {ForForeignKeys, Work{Writes: true, Keyed: true}, false, lockNode},
+		"max_writers=1: a key":            {ForMaxWriters, Work{Writes: true, Keyed: true}, false, oneWriter},
+		"mesh: a write":                   {ForMesh, Work{Writes: true}, false, oneWriter},
+		"mesh: a key":                     {ForMesh, Work{Writes: true, Keyed: true}, false, anyNode},
+		"copies: a write":                 {ForCopies, Work{Writes: true}, false, oneWriter},
 	} {
 		assert.Equal(t, c.want, Place(c.gathering, c.work, c.following), name)
 	}

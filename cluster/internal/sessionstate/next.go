@@ -1,0 +1,111 @@
+package sessionstate
+
+// Verdict says whether a session stays on its connection, moves, or fails.
+type Verdict uint8
+
+const (
+	// Stay keeps the connection.
+	Stay Verdict = iota
+	// StayBeyondLimit keeps the connection, but gives its slot to another session.
+	StayBeyondLimit
+
+	// Move releases the connection. The next one may be to any node that suits the work.
+	Move
+	// MoveWithinNode releases the connection. The next one must be to the same node.
+	MoveWithinNode
+
+	// FailDeadConn ends the session, which depended on its connection.
+	FailDeadConn
+	// FailOffLockNode ends the session as in a failover, because no further attempt could reach the lock node.
+	FailOffLockNode
+	// AbortTx fails the transaction as a conflict. Its next attempt can begin on the lock node.
+	AbortTx
+	// RefuseOnSubscriber refuses a write. The session goes on.
+	RefuseOnSubscriber
+	// RefuseOnWorker refuses work for the coordinator. The session goes on.
+	RefuseOnWorker
+)
+
+// Next says what becomes of a session that holds a connection. A session with state or a transaction
+// never moves.
+func Next(f *Facts) Verdict {
+	switch f.Event {
+	case BeforeSend:
+		return beforeSend(f)
+	case CheckoutMayEnd:
+		return checkoutMayEnd(f)
+	case CheckoutMayBegin:
+		return checkoutMayBegin(f)
+	default:
+		return beforeStatement(f)
+	}
+}
+
+func beforeStatement(f *Facts) Verdict {
+	node, work := &f.Node, &f.Work
+	switch {
+	case f.Conn.Dead && f.level() <= HasRead:
+		return Move
+	case f.Conn.Dead:
+		return FailDeadConn
+	case leavesNode(f):
+		return Move
+	case node.Subscriber && work.Writes:
+		return RefuseOnSubscriber
+	case node.Worker && work.WrongOnWorker:
+		return RefuseOnWorker
+	default:
+		return Stay
+	}
+}
+
+// leavesNode reports whether another node suits the work better, and is worth what the session would lose.
+func leavesNode(f *Facts) bool {
+	node, work := &f.Node, &f.Work
+	switch {
+	case node.OffLockNode && work.Locks != NoLocks:
+		return f.level() <= HasWritten // every node has the session's commits
+	case node.ReadOnly && work.NeedsWriter, node.Worker && work.PrefersCoordinator:
+		return f.level() <= HasRead
+	default:
+		return node.OffTarget && f.followsWork()
+	}
+}
+
+// beforeSend keeps a statement from taking a lock that other sessions don't see. A session with state
+// on a former lock node may hold locks there. It goes on for as long as it shows no new one.
+func beforeSend(f *Facts) Verdict {
+	mayHoldLocks := f.Use.Dirty && f.Node.WasLockNode
+	switch {
+	case !f.Node.OffLockNode, f.level() != HasState:
+		return Stay
+	case f.Work.Locks < MayLock, f.Work.Locks == MayLock && mayHoldLocks:
+		return Stay
+	case !f.InTx, mayHoldLocks:
+		return FailOffLockNode
+	default:
+		return AbortTx
+	}
+}
+
+// checkoutMayEnd keeps an idle session from holding a connection that other sessions need.
+func checkoutMayEnd(f *Facts) Verdict {
+	switch {
+	case !f.Conn.Contended:
+		return Stay
+	case f.level() == HasState, f.Conn.Dead: // the next call must find the loss
+		return StayBeyondLimit
+	case f.Use.Wrote():
+		return MoveWithinNode
+	default:
+		return Move
+	}
+}
+
+// checkoutMayBegin keeps a new user from failing for a connection that has died while it was idle.
+func checkoutMayBegin(f *Facts) Verdict {
+	if f.Conn.Dead && f.level() != HasState {
+		return Move
+	}
+	return Stay
+}

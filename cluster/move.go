@@ -1,0 +1,102 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+
+	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
+)
+
+// This file connects a session to sessionstate.Next. It collects the facts, and carries out the
+// verdicts. placeWork and checkLockNode do so for the one writer and for locks.
+
+// facts returns what the session itself contributes to the facts of an event.
+func (s *Session) facts(event sessionstate.Event) sessionstate.Facts {
+	return sessionstate.Facts{Event: event, Use: s.use, InTx: s.hasOpenTx(), Yielded: s.route.node != ""}
+}
+
+// hasOpenTx reports whether the session has sent a BEGIN, by Begin or as a statement.
+func (s *Session) hasOpenTx() bool { return s.tx.started() || s.inServerTx() }
+
+// keepOrReplaceLease gets a new connection, unless the statement can run on the session's. It returns an
+// error if that connection won't do and the session can't leave it.
+func (s *Session) keepOrReplaceLease(ctx context.Context, o *operation, h *hints) error {
+	if !s.lease.Held() {
+		return s.newLease(ctx, o, h)
+	}
+	s.lease.Unpark()
+	f := s.facts(sessionstate.BeforeStatement)
+	f.Conn.Dead = !s.verifyLease(ctx, o)
+	f.Node, f.Work = s.workload(o, h).factsOn(s.lease.Node)
+	switch sessionstate.Next(&f) {
+	case sessionstate.Move:
+		s.releaseLease(false)
+		return s.newLease(ctx, o, h)
+	case sessionstate.FailDeadConn:
+		return s.dropDeadLease(ctx)
+	case sessionstate.RefuseOnSubscriber:
+		return asNotSent(s.Node(), errBound)
+	case sessionstate.RefuseOnWorker:
+		return asNotSent(s.Node(), errOnWorker)
+	default:
+		return nil
+	}
+}
+
+// errOnWorker refuses a statement in a session that can't move to the coordinator.
+var errOnWorker = errors.New("schema changes, locks, large objects and notifications must run on the coordinator, " +
+	"but an earlier statement ties the session to a worker; run this statement first, or name the coordinator with WithNode")
+
+// yieldConn keeps an idle session from holding a connection that other sessions need. A caller
+// that isn't told when a checkout ends calls it after every other method.
+//
+// It returns true if the session has written, and goes on with another connection. A connection that
+// stays beyond max_conns_per_node counts in extra. yieldConn does nothing during a transaction or while
+// rows are open.
+func (s *Session) yieldConn(extra *extraConns) (moved bool) {
+	l := &s.lease
+	if !l.Held() || s.tx.active() || s.openOp != nil {
+		return false
+	}
+	f := sessionstate.Facts{Event: sessionstate.CheckoutMayEnd, Use: s.use}
+	if !s.use.Dirty { // otherwise the application may be using the connection itself
+		f.InTx = s.inServerTx()
+		f.Conn.Dead = s.conn.PG.IsClosed()
+	}
+	if s.use.Level(f.InTx) != sessionstate.HasState {
+		l.Park()
+	}
+	// Idle sessions hold at most half of the slots, since each of them has found no more
+	// than that in use. Working sessions hold the others, and soon free them.
+	f.Conn.Contended = l.Contended()
+	switch verdict := sessionstate.Next(&f); verdict {
+	case sessionstate.Move, sessionstate.MoveWithinNode:
+		node, last, choice := s.Node(), s.last, s.route.choice
+		s.Release()
+		s.last, s.route.choice = last, choice // Explain may still need them
+		if verdict == sessionstate.MoveWithinNode {
+			s.route.node = node
+			return true
+		}
+	case sessionstate.StayBeyondLimit:
+		extra.add(l.Node)
+		l.FreeSlot()
+	}
+	return false
+}
+
+// releaseIfBroken releases a session without state if its server connection is gone or dead, so
+// that the next statement may use any node. It is for a caller of yieldConn that isn't told when
+// a checkout begins.
+func (s *Session) releaseIfBroken() {
+	if s.tx.active() || s.openOp != nil || s.lost != nil {
+		return
+	}
+	f := s.facts(sessionstate.CheckoutMayBegin)
+	if f.Use.Level(f.InTx) != sessionstate.HasState { // the test reads from the socket
+		f.Conn.Dead = !s.lease.Held() || s.conn.Unusable(s.cluster.clock.Nanos())
+	}
+	if sessionstate.Next(&f) == sessionstate.Move {
+		s.Release()
+	}
+}
