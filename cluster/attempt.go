@@ -35,11 +35,11 @@ func (s *Session) attempt(ctx context.Context, o *operation, rows *Rows) error {
 	o.attempts++
 	o.acquired, o.resolved = true, false
 	o.began = s.cluster.attemptStart()
-	before := s.conn
+	before := s.server.conn
 	if err := s.ensureLease(ctx, o); err != nil {
 		return s.reportUnsent(ctx, o, err)
 	}
-	o.acquired = s.conn != before
+	o.acquired = s.server.conn != before
 	if o.acquired {
 		if err := s.requeueIfContended(ctx, o); err != nil {
 			return s.reportUnsent(ctx, o, err)
@@ -59,7 +59,7 @@ func (s *Session) waitForTurn(ctx context.Context, o *operation) error {
 		stmt.Args, stmt.Batch = b.Args, b.Source()
 	}
 	s.contention.StartStatement(s.cluster.contention, stmt)
-	inRunningTx := !s.tx.pending() && (s.tx.active() || s.inServerTx())
+	inRunningTx := !s.tx.pending() && (s.tx.active() || s.server.inTx())
 	if inRunningTx || s.contention.HoldsTurn() {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (s *Session) requeueIfContended(ctx context.Context, o *operation) error {
 	if !s.contention.BecameContended() || s.use.Used() {
 		return nil
 	}
-	s.releaseLease(s.use.Dirty)
+	s.server.release(s.use.Dirty)
 	if err := turnError(s.contention.Resume(ctx)); err != nil {
 		s.tx.markLost(err)
 		return err
@@ -110,9 +110,9 @@ func (s *Session) ensureLease(ctx context.Context, o *operation) error {
 
 // send runs the statement on the session's connection, a query up to its first row.
 func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
-	o.Conn, o.ctx = s.conn, ctx
+	o.Conn, o.ctx = s.server.conn, ctx
 	hints := hintsOf(ctx)
-	o.ReadOnly, o.Result.Started = hints.readOnly, s.lease.Ready
+	o.ReadOnly, o.Result.Started = hints.readOnly, s.server.lease.Ready
 	o.Tx.Wrote, o.Tx.CommitAfter = s.tx.wrote, hints.commit && s.tx.active()
 	switch {
 	case s.tx.pending():
@@ -127,8 +127,8 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 		return s.failAttempt(ctx, o, err)
 	}
 	if s.handle.setup.commands != nil {
-		o.Setup = s.setupToRepeat()
-		if err := s.applySetup(ctx); err != nil {
+		o.Setup = s.handle.setup.toRepeat(s.use)
+		if err := s.handle.setup.apply(ctx, s.server.conn); err != nil {
 			o.Class()
 			return s.failAttempt(ctx, o, err)
 		}
@@ -141,7 +141,7 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	}
 	o.scope = s.scopeOf(o)
 	s.guard(o, hints)
-	if s.needsCounts(o) {
+	if s.observers.needsCounts(o) {
 		o.Gate = (*commitGate)(s)
 	}
 	if s.tokens.Active() {
@@ -157,7 +157,7 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	}
 	if o.Task != nil && o.ReadBatchAhead() {
 		o.Result.Answered = o.Conn.AnsweredAt(o.Result.Started)
-		s.lease.Answered()
+		s.server.lease.Answered()
 		return nil
 	}
 	if !o.WantsRows {
@@ -176,7 +176,7 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 		err = rows.peekRow()
 	}
 	if !o.Done() {
-		s.lease.Answered() // the caller may take any time to read the rows
+		s.server.lease.Answered() // the caller may take any time to read the rows
 	}
 	return err
 }
@@ -189,25 +189,17 @@ func (s *Session) guard(o *operation, h *hints) {
 		o.Tx.Guard = decision.Hedge
 	case o.Tx.First():
 		_, forRawUse := o.Task.(exchange.BeginOnly)
-		s.tx.guarded = s.readerOf(o).followsLostRead() && !s.tx.readOnly() && !s.use.AccessModeSet && !forRawUse && !o.Class().Changes
+		s.tx.guarded = s.observers.readerOf(o).followsLostRead() && !s.tx.readOnly() && !s.use.AccessModeSet && !forRawUse && !o.Class().Changes
 		if s.tx.guarded {
 			o.Tx.Begin = strings.Replace(o.Tx.Begin, " "+string(pgx.ReadWrite), "", 1) + " " + string(pgx.ReadOnly)
 		}
 	case o.Tx.Open():
-	case o.lostRead != nil, s.readerOf(o).followsLostRead() && !h.readOnly && !h.idempotent:
+	case o.lostRead != nil, s.observers.readerOf(o).followsLostRead() && !h.readOnly && !h.idempotent:
 		o.Tx.Guard = decision.Repetition
 	}
 	if s.tx.guarded && o.Tx.Open() {
 		o.Tx.Guard = decision.Repetition
 	}
-}
-
-// readerOf returns the owner of an attempt's reads.
-func (s *Session) readerOf(o *operation) reader {
-	if o.Tx.Open() {
-		return reader{call: s.observers.effects, kind: txOfReads, ofRunTx: s.observers.watch != nil}
-	}
-	return reader{call: o.effects, kind: autocommitRead}
 }
 
 // finish reads the rest of an operation's exchange, once.
@@ -234,10 +226,10 @@ func (s *Session) failAttempt(ctx context.Context, o *operation, err error) erro
 	if p, ok := err.(*exchange.EncodePanic); ok {
 		err = &PanicError{While: "encoding arguments", Value: p.Value}
 	} else if errors.Is(err, exchange.ErrServerSessionChanged) {
-		s.lost = err
-		err = s.lostError()
+		s.server.lost = err
+		err = s.server.lostError()
 	}
-	s.releaseSetupSession(ctx)
+	s.handle.setup.releaseServerSession(ctx, s.server.conn)
 	o.Fail(err)
 	s.openOp = o
 	s.endAttempt(ctx, o)
@@ -282,8 +274,8 @@ func (s *Session) endAttempt(ctx context.Context, o *operation) {
 	} else {
 		s.endWithError(ctx, o, result)
 	}
-	s.endWrite()
-	s.recordEffect(ctx, o)
+	s.server.endWrite()
+	s.commitCounter().recordEffect(ctx, o)
 	if s.cluster.events.attempts.Load() {
 		s.reportAttempt(ctx, o)
 	}
@@ -314,7 +306,7 @@ func (s *Session) endWithSuccess(ctx context.Context, o *operation, result *topo
 	if s.tx.observeEnd(o) {
 		s.observers.commitRequested()
 	}
-	s.lease.Done(result)
+	s.server.lease.Done(result)
 	conn.ForgetWarning()
 	if !o.Result.CommitSent {
 		o.Result.Err = s.checkReplicated(ctx, o)
@@ -362,7 +354,7 @@ func (s *Session) endWithError(ctx context.Context, o *operation, result *topolo
 
 	// The topology learns of the failure before any lookup, which may need another node.
 	result.Failed, result.Verdict = true, nodeVerdict(decision.Decide(&f.facts))
-	s.lease.Done(result)
+	s.server.lease.Done(result)
 	if conn.PG.IsClosed() {
 		s.loseLease(f.cause)
 	}
@@ -371,8 +363,8 @@ func (s *Session) endWithError(ctx context.Context, o *operation, result *topolo
 		f.cause = fmt.Errorf("%w; the first error of the transaction was: %w", f.cause, s.tx.err)
 	}
 	err := o.errorFor(f, d)
-	if s.lost != nil && !o.resolved && f.facts.Response.Conn == decision.ConnClosed {
-		s.lost = err // later calls report what is known of the work
+	if s.server.lost != nil && !o.resolved && f.facts.Response.Conn == decision.ConnClosed {
+		s.server.lost = err // later calls report what is known of the work
 	}
 	o.Result.Err = err
 	if err == nil && !o.Commit && o.Result.Tag.String() == "" {
@@ -463,7 +455,7 @@ func (s *Session) reportAttempt(ctx context.Context, o *operation) {
 	case o.purpose == toPrepare, o.SQL == pingSQL:
 	case o.Result.CommitSent:
 		a.Err, a.Outcome = s.tx.result, OutcomeOf(s.tx.result)
-	case o.resolved, s.lease.Held() && o.Commits():
+	case o.resolved, s.server.connected() && o.Commits():
 		a.Outcome = Committed
 	}
 	if start != 0 {
@@ -549,7 +541,7 @@ func (s *Session) decide(ctx context.Context, o *operation, f *failure) decision
 			lookups.Overloads = lookUpOverloads(ctx, c.overloads, o, f)
 		case decision.NeedsRemoteTables:
 			lookups.RemoteTables = catalog.LookUpRemoteTables(c.topology, f.node, o.Conn.PG, o.Conn.BehindPooler())
-			if s.lease.Held() && s.conn.PG.IsClosed() {
+			if s.server.connected() && s.server.conn.PG.IsClosed() {
 				s.loseLease(nil)
 				f.facts.Response.Conn = decision.ConnClosed // the session's state is gone with it
 			}
@@ -591,12 +583,12 @@ func (s *Session) applyDecision(ctx context.Context, o *operation, f *failure, d
 	if d.NeedsGuard {
 		o.lostRead = f
 	}
-	s.readerOf(o).apply(d.Advice)
+	s.observers.readerOf(o).apply(d.Advice)
 	partial := d.Reason == decision.PartlyCommitted || o.CommitsEarly && !d.Outcome().SafeToRepeat()
 	if partial && f.facts.Request.Scope != decision.Autocommit {
 		s.notePartialCommit()
 	}
-	if d.Kind == sqlstate.Conflict && refusal != nil && d.Outcome().SafeToRepeat() && s.lease.Held() && f.node.TakesWrites() {
+	if d.Kind == sqlstate.Conflict && refusal != nil && d.Outcome().SafeToRepeat() && s.server.connected() && f.node.TakesWrites() {
 		s.contention.RecordConflict(ctx, f.node, refusal)
 	}
 }
@@ -631,115 +623,4 @@ func outerContext(ctx context.Context) context.Context {
 		}
 	}
 	return ctx
-}
-
-// This file reports a session's commits to the Retry or RunTx in whose function they happen; see
-// the type effects.
-
-// recordEffect tells the loops of an attempt that has ended what it has committed. That replaces
-// the count of countCommit.
-func (s *Session) recordEffect(ctx context.Context, o *operation) {
-	if !s.needsCounts(o) && o.counted == notCounted {
-		return
-	}
-	err, endsTx := o.Result.Err, o.Commit || o.Result.CommitSent
-	if err == nil && o.Result.CommitSent {
-		err = s.tx.result
-	}
-	calls := s.tx.builtinCalls(o)
-	switch {
-	case err != nil && OutcomeOf(err).SafeToRepeat():
-		if calls != 0 && o.Result.Sent && !o.Tx.Open() && ctx.Err() != nil { // the catalog had little time to answer
-			o.effects.addCalls(s.committedCalls(o, calls))
-		}
-	case err != nil, s.committedWrite(o):
-		o.effects.addCommits(1)
-		s.observers.effects.addCommits(1)
-	case calls == 0:
-	case !o.Tx.Open():
-		o.effects.addCalls(s.committedCalls(o, calls))
-	case s.observers.watch != nil && endsTx: // RunTx doesn't repeat its own transaction after this
-		if e := s.observers.effects; e != nil {
-			e.outer.addCalls(s.committedCalls(o, calls))
-		}
-	case endsTx, o.Info.Commits:
-		cmp.Or(s.observers.effects, o.effects).addCalls(s.committedCalls(o, calls))
-	}
-	switch o.counted {
-	case countedAsCommit:
-		o.effects.addCommits(-1)
-		s.observers.effects.addCommits(-1)
-	case countedAsRead:
-		r := s.readerOf(o)
-		r.call.addReads(r.kind, -1)
-	}
-	o.counted = notCounted
-}
-
-func (s *Session) committedCalls(o *operation, names stmtclass.Names) committedCalls {
-	return committedCalls{names: names, overloads: s.cluster.overloads, node: o.Conn.Node, since: o.Result.Started}
-}
-
-// committedWrite reports whether an attempt that has succeeded has committed a write.
-func (s *Session) committedWrite(o *operation) bool {
-	switch {
-	case !s.tx.wrote:
-		return false
-	case o.Commit, o.Result.CommitSent:
-		return !s.tx.readOnly() || s.use.AccessModeSet
-	case !o.Tx.Open() && !o.Info.EndsTx && o.Conn.PG.TxStatus() != 'I':
-		return false // the text has begun a transaction
-	default:
-		return mayCommit(o, true)
-	}
-}
-
-func (s *Session) needsCounts(o *operation) bool {
-	return o.effects.needsCounts() || s.observers.effects.needsCounts()
-}
-
-// commitGate implements [exchange.Gate] for a session's open operation.
-type commitGate Session
-
-// Admit calls countCommit.
-func (g *commitGate) Admit() error { return (*Session)(g).countCommit(g.openOp) }
-
-// countCommit counts an attempt that may commit a write before it is sent, because the function of
-// a Retry may return while another goroutine waits for the response, or with the rows still open.
-// If the function has failed by now, the attempt is refused, or guarded if it is an autocommit read.
-func (s *Session) countCommit(o *operation) error {
-	switch {
-	case s.mayMakeDurable(o):
-		o.counted = countedAsCommit
-		ofStatement, ofTx := o.effects.addCommits(1), s.observers.effects.addCommits(1)
-		if !ofStatement || !ofTx {
-			return errCallClosed
-		}
-	case o.Tx.Guard != decision.Unguarded:
-	case !o.Tx.Open() && s.tx.readsByText(o):
-		o.counted = countedAsRead
-		if !o.effects.addReads(autocommitRead, 1) {
-			o.Tx.Guard = decision.Repetition
-		}
-	case o.Commit && s.tx.readsByText(o), o.Tx.CommitAfter && !s.tx.readOnly():
-		o.counted = countedAsRead
-		if !s.observers.effects.addReads(txOfReads, 1) {
-			return errCallClosed
-		}
-	}
-	return nil
-}
-
-// mayMakeDurable is what committedWrite can know before an attempt is sent.
-func (s *Session) mayMakeDurable(o *operation) bool {
-	switch {
-	case o.Commit:
-		return s.committedWrite(o)
-	case !o.Tx.Open():
-		return o.MayWrite() || o.Info.Control == stmtclass.ControlPrepared
-	case o.Tx.CommitAfter, o.CommitsEarly, o.Info.Commits:
-		return s.tx.wrote || o.MayWrite()
-	}
-	profile := o.Conn.Node.Profile()
-	return o.MayWrite() && (o.Info.EndsTx || o.ChangesSchema() && (profile.NonTransactionalDDL || profile.CommitsBeforeSchemaChange))
 }

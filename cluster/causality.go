@@ -44,7 +44,7 @@ func (c causalOp) await(ctx context.Context, h *hints) error {
 		return c.fail(err)
 	}
 	if wait.Checked {
-		s.lease.Ready = s.cluster.clock.Nanos() // the check doesn't count as the statement's time
+		s.server.lease.Ready = s.cluster.clock.Nanos() // the check doesn't count as the statement's time
 		c.explain(wait)
 	}
 	return nil
@@ -54,7 +54,7 @@ func (c causalOp) await(ctx context.Context, h *hints) error {
 func (c causalOp) fail(err error) error {
 	s := c.session
 	if unsent := (*causal.Error)(nil); errors.As(err, &unsent) {
-		if s.lease.Held() && s.conn.PG.IsClosed() {
+		if s.server.connected() && s.server.conn.PG.IsClosed() {
 			s.loseLease(unsent.Err)
 		}
 		err = &OpError{Node: unsent.Node, Outcome: NotSent, Attempts: 1, Err: unsent.Err}
@@ -93,9 +93,9 @@ func (c causalOp) advance(ctx context.Context) {
 		ReadOnlyProven: o.Result.ReadOnlyProven,
 		Failed:         o.Result.Err != nil,
 		Aborted:        o.Result.Err != nil && OutcomeOf(o.Result.Err).SafeToRepeat(),
-		Connected:      s.lease.Held(),
+		Connected:      s.server.connected(),
 	})
-	if err != nil && s.conn.PG.IsClosed() {
+	if err != nil && s.server.conn.PG.IsClosed() {
 		s.use.RecordRead()
 		s.loseLease(err)
 	}
@@ -112,7 +112,7 @@ func (c causalOp) statement() causal.Statement {
 	}
 }
 
-func (c causalOp) Server() *causal.Server { return &c.session.conn.Causal }
+func (c causalOp) Server() *causal.Server { return &c.session.server.conn.Causal }
 
 func (c causalOp) Acquire(ctx context.Context) error {
 	return c.session.leaseFor(ctx, c.op, hintsOf(ctx))
@@ -122,6 +122,6 @@ func (c causalOp) AcquireExcept(ctx context.Context, nodes balancer.Set, maxWait
 	return c.session.leaseExcept(ctx, c.op, nodes, "it lacks the writes of the causality token", maxWait)
 }
 
-func (c causalOp) Release() { c.session.releaseLease(false) }
+func (c causalOp) Release() { c.session.server.release(false) }
 
 func (c causalOp) Writer() causal.Session { return causalOp{session: c.session.cluster.NewSession()} }

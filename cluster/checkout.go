@@ -60,7 +60,7 @@ func (k *checkout) releaseIfUnused() {
 	case k.heldByConn, k.holds > 0, k.tx != nil:
 	case !k.reader.Busy():
 		k.release()
-	case !k.session.lease.Held():
+	case !k.session.server.connected():
 		k.unregister() // a result that is all in memory needn't be read before Close
 	}
 }
@@ -108,7 +108,7 @@ func (k *checkout) Closed() {
 	if s := &k.session; k.tx != nil && k.tx.begunByBatch {
 		// As in pgx, a transaction that hasn't outlived its batch needs no Rollback.
 		k.tx.begunByBatch = false
-		if s.tx.state != txEnded && !s.tx.pending() && !s.inServerTx() {
+		if s.tx.state != txEnded && !s.tx.pending() && !s.server.inTx() {
 			k.discardTx()
 		}
 	}
@@ -134,16 +134,16 @@ func (k *checkout) raw() *pgx.Conn {
 			s.tx.markLost(err)
 		}
 	}
-	if s.checkReady() == nil && !s.lease.Held() {
+	if s.checkReady() == nil && !s.server.connected() {
 		_ = s.ensureLease(context.Background(), nil) // pgx's signature has no room for the error
 	}
-	if s.lease.Held() && s.tx.state != txLost && s.conn.CheckExposable() == nil {
+	if s.server.connected() && s.tx.state != txLost && s.server.conn.CheckExposable() == nil {
 		s.expose()
 		s.placeRawUse()
-		return s.conn.Pgx
+		return s.server.conn.Pgx
 	}
-	if s.brokenConn != nil {
-		return s.brokenConn
+	if s.server.broken != nil {
+		return s.server.broken
 	}
 	return stubconn.Closed()
 }
@@ -189,7 +189,7 @@ func (k *checkout) sendBegin(ctx context.Context) error {
 	o.SQL, o.Task = s.tx.beginSQL, exchange.BeginOnly{}
 	o.Class()
 	err := s.run(ctx, o, nil)
-	switch open := s.inServerTx(); {
+	switch open := s.server.inTx(); {
 	case err == nil && !open:
 		return committedError(OpError{Node: s.Node(), Attempts: o.attempts, Err: errNoBegin})
 	case open:

@@ -87,15 +87,15 @@ func (driverAPI) ReleaseIfBroken(s *Session) { s.releaseIfBroken() }
 
 // LostError returns the error of a session that has lost its connection, or nil.
 func (driverAPI) LostError(s *Session) error {
-	if s.lost == nil {
+	if s.server.lost == nil {
 		return nil
 	}
-	return s.lostError()
+	return s.server.lostError()
 }
 
 // NeedsLogin reports whether the session's next statement will probably have to log in.
 func (driverAPI) NeedsLogin(s *Session) bool {
-	return !s.lease.Held() && s.lost == nil && s.cluster.topology.NeedsLogin()
+	return !s.server.connected() && s.server.lost == nil && s.cluster.topology.NeedsLogin()
 }
 
 // CheckLogin calls Session.checkLogin.

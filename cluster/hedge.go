@@ -68,7 +68,7 @@ func (r hedgedRead) eligible(ctx context.Context) bool {
 	}
 	info := o.Class()
 	isRead := info.Class == stmtclass.Read && info.DML && info.Dirt == 0
-	return isRead && s.cluster.topology.Readers() > 1 && !o.IsName(s.conn) && loopOf(ctx).lostRunCount().inEarlierAttempts() == 0
+	return isRead && s.cluster.topology.Readers() > 1 && !o.IsName(s.server.conn) && loopOf(ctx).lostRunCount().inEarlierAttempts() == 0
 }
 
 // send is Session.send for a read that a second node may answer.
@@ -79,9 +79,9 @@ func (r hedgedRead) send(ctx context.Context, rows *Rows) error {
 		o.notes = o.notes.withHedge("none, because " + argsNotCopied)
 		return s.send(ctx, o, rows)
 	}
-	node := s.lease.Node
-	first.session.lease, first.session.conn = s.lease, s.conn
-	s.lease, s.conn = topology.Lease{}, nil
+	node := s.server.lease.Node
+	first.session.server = s.server
+	s.server.disown()
 	first.detectPooler()
 	delay := node.Reads.P95()
 	result := s.cluster.hedger.Do(ctx, hedge.Read{
@@ -140,7 +140,8 @@ func (r hedgedRead) newAttempt() *readAttempt {
 		return nil
 	}
 	a := &readAttempt{session: *s}
-	a.session.lease, a.session.conn, a.session.spareOp = topology.Lease{}, nil, nil
+	a.session.server.disown()
+	a.session.spareOp = nil
 	a.session.contention = s.contention.Fork()
 	a.rows.session, a.rows.op = &a.session, *o
 	a.rows.op.Args = args
@@ -185,7 +186,7 @@ type readAttempt struct {
 	direct atomic.Bool
 }
 
-func (a *readAttempt) detectPooler() { a.direct.Store(!a.session.conn.BehindPooler()) }
+func (a *readAttempt) detectPooler() { a.direct.Store(!a.session.server.conn.BehindPooler()) }
 
 func (a *readAttempt) Connect(ctx context.Context) (node string, ok bool) {
 	s, o := &a.session, &a.rows.op
@@ -195,17 +196,17 @@ func (a *readAttempt) Connect(ctx context.Context) (node string, ok bool) {
 	}
 	a.detectPooler()
 	if token := hintsOf(ctx).token; token != nil {
-		if !s.cluster.causality.Has(ctx, &s.conn.Causal, token) {
+		if !s.cluster.causality.Has(ctx, &s.server.conn.Causal, token) {
 			return "", false
 		}
-		s.lease.Ready = s.cluster.clock.Nanos() // the check doesn't count as the statement's time
+		s.server.lease.Ready = s.cluster.clock.Nanos() // the check doesn't count as the statement's time
 	}
 	return s.Node(), true
 }
 
 func (a *readAttempt) Send(ctx context.Context) error {
 	s, o := &a.session, &a.rows.op
-	node := s.lease.Node
+	node := s.server.lease.Node
 	err := s.send(ctx, o, &a.rows)
 	a.lostRun.Store(o.lostRuns > 0)
 	// Hedges are a sample of the slow reads, and would raise their node's percentile.
@@ -227,8 +228,8 @@ func (a *readAttempt) Abort(panicked any) error {
 
 func (a *readAttempt) Release(canceled bool) {
 	s := &a.session
-	if canceled && s.lease.Held() {
-		s.conn.Destroy() // pgx keeps it open with some handlers of BuildContextWatcherHandler
+	if canceled && s.server.connected() {
+		s.server.conn.Destroy() // pgx keeps it open with some handlers of BuildContextWatcherHandler
 	}
 	s.Release()
 }

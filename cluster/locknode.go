@@ -17,23 +17,11 @@ import (
 // checkExposure is checkLockNode for the server connection itself, whose locks the session doesn't see.
 func (s *Session) checkExposure() {
 	switch {
-	case !s.route.offLockNode(s.lease.Node, &noHints, &s.tx):
+	case !s.route.offLockNode(s.server.lease.Node, &noHints, &s.tx):
 		s.route.wasOnLockNode = true
 	case s.tx.started():
 		s.cluster.txOnLockNode.Store(true)
 	}
-}
-
-// forgetSequences is called when a session that has written gets another connection. currval and
-// lastval must fail there, and not return the values of the connection's last user.
-func (s *Session) forgetSequences(ctx context.Context) error {
-	err := s.conn.PG.Exec(ctx, "discard sequences").Close()
-	if err != nil {
-		node := s.Node()
-		s.releaseLease(true)
-		return asNotSent(node, err)
-	}
-	return nil
 }
 
 const wrongLockNode = "anywriter: locks hold only within one node, and this transaction runs on another node"
@@ -43,25 +31,25 @@ var errTiedToOtherNode = errors.New("locks hold only within one node, and the se
 // checkLockNode returns an error if a statement would take a lock that other sessions don't see.
 // A transaction fails as a conflict, and the cluster's later transactions begin on the lock node.
 func (s *Session) checkLockNode(ctx context.Context, o *operation, h *hints) error {
-	if !s.route.offLockNode(s.lease.Node, h, &s.tx) {
+	if !s.route.offLockNode(s.server.lease.Node, h, &s.tx) {
 		s.route.wasOnLockNode = true
 		return nil
 	}
 	f := s.facts(sessionstate.BeforeSend)
-	f.InTx = s.conn.PG.TxStatus() == 'T' // a failed transaction takes no lock
-	f.Node, f.Work = s.workload(o, h).factsOn(s.lease.Node)
+	f.InTx = s.server.conn.PG.TxStatus() == 'T' // a failed transaction takes no lock
+	f.Node, f.Work = s.workload(o, h).factsOn(s.server.lease.Node)
 	switch sessionstate.Next(&f) {
 	case sessionstate.Stay:
 		return nil
 	case sessionstate.FailOffLockNode:
-		s.conn.Destroy()
+		s.server.conn.Destroy()
 		return errTiedToOtherNode
 	}
 	s.cluster.txOnLockNode.Store(true)
 	// The server's transaction must fail too, so that it can't commit without the statement. SQL has no RAISE.
-	_ = s.conn.PG.Exec(ctx, "select '"+wrongLockNode+"'::pg_catalog.int4").Close()
-	if s.use.Dirty || s.conn.PG.TxStatus() != 'E' {
-		s.conn.Destroy()
+	_ = s.server.conn.PG.Exec(ctx, "select '"+wrongLockNode+"'::pg_catalog.int4").Close()
+	if s.use.Dirty || s.server.conn.PG.TxStatus() != 'E' {
+		s.server.conn.Destroy()
 	}
 	return &pgconn.PgError{
 		Severity: "ERROR", SeverityUnlocalized: "ERROR", Code: sqlstate.SerializationFailure, Message: wrongLockNode,

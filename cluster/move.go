@@ -16,21 +16,21 @@ func (s *Session) facts(event sessionstate.Event) sessionstate.Facts {
 }
 
 // hasOpenTx reports whether the session has sent a BEGIN, by Begin or as a statement.
-func (s *Session) hasOpenTx() bool { return s.tx.started() || s.inServerTx() }
+func (s *Session) hasOpenTx() bool { return s.tx.started() || s.server.inTx() }
 
 // keepOrReplaceLease gets a new connection, unless the statement can run on the session's. It returns an
 // error if that connection won't do and the session can't leave it.
 func (s *Session) keepOrReplaceLease(ctx context.Context, o *operation, h *hints) error {
-	if !s.lease.Held() {
+	if !s.server.connected() {
 		return s.newLease(ctx, o, h)
 	}
-	s.lease.Unpark()
+	s.server.lease.Unpark()
 	f := s.facts(sessionstate.BeforeStatement)
 	f.Conn.Dead = !s.verifyLease(ctx, o)
-	f.Node, f.Work = s.workload(o, h).factsOn(s.lease.Node)
+	f.Node, f.Work = s.workload(o, h).factsOn(s.server.lease.Node)
 	switch sessionstate.Next(&f) {
 	case sessionstate.Move:
-		s.releaseLease(false)
+		s.server.release(false)
 		return s.newLease(ctx, o, h)
 	case sessionstate.FailDeadConn:
 		return s.dropDeadLease(ctx)
@@ -54,14 +54,14 @@ var errOnWorker = errors.New("schema changes, locks, large objects and notificat
 // stays beyond max_conns_per_node counts in extra. yieldConn does nothing during a transaction or while
 // rows are open.
 func (s *Session) yieldConn(extra *extraConns) (moved bool) {
-	l := &s.lease
+	l := &s.server.lease
 	if !l.Held() || s.tx.active() || s.openOp != nil {
 		return false
 	}
 	f := sessionstate.Facts{Event: sessionstate.CheckoutMayEnd, Use: s.use}
 	if !s.use.Dirty { // otherwise the application may be using the connection itself
-		f.InTx = s.inServerTx()
-		f.Conn.Dead = s.conn.PG.IsClosed()
+		f.InTx = s.server.inTx()
+		f.Conn.Dead = s.server.conn.PG.IsClosed()
 	}
 	if s.use.Level(f.InTx) != sessionstate.HasState {
 		l.Park()
@@ -89,12 +89,12 @@ func (s *Session) yieldConn(extra *extraConns) (moved bool) {
 // that the next statement may use any node. It is for a caller of yieldConn that isn't told when
 // a checkout begins.
 func (s *Session) releaseIfBroken() {
-	if s.tx.active() || s.openOp != nil || s.lost != nil {
+	if s.tx.active() || s.openOp != nil || s.server.lost != nil {
 		return
 	}
 	f := s.facts(sessionstate.CheckoutMayBegin)
 	if f.Use.Level(f.InTx) != sessionstate.HasState { // the test reads from the socket
-		f.Conn.Dead = !s.lease.Held() || s.conn.Unusable(s.cluster.clock.Nanos())
+		f.Conn.Dead = !s.server.connected() || s.server.conn.Unusable(s.cluster.clock.Nanos())
 	}
 	if sessionstate.Next(&f) == sessionstate.Move {
 		s.Release()

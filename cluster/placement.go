@@ -43,30 +43,30 @@ func (s *Session) placeWork(ctx context.Context, o *operation, h *hints) error {
 	}
 	target := s.beginWrite(o, h)
 	f := s.facts(sessionstate.BeforeStatement)
-	f.Node.OffTarget = s.lease.Node.Misses(target) && !s.route.choice.Overrides(target.Scope)
+	f.Node.OffTarget = s.server.lease.Node.Misses(target) && !s.route.choice.Overrides(target.Scope)
 	f.Work.MovesUpTo = target.MovesUpTo
 	if sessionstate.Next(&f) == sessionstate.Move {
-		s.releaseLease(false)
+		s.server.release(false)
 		s.route.node = "" // yieldConn has tied the session to its node
 		if err := s.newLease(ctx, o, h); err != nil {
 			return err
 		}
 		target = s.beginWrite(o, h)
 	}
-	s.lease.AwaitHandover(ctx, target)
+	s.server.lease.AwaitHandover(ctx, target)
 	return nil
 }
 
 // placeRawUse is placeWork for a connection that the program is about to get, so that the session can't move.
 func (s *Session) placeRawUse() {
 	if s.needsPlacement(&noHints) {
-		s.lease.AwaitHandover(context.Background(), s.beginWrite(nil, &noHints))
+		s.server.lease.AwaitHandover(context.Background(), s.beginWrite(nil, &noHints))
 	}
 }
 
 // needsPlacement reports whether the session's next operation may begin a write that gathers.
 func (s *Session) needsPlacement(h *hints) bool {
-	return s.cluster.topology.Gathers() && !s.lease.Writing() && !s.route.reserving && !s.route.named(h, &s.tx)
+	return s.cluster.topology.Gathers() && !s.server.lease.Writing() && !s.route.reserving && !s.route.named(h, &s.tx)
 }
 
 // beginWrite counts an operation on the session's node, and returns its target after that.
@@ -74,13 +74,6 @@ func (s *Session) beginWrite(o *operation, h *hints) nodestate.Target {
 	facts := s.workload(o, h).Facts()
 	facts.Keyed = facts.Keyed || s.route.choice.Keyed()
 	t := s.cluster.topology
-	s.lease.BeginWrite(t.Place(facts))
+	s.server.lease.BeginWrite(t.Place(facts))
 	return t.Place(facts)
-}
-
-// endWrite ends the write of placeWork, unless the server's transaction is still open.
-func (s *Session) endWrite() {
-	if s.lease.Writing() && !s.inServerTx() {
-		s.lease.EndWrite()
-	}
 }

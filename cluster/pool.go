@@ -237,8 +237,8 @@ func (c *Conn) Conn() *pgx.Conn {
 // Hijack returns nil where Conn does.
 func (c *Conn) Hijack() *pgx.Conn {
 	conn := c.Conn()
-	if k := c.checkout; k != nil && k.session.lease.Held() && k.session.conn.Pgx == conn {
-		k.session.conn.Hijack()
+	if k := c.checkout; k != nil && k.session.server.connected() && k.session.server.conn.Pgx == conn {
+		k.session.server.conn.Hijack()
 	}
 	c.Release()
 	return conn
@@ -328,7 +328,7 @@ func (t *poolTx) Commit(ctx context.Context) error {
 			k.discardTx()
 			return err
 		}
-		if !s.lease.Held() || s.conn.PG.TxStatus() == 'I' {
+		if !s.server.connected() || s.server.conn.PG.TxStatus() == 'I' {
 			s.tx.commitSent(nil)
 		}
 	}

@@ -57,10 +57,10 @@ func (s *Session) recordRawUse(links ...*effects) error {
 // observeRawTxEnd is called before a session uses its connection again. It notes a COMMIT of the
 // session's transaction that the application may have sent on the connection itself.
 func (s *Session) observeRawTxEnd() {
-	if !s.lease.Held() || s.openOp != nil || !s.conn.TakeRawTxEnd() || !s.tx.started() {
+	if !s.server.connected() || s.openOp != nil || !s.server.conn.TakeRawTxEnd() || !s.tx.started() {
 		return
 	}
-	if s.tx.state == txEnded || s.tx.readOnly() && s.conn.PG.IsClosed() {
+	if s.tx.state == txEnded || s.tx.readOnly() && s.server.conn.PG.IsClosed() {
 		return
 	}
 	s.tx.endedBy, s.tx.committedByStatement = stmtclass.ControlCommit, true

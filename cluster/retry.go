@@ -48,10 +48,10 @@ func (s *Session) retry(ctx context.Context, o *operation, rows *Rows, err error
 	for ; err != nil; err = s.attempt(ctx, o, rows) {
 		o.EndResult(err) // an error may have been found after the server's answer
 		if !s.prepareRetry(ctx, o, err, &tries) {
-			if s.lease.Held() && o.Result.Sent {
+			if s.server.connected() && o.Result.Sent {
 				s.markUsed(o)
 			}
-			if !s.lease.Held() && s.lost == nil {
+			if !s.server.connected() && s.server.lost == nil {
 				s.tx.markLost(err)
 			}
 			s.judgeLostRead(ctx, o, err)
@@ -129,10 +129,10 @@ func (s *Session) resetForRetry(advice decision.Advice, node *topology.Node) {
 	if s.use.Used() && advice.Retry == sqlstate.RetryAnyNode {
 		return // the session stays on its connection
 	}
-	if s.lease.Held() {
-		s.releaseLease(s.use.Dirty)
+	if s.server.connected() {
+		s.server.release(s.use.Dirty)
 	}
-	s.use.Dirty, s.use.AccessModeSet, s.lost = false, false, nil
+	s.use.Dirty, s.use.AccessModeSet, s.server.lost = false, false, nil
 	s.tx.restart()
 	s.route.follow(advice, node)
 }
@@ -143,11 +143,11 @@ func (s *Session) replan(ctx context.Context, o *operation) bool {
 	if !o.Tx.Open() {
 		return true
 	}
-	if s.conn.PG.TxStatus() == 'T' { // the server hasn't refused it; its result couldn't be read
+	if s.server.conn.PG.TxStatus() == 'T' { // the server hasn't refused it; its result couldn't be read
 		s.tx.recovered()
 		return true
 	}
-	if err := s.conn.Rollback(ctx); err != nil {
+	if err := s.server.conn.Rollback(ctx); err != nil {
 		return false
 	}
 	s.tx.restart()
@@ -189,8 +189,8 @@ func (s *Session) backOff(ctx context.Context, t *retryState, advice decision.Ad
 	}
 	if conflict != nil { // other operations can use the permits and the connection meanwhile
 		s.contention.Suspend()
-		if s.lease.Held() && !s.use.Used() && !s.use.Dirty {
-			s.releaseLease(false)
+		if s.server.connected() && !s.use.Used() && !s.use.Dirty {
+			s.server.release(false)
 		}
 	}
 	if !pause(ctx, wait) {

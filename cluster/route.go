@@ -46,18 +46,14 @@ func (s *Session) newLease(ctx context.Context, o *operation, h *hints) error {
 		return publicError(err)
 	}
 	s.route.avoid, s.route.renew, s.route.mustPing = balancer.Set{}, topology.Renewal{}, false
-	if work.writesOnSubscriber(s.lease.Node) { // yieldConn has tied the session to it
+	if work.writesOnSubscriber(s.server.lease.Node) { // yieldConn has tied the session to it
 		return asNotSent(s.Node(), errBound)
 	}
 	if s.use.Wrote() { // it has left its connection for the lock node
-		return s.forgetSequences(ctx)
+		return s.server.forgetSequences(ctx)
 	}
 	return nil
 }
-
-// inServerTx reports whether the server last said that the session is in a transaction. A statement
-// may have begun it, so s.tx doesn't show that.
-func (s *Session) inServerTx() bool { return s.lease.Held() && s.conn.PG.TxStatus() != 'I' }
 
 // workload describes an operation, which may be nil. The result is valid until the next call.
 func (s *Session) workload(o *operation, h *hints) *workload {
@@ -80,9 +76,9 @@ func (s *Session) leaseExcept(ctx context.Context, o *operation, except balancer
 // acquire gets a server connection for a session that holds none.
 func (s *Session) acquire(ctx context.Context, work *workload, r *topology.Request) (err error) {
 	r.Work, r.Handle, r.Setup = work, s.handle.followed, s.handle.setup.commands.Key()
-	s.lease, err = s.cluster.topology.Acquire(ctx, r, &s.route.choice)
+	s.server.lease, err = s.cluster.topology.Acquire(ctx, r, &s.route.choice)
 	if err == nil {
-		s.conn, s.route.wasOnLockNode = exchange.Checkout(s.lease.Conn), false
+		s.server.conn, s.route.wasOnLockNode = exchange.Checkout(s.server.lease.Conn), false
 	}
 	return err
 }
@@ -93,12 +89,12 @@ func (s *Session) acquire(ctx context.Context, work *workload, r *topology.Reque
 // because the session may depend on the connection.
 func (s *Session) verifyLease(ctx context.Context, o *operation) bool {
 	switch {
-	case o == nil, !s.lease.Stale(), ctx.Err() != nil:
+	case o == nil, !s.server.lease.Stale(), ctx.Err() != nil:
 		return true
 	case s.tx.started() && !o.Commit && !hintsOf(ctx).commit && !o.Class().EndsTx:
 		return true
 	default:
-		return s.lease.Verify(ctx)
+		return s.server.lease.Verify(ctx)
 	}
 }
 
@@ -107,11 +103,11 @@ func (s *Session) verifyLease(ctx context.Context, o *operation) bool {
 // attempt would end alike.
 func (s *Session) dropDeadLease(ctx context.Context) error {
 	cause := withReason(errIdleConnDead, ctx.Err())
-	if e := s.conn.LastError; e != nil && (e.Code == sqlstate.IdleInTransactionSessionTimeout || e.Code == sqlstate.TransactionTimeout) {
+	if e := s.server.conn.LastError; e != nil && (e.Code == sqlstate.IdleInTransactionSessionTimeout || e.Code == sqlstate.TransactionTimeout) {
 		cause = endedError(decision.InTx, nil, OpError{Node: s.Node(), SQLState: e.Code, Err: e})
 	}
 	s.loseLease(cause)
-	return s.lostError()
+	return s.server.lostError()
 }
 
 // markUsed records that a statement has run. A write, or a change of state that a reset would
@@ -125,22 +121,12 @@ func (s *Session) markUsed(o *operation) {
 	}
 }
 
-// releaseLease returns the server connection to its pool. The checkout continues.
-func (s *Session) releaseLease(dirty bool) {
-	s.lease.Release(dirty)
-	s.lease, s.conn = topology.Lease{}, nil
-}
-
 // loseLease discards a broken connection. The session can continue only if it was unused.
 func (s *Session) loseLease(cause error) {
-	s.brokenConn = s.conn.Pgx
 	if s.use.Used() || s.tx.active() {
-		s.lost = cause
-		if s.lost == nil {
-			s.lost = pgconn.ErrConnClosed
-		}
+		s.server.lost = either(cause, pgconn.ErrConnClosed)
 	}
-	s.releaseLease(false)
+	s.server.releaseBroken()
 	s.use.Dirty = false
 }
 

@@ -43,7 +43,7 @@ func RunTx(ctx context.Context, s *Session, opts *RunOptions, fn func(ctx contex
 	if opts == nil {
 		opts = &RunOptions{}
 	}
-	movable := !s.use.Used() && !s.lease.Held()
+	movable := !s.use.Used() && !s.server.connected()
 	first := true
 	retry := Retry
 	if !opts.ReadOnly { // a read-only transaction needs no turn on its key
@@ -498,6 +498,18 @@ func (t *txObservers) commitRequested() {
 		t.loop.commits.Add(1)
 		t.counted = false
 	}
+}
+
+// readerOf returns the owner of an attempt's reads.
+func (t *txObservers) readerOf(o *operation) reader {
+	if o.Tx.Open() {
+		return reader{call: t.effects, kind: txOfReads, ofRunTx: t.watch != nil}
+	}
+	return reader{call: o.effects, kind: autocommitRead}
+}
+
+func (t *txObservers) needsCounts(o *operation) bool {
+	return o.effects.needsCounts() || t.effects.needsCounts()
 }
 
 // leaveLoop forgets the Retry when the transaction has ended.

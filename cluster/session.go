@@ -11,11 +11,9 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/contention"
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
-	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/dsn"
-	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -25,20 +23,17 @@ import (
 // the first statement and none after Release, and may then be used again. It
 // belongs to one goroutine at a time.
 type Session struct {
+	// The state is in parts, each with its own invariants: server, use, tx, observers, route, contention,
+	// tokens and the handle's setup. No part refers to the session.
+
 	cluster *Cluster
 	// handle is zero unless the session is a connection of database/sql. It outlives Release.
 	handle handleState
 
-	// lease is the server connection, and conn its state. Both are zero while none is held.
-	lease topology.Lease
-	conn  *exchange.ServerConn
-	use   sessionstate.Use
+	server serverLink
+	use    sessionstate.Use
 	// admitted is set if the session's call began before Close, which then waits for it.
 	admitted bool
-	// lost is why the connection broke after it was used. Nothing more can run then.
-	lost error
-	// brokenConn is the last connection that broke.
-	brokenConn *pgx.Conn
 
 	tx transaction
 	// beginCtx is the context of Begin, which tracers and listeners get with the rollback.
@@ -142,11 +137,11 @@ func (s *Session) rewrite(ctx context.Context, o *operation, rewriter pgx.QueryR
 			err = &PanicError{While: "rewriting a query", Value: v}
 		}
 	}()
-	o.acquiredEarly = !s.lease.Held()
+	o.acquiredEarly = !s.server.connected()
 	if err := s.ensureLease(ctx, o); err != nil {
 		return err
 	}
-	sql, args, err := rewriter.RewriteQuery(ctx, s.conn.Pgx, o.SQL, o.Args)
+	sql, args, err := rewriter.RewriteQuery(ctx, s.server.conn.Pgx, o.SQL, o.Args)
 	if err != nil {
 		return fmt.Errorf("rewrite query: %w", err)
 	}
@@ -190,7 +185,7 @@ func (s *Session) Prepare(ctx context.Context, sql string) error {
 		return nil
 	}
 	checker := s
-	if !s.lease.Held() {
+	if !s.server.connected() {
 		// The first execution chooses the node and begins the transaction, not this check.
 		checker = &Session{
 			cluster: s.cluster, handle: s.handle,
@@ -209,7 +204,7 @@ func (s *Session) Prepare(ctx context.Context, sql string) error {
 // Ping asks the server of a session in use, or, if it holds no server
 // connection, whether any node answers.
 func (s *Session) Ping(ctx context.Context) error {
-	if !s.lease.Held() && s.lost == nil {
+	if !s.server.connected() && s.server.lost == nil {
 		return s.cluster.ping(ctx, s.handle.followed)
 	}
 	_, err := s.Exec(ctx, pingSQL, nil)
@@ -226,7 +221,7 @@ func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
 	if err := s.acquireForRawUse(ctx); err != nil {
 		return nil, s.tx.unsentError(s.Node(), err)
 	}
-	conn := s.conn
+	conn := s.server.conn
 	s.expose()
 	if !s.tx.pending() {
 		return conn.Pgx, nil
@@ -245,7 +240,7 @@ func (s *Session) acquireForRawUse(ctx context.Context) error {
 	if err := s.ensureLease(ctx, nil); err != nil {
 		return err
 	}
-	if err := s.conn.CheckExposable(); err != nil && !s.tx.pending() {
+	if err := s.server.conn.CheckExposable(); err != nil && !s.tx.pending() {
 		return asNotSent(s.Node(), err)
 	}
 	return s.setUpForRawUse(ctx)
@@ -253,15 +248,15 @@ func (s *Session) acquireForRawUse(ctx context.Context) error {
 
 // expose notes that the application gets the server connection, and may do anything with it.
 func (s *Session) expose() {
-	s.lease.Pin()
-	s.conn.WatchRawCalls(s.handle.setup.commands)
+	s.server.lease.Pin()
+	s.server.conn.WatchRawCalls(s.handle.setup.commands)
 	s.checkExposure()
 	s.tokens.Expose()
 	s.tx.content.AddUnseen()
 	s.observers.commitRequested()
 	s.use.RecordRawUse()
 	s.tx.wrote = true
-	s.conn.Prepared = true
+	s.server.conn.Prepared = true
 }
 
 // Release gives the server connection back and makes the session ready for
@@ -272,12 +267,9 @@ func (s *Session) Release() {
 		s.tx.close() // the server rolls back
 		s.afterTxEnd(w, how, err)
 	}
-	if s.lease.Held() {
-		if s.handle.setup.overridden || s.conn.RawCallOverrodeSetup() {
-			s.handle.setup.overridden = true
-			s.conn.DisownSetup()
-		}
-		s.lease.Release(s.use.Dirty)
+	if s.server.connected() {
+		s.handle.setup.endCheckout(s.server.conn)
+		s.server.lease.Release(s.use.Dirty)
 	}
 	s.contention.Release()
 	s.tokens.Release()
@@ -292,10 +284,7 @@ func (s *Session) Release() {
 // Node returns the address of the node whose server connection the session
 // holds, or "".
 func (s *Session) Node() string {
-	if !s.lease.Held() {
-		return ""
-	}
-	return s.lease.Node.Addr()
+	return s.server.addr()
 }
 
 // Explain explains the session's last statement, or the one whose rows are
@@ -314,11 +303,11 @@ func (s *Session) Explain() Explanation {
 	}
 	x := t.explain(&s.route.choice)
 	switch {
-	case s.lost != nil:
+	case s.server.lost != nil:
 		x.Session = "its server connection is lost"
 	case s.use.Dirty:
 		x.Session = "changed; it is reset before the connection is reused"
-	case s.lease.Held():
+	case s.server.connected():
 		x.Session = "clean"
 	default:
 		x.Session = "holds no server connection"
@@ -367,7 +356,7 @@ func (s *Session) checkReady() error {
 		return errBusy
 	case s.tx.state == txEnded:
 		return errTxOver
-	case s.lost != nil:
+	case s.server.lost != nil:
 		return s.unsentLostError()
 	case s.tx.state == txLost:
 		return s.tx.abortedError(nil)
@@ -380,23 +369,19 @@ func (s *Session) checkReady() error {
 
 // refusedByClose reports whether the cluster is being closed, and doesn't wait for this session.
 func (s *Session) refusedByClose() bool {
-	return !s.admitted && !s.lease.Held() && s.cluster.topology.Closing()
-}
-
-func (s *Session) lostError() error {
-	return fmt.Errorf("%w: %w", ErrSessionLost, s.lost)
+	return !s.admitted && !s.server.connected() && s.cluster.topology.Closing()
 }
 
 // unsentLostError is the error of a statement that isn't sent because the connection is lost.
-func (s *Session) unsentLostError() error { return s.tx.unsentError(s.Node(), s.lostError()) }
+func (s *Session) unsentLostError() error { return s.tx.unsentError(s.Node(), s.server.lostError()) }
 
 // discardConn closes the server connection after a panic has left its protocol state unknown.
 // An open transaction is lost.
 func (s *Session) discardConn(cause error) {
 	s.openOp = nil
 	s.contention.EndStatement(false) // the open rows will never be read
-	if s.lease.Held() {
-		s.conn.Destroy()
+	if s.server.connected() {
+		s.server.conn.Destroy()
 		s.use.RecordRead() // later statements must not move to another connection
 		s.loseLease(cause)
 	}
@@ -408,90 +393,4 @@ func (s *Session) checkLogin(ctx context.Context) error {
 	defer checker.Release()
 	o.SQL = pingSQL
 	return checker.leaseFor(ctx, o, hintsOf(ctx))
-}
-
-// statementCheck is a call of Prepare that needs a server.
-type statementCheck struct {
-	session *Session
-	op      *operation
-}
-
-// run lets a server check the statement, and another one if the first fails.
-func (k statementCheck) run(ctx context.Context) (result error) {
-	s, o := k.session, k.op
-	if s.cluster.events.calls.Load() {
-		var c *call
-		ctx, c = s.cluster.beginCall(ctx, o)
-		defer func() { c.finish(result, nil) }()
-	}
-	if !s.cluster.topology.HasHealthyWriter() {
-		ctx = WithReadOnly(ctx) // any server can check a write
-	}
-	s.cluster.retrier.budget.Deposit()
-	tries := s.cluster.retrier.retryState()
-	for {
-		err := k.attempt(ctx)
-		switch {
-		case err == nil:
-			return nil
-		case s.prepareRetry(ctx, o, err, &tries):
-		case k.replicaMayLag(ctx) && s.cluster.topology.Writable():
-			s.releaseLease(false)
-			s.route.needsWriter = true
-		default:
-			return s.recordFailure(o, o.withEarlier(err))
-		}
-	}
-}
-
-// replicaMayLag reports whether a replica may have refused a statement only because a new
-// table hasn't reached it yet.
-func (k statementCheck) replicaMayLag(ctx context.Context) bool {
-	s, o := k.session, k.op
-	return s.lease.Held() && !s.use.Used() && !s.lease.Node.TakesWrites() && !s.route.pinned(ctx) &&
-		sqlstate.ClassOf(pgerr.Code(o.Result.Err)) == sqlstate.ClassSyntaxErrorOrAccessRuleViolation
-}
-
-// attempt has the server of the session describe a statement, unless the connection
-// has it already.
-func (k statementCheck) attempt(ctx context.Context) error {
-	s, o := k.session, k.op
-	o.attempts++
-	o.began = s.cluster.attemptStart()
-	if err := s.ensureLease(ctx, o); err != nil {
-		return s.reportUnsent(ctx, o, err)
-	}
-	conn := s.conn
-	if conn.PG.TxStatus() == 'E' || conn.Stmts.Get(o.SQL) != nil {
-		return nil // the server checks no statement in a failed transaction
-	}
-	o.Reset()
-	o.Conn, o.Result.Started = conn, s.cluster.clock.Nanos()
-	if conn.PG.TxStatus() != 'I' {
-		o.Tx.Scope = decision.InTx
-	}
-	if err := s.setUpNextFlush(ctx); err != nil {
-		return s.failAttempt(ctx, o, err)
-	}
-	conn.DropOtherStatements(&o.Request)
-	entry, err := o.Describe(ctx, nil)
-	if err != nil {
-		o.Info.Dirt = 0 // it hasn't run
-		return s.failAttempt(ctx, o, err)
-	}
-	conn.MarkAnswered(o.Result.Started)
-	s.lease.Answered()
-	s.cluster.attempted(ctx, o.began, conn.Node, o.event())
-	switch {
-	case !o.Info.DML:
-		if len(entry.Desc.ParamOIDs) == 0 {
-			conn.Stmts.Drop(o.SQL) // it is executed without a description
-		}
-		s.cluster.checked.Add(o.SQL)
-	case !o.Tx.Open() && !s.use.Wrote() && s.handle.setup.commands == nil:
-		s.cluster.checked.Add(o.SQL)
-	case conn.Stmts.Capacity() > 0: // other sessions may lack the objects that it names
-		conn.Stmts.Put(o.SQL, entry)
-	}
-	return nil
 }

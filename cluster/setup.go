@@ -42,6 +42,72 @@ func (h *handleSetup) add(command exchange.Setting) {
 	h.commands = h.commands.With(command)
 }
 
+// keepCommand is keepSettings for one command. It reports whether the command has left no other state.
+func (h *handleSetup) keepCommand(conn *exchange.ServerConn, command exchange.Setting) bool {
+	change := stmtclass.ChangeOf(command.SQL, command.Args)
+	switch {
+	case stmtclass.IsSetting(command.SQL) && (!change.Opaque || h.commands.Len() < maxOpaqueSetup):
+		h.add(command)
+		conn.RecordSetup(h.commands)
+		return true
+	case change.All && change.ChangesPrivileges(): // DISCARD ALL, which also undoes the work of the login hooks
+		h.commands, conn.Setup = nil, ""
+		return false
+	default:
+		h.noteOverride(command.SQL, command.Args)
+		return !stmtclass.Classify(command.SQL).Dirties(false)
+	}
+}
+
+// apply makes the handle's settings on a connection, unless it has them.
+func (h *handleSetup) apply(ctx context.Context, conn *exchange.ServerConn) error {
+	if conn.Setup == h.commands.Key() {
+		return nil
+	}
+	err := conn.ApplySetup(ctx, h.commands)
+	if err == nil {
+		return nil
+	}
+	h.refused = h.refused || pgerr.Code(err) != "" && !conn.PG.IsClosed()
+	return fmt.Errorf("repeat the settings that a wrapper has made: %w", err)
+}
+
+// toRepeat returns the settings that must precede each transaction behind a pooler. Once the
+// checkout has changed its server session, they could undo that change.
+func (h *handleSetup) toRepeat(use sessionstate.Use) *exchange.Setup {
+	if use.Dirty {
+		return nil
+	}
+	return h.commands
+}
+
+// applyToNextFlush gives the handle's settings to a flush that isn't sent by Exchange.Send.
+func (h *handleSetup) applyToNextFlush(ctx context.Context, conn *exchange.ServerConn, use sessionstate.Use) error {
+	if err := h.apply(ctx, conn); err != nil {
+		return err
+	}
+	return conn.RepeatSetup(ctx, h.toRepeat(use))
+}
+
+// releaseServerSession is called when an attempt has failed, possibly before it has sent anything.
+// conn may be nil.
+func (h *handleSetup) releaseServerSession(ctx context.Context, conn *exchange.ServerConn) {
+	if h.commands == nil || conn == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
+	defer cancel()
+	conn.ReleaseSetupSession(ctx)
+}
+
+// endCheckout is called before a checkout releases its connection.
+func (h *handleSetup) endCheckout(conn *exchange.ServerConn) {
+	if h.overridden || conn.RawCallOverrodeSetup() {
+		h.overridden = true
+		conn.DisownSetup()
+	}
+}
+
 // lastStatement returns the class of the statement that has run last, or whose rows are open.
 func (s *Session) lastStatement() *stmtclass.Info {
 	if s.openOp != nil {
@@ -66,9 +132,9 @@ func (s *Session) keepSettings(ctx context.Context, sql string, args [][]byte) (
 	}
 	keptAll = true
 	for command := range stmtclass.Commands(sql) {
-		keptAll = s.keepCommand(exchange.Setting{SQL: command, Args: args}) && keptAll
+		keptAll = s.handle.setup.keepCommand(s.server.conn, exchange.Setting{SQL: command, Args: args}) && keptAll
 	}
-	if err := s.conn.RecheckSession(ctx); err != nil {
+	if err := s.server.conn.RecheckSession(ctx); err != nil {
 		return keptAll, fmt.Errorf("anywriter: check the settings that a wrapper has made: %w", err)
 	}
 	before := s.handle.setup.useBefore
@@ -77,7 +143,7 @@ func (s *Session) keepSettings(ctx context.Context, sql string, args [][]byte) (
 	case !keptAll, mayHaveOtherState:
 	case before.Wrote(), callsFunction:
 		s.use.Dirty = false
-		s.conn.ForgetServerSession()
+		s.server.conn.ForgetServerSession()
 	default: // the handle may become idle, and its user may need another node
 		s.use.Dirty = false
 		s.Release()
@@ -90,100 +156,46 @@ func (s *Session) keepSettings(ctx context.Context, sql string, args [][]byte) (
 func (s *Session) followFunction(ctx context.Context) {
 	setup := &s.handle.setup
 	switch {
-	case setup.commands == nil, s.lease.Held() && s.conn.BehindPooler():
+	case setup.commands == nil, s.server.connected() && s.server.conn.BehindPooler():
 		return
 	case !s.isIdle():
 		setup.overridden = true
 		return
 	}
-	present, err := s.conn.ReadSetup(ctx, setup.commands)
+	present, err := s.server.conn.ReadSetup(ctx, setup.commands)
 	if err != nil {
 		setup.overridden = true // this checkout stays on its connection, or finds it closed
 		return
 	}
 	setup.commands = present
-	s.conn.RecordSetup(present)
+	s.server.conn.RecordSetup(present)
 }
 
 // isIdle reports whether the session holds a connection that is in no transaction or exchange.
-func (s *Session) isIdle() bool { return s.lease.Held() && !s.tx.active() && s.conn.Reusable() }
-
-// keepCommand is keepSettings for one command. It reports whether the command has left no other state.
-func (s *Session) keepCommand(command exchange.Setting) bool {
-	change := stmtclass.ChangeOf(command.SQL, command.Args)
-	switch {
-	case stmtclass.IsSetting(command.SQL) && (!change.Opaque || s.handle.setup.commands.Len() < maxOpaqueSetup):
-		s.handle.setup.add(command)
-		s.conn.RecordSetup(s.handle.setup.commands)
-		return true
-	case change.All && change.ChangesPrivileges(): // DISCARD ALL, which also undoes the work of the login hooks
-		s.handle.setup.commands, s.conn.Setup = nil, ""
-		return false
-	default:
-		s.handle.setup.noteOverride(command.SQL, command.Args)
-		return !stmtclass.Classify(command.SQL).Dirties(false)
-	}
+func (s *Session) isIdle() bool {
+	return s.server.connected() && !s.tx.active() && s.server.conn.Reusable()
 }
 
 // maxOpaqueSetup bounds a setup with commands that no later one can replace, such as SET FROM
 // CURRENT. A wrapper may run one in each ResetSession, and no Connect makes so many settings.
 const maxOpaqueSetup = 64
 
-// applySetup makes the handle's settings on the session's connection, unless it has them.
-func (s *Session) applySetup(ctx context.Context) error {
-	if s.conn.Setup == s.handle.setup.commands.Key() {
-		return nil
-	}
-	err := s.conn.ApplySetup(ctx, s.handle.setup.commands)
-	if err == nil {
-		return nil
-	}
-	s.handle.setup.refused = s.handle.setup.refused || pgerr.Code(err) != "" && !s.conn.PG.IsClosed()
-	return fmt.Errorf("repeat the settings that a wrapper has made: %w", err)
-}
-
-// setupToRepeat returns the settings that must precede each transaction behind a pooler. Once the
-// checkout has changed its server session, they could undo that change.
-func (s *Session) setupToRepeat() *exchange.Setup {
-	if s.use.Dirty {
-		return nil
-	}
-	return s.handle.setup.commands
-}
-
-// setUpNextFlush gives the handle's settings to a flush that isn't sent by Exchange.Send.
-func (s *Session) setUpNextFlush(ctx context.Context) error {
-	if err := s.applySetup(ctx); err != nil {
-		return err
-	}
-	return s.conn.RepeatSetup(ctx, s.setupToRepeat())
-}
-
 // setUpForRawUse gives the handle's settings to a connection that the application is about to get.
 func (s *Session) setUpForRawUse(ctx context.Context) error {
-	setUp := s.applySetup
+	var err error
 	if s.tx.pending() { // BEGIN follows
-		setUp = s.setUpNextFlush
+		err = s.handle.setup.applyToNextFlush(ctx, s.server.conn, s.use)
+	} else {
+		err = s.handle.setup.apply(ctx, s.server.conn)
 	}
-	err := setUp(ctx)
 	if err == nil {
 		return nil
 	}
 	node := s.Node()
-	if s.conn.PG.IsClosed() {
+	if s.server.conn.PG.IsClosed() {
 		s.loseLease(err)
 	}
 	return asNotSent(node, err)
-}
-
-// releaseSetupSession is called when an attempt has failed, possibly before it has sent anything.
-func (s *Session) releaseSetupSession(ctx context.Context) {
-	if s.handle.setup.commands == nil || !s.lease.Held() {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
-	defer cancel()
-	s.conn.ReleaseSetupSession(ctx)
 }
 
 // maySetAccessMode reports whether a statement or the handle's settings may have changed whether
@@ -230,7 +242,7 @@ func (driverAPI) SessionChange(s *Session, sql string, failed bool) stmtclass.Di
 // KeepInitialSettings calls Session.keepSettings for a statement of a wrapper's Connect. That is
 // still running, so the handle's age begins anew.
 func (driverAPI) KeepInitialSettings(ctx context.Context, s *Session, sql string, args [][]byte) error {
-	s.handle.followed = s.cluster.topology.Follower().Reopen(s.handle.followed, s.lease.Conn)
+	s.handle.followed = s.cluster.topology.Follower().Reopen(s.handle.followed, s.server.lease.Conn)
 	keptAll, err := s.keepSettings(ctx, sql, args)
 	if !keptAll {
 		s.cluster.warnOfLostSetup()
