@@ -242,6 +242,17 @@ func TestHotRowGetsThrough(t *testing.T) {
 	}, "conflict_affinity=off")
 }
 
+func TestHotRowGetsThroughBehindAnyStatement(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	for name, o := range openings() {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				a.getsThrough(8, 50, func(ctx context.Context, p program, _ *rand.Rand) error { return o.increment(ctx, p.db, 1) })
+			})
+		})
+	}
+}
+
 func TestContentionGetsThrough(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Long)
 	for name, do := range contendedWork() {

@@ -3,6 +3,8 @@ package cluster_test
 import (
 	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -10,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
@@ -254,6 +257,88 @@ func TestOtherWorkStaysFree(t *testing.T) {
 			require.Equal(t, 3, nodes, "although the load has never paused")
 		})
 	})
+}
+
+// sealedID is a Valuer that shows its value only by its method.
+type sealedID struct{ id *int32 }
+
+func (s sealedID) Value() (sqldriver.Value, error) { return int64(*s.id), nil }
+
+// opening returns the first statement of a transaction on a row, with its arguments.
+type opening func(row int32) (string, []any)
+
+func openings() map[string]opening {
+	const read = "select n from t where id = $1"
+	return map[string]opening{
+		"SET LOCAL": func(int32) (string, []any) { return "set local lock_timeout = '5s'", nil },
+		"slice":     func(row int32) (string, []any) { return "select n from t where id = any($1)", []any{[]int32{row}} },
+		"pgtype":    func(row int32) (string, []any) { return read, []any{pgtype.Int4{Int32: row, Valid: true}} },
+		"Valuer":    func(row int32) (string, []any) { return read, []any{sealedID{&row}} },
+	}
+}
+
+// change runs a transaction that increments a row, and then calls last.
+func (o opening) change(ctx context.Context, db *sql.DB, row int32, last func(*sql.Tx) error) error {
+	return driver.RunTx(ctx, db, nil, func(ctx context.Context, tx *sql.Tx) error {
+		query, args := o(row)
+		if _, err := tx.ExecContext(ctx, query, args...); err != nil {
+			return err
+		}
+		if _, err := tx.ExecContext(ctx, "update t set n = n + 1 where id = $1", row); err != nil {
+			return err
+		}
+		return last(tx)
+	})
+}
+
+func (o opening) increment(ctx context.Context, db *sql.DB, row int32) error {
+	return o.change(ctx, db, row, func(*sql.Tx) error { return nil })
+}
+
+// requireNoQueue requires that transactions on rows of their own take no turns.
+func (a *arena) requireNoQueue(o opening) {
+	entered := a.programs[0].pool.Stats().Keys.Entered
+	a.ownRows(1, o.increment)
+	require.Equal(a, entered, a.programs[0].pool.Stats().Keys.Entered)
+}
+
+func TestDeadlockQueuesNoOtherWork(t *testing.T) {
+	for name, o := range openings() {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				errs := make(chan error)
+				for row := range int32(2) {
+					go func() { // ends with its transaction
+						errs <- o.change(t.Context(), a.programs[0].db, 1+row, func(tx *sql.Tx) error {
+							virtualtime.Sleep(200 * time.Millisecond)
+							_, err := tx.Exec("update t set n = n + 1 where id = $1", 2-row)
+							return err
+						})
+					}()
+				}
+				require.NoError(t, errors.Join(<-errs, <-errs))
+				require.Positive(t, a.conflicts())
+				a.requireNoQueue(o)
+			}, "max_writers=1")
+		})
+	}
+}
+
+func TestConflictQueuesOnlyTheSameValues(t *testing.T) {
+	for _, name := range []string{"slice", "pgtype", "Valuer"} {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				o, p := openings()[name], a.programs[0]
+				a.failUpdates(2, 1)
+				require.NoError(t, o.increment(driver.WithNode(t.Context(), a.sim.Node(1).Addr()), p.db, 1))
+				a.requireNoQueue(o)
+
+				entered := p.pool.Stats().Keys.Entered
+				require.NoError(t, o.increment(t.Context(), p.db, 1))
+				require.Greater(t, p.pool.Stats().Keys.Entered, entered)
+			})
+		})
+	}
 }
 
 // Work that the holder of a turn waits for gets through, whether the driver can see that or not.

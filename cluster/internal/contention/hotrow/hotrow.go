@@ -216,6 +216,14 @@ func (e *entry) addPenalty(penalty int) {
 	e.score = min(e.score+penalty, maxScore)
 }
 
+// addShapePenalty is addPenalty for the entry of a shape.
+func (e *entry) addShapePenalty() {
+	if e.score <= 0 && e.score+shapePenalty > 0 {
+		e.score += shapeWarmupRuns
+	}
+	e.addPenalty(shapePenalty)
+}
+
 // decay counts a run and reports whether the work is contended. frozen keeps a positive score
 // unchanged.
 func (e *entry) decay(penalty int, frozen bool) bool {
@@ -244,6 +252,21 @@ func (r *Registry) addConflict(f *features, row string, exclusive, shared bool, 
 	return e.limiter
 }
 
+// addDeadlock records a deadlock, and returns the limiter of the next attempt. A deadlock counts
+// only for the shape: it involves several rows, which the first statement doesn't identify. Other
+// operations use that limiter only if another kind of conflict has made the statement contended.
+func (r *Registry) addDeadlock(f *features, now time.Time) *keyqueue.Limiter {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.generation.Add(1)
+	r.publishExpiryLocked(f.shape, now)
+	r.upsertShapeLocked(f, now).addShapePenalty()
+	if e := r.findLocked(f.exact, now); e != nil && e.score > 0 {
+		return e.limiter
+	}
+	return r.newLimiter()
+}
+
 // addExactConflictLocked records a conflict for the exact statement, and returns its entry,
 // which has a limiter. row may be empty.
 func (r *Registry) addExactConflictLocked(f *features, row string, now time.Time) *entry {
@@ -258,27 +281,34 @@ func (r *Registry) addExactConflictLocked(f *features, row string, now time.Time
 		owner, _ = r.upsertLocked(rowID(row), now)
 	}
 	if owner.limiter == nil {
-		owner.limiter = r.config.Queues.NewLimiter(keyqueue.LimiterConfig{MaxLimit: r.config.MaxLimit, SuccessesPerConflict: exactPenalty})
+		owner.limiter = r.newLimiter()
 	}
 	e.limiter = owner.limiter
 	return e
 }
 
+func (r *Registry) newLimiter() *keyqueue.Limiter {
+	return r.config.Queues.NewLimiter(keyqueue.LimiterConfig{MaxLimit: r.config.MaxLimit, SuccessesPerConflict: exactPenalty})
+}
+
 // addShapeConflictLocked records a conflict for the shape of f.
 func (r *Registry) addShapeConflictLocked(f *features, now time.Time) {
+	e := r.upsertShapeLocked(f, now)
+	if e.varies == 0 {
+		e.score = max(e.score, shapePenalty-toleratedConflicts*shapePenalty) // the entry of the exact statement suffices
+		return
+	}
+	e.addShapePenalty()
+}
+
+// upsertShapeLocked returns the entry of the shape of f, which then covers the values of f.
+func (r *Registry) upsertShapeLocked(f *features, now time.Time) *entry {
 	e, created := r.upsertLocked(f.shape, now)
 	if created || e.score == -toleratedConflicts*shapePenalty {
 		e.score, e.values, e.varies = -toleratedConflicts*shapePenalty, f.values, 0
 	}
 	e.varies |= e.differences(f)
-	if e.varies == 0 {
-		e.score = max(e.score, shapePenalty-toleratedConflicts*shapePenalty) // the entry of the exact statement suffices
-		return
-	}
-	if e.score <= 0 && e.score+shapePenalty > 0 {
-		e.score += shapeWarmupRuns
-	}
-	e.addPenalty(shapePenalty)
+	return e
 }
 
 func rowID(row string) (id uint64) {

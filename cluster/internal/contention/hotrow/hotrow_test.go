@@ -69,7 +69,7 @@ func TestFeatures(t *testing.T) {
 	for _, a := range []any{int64(1), id(1), uint8(1), &one} {
 		assert.Equal(t, exact(1), exact(a), "%T is the same to the server", a)
 	}
-	for _, a := range []any{[]int{1}, map[string]int{}, (*int)(nil), func() {}} {
+	for _, a := range []any{map[string]int{}, (*int)(nil), func() {}} {
 		assert.Equal(t, exact(nil), exact(a), "%T isn't looked at", a)
 	}
 
@@ -93,6 +93,7 @@ func FuzzFeatures(f *testing.F) {
 func TestSetAllocatesNothing(t *testing.T) {
 	var op Op
 	args := []any{1000, "text", []byte("bytes"), time.Now(), [16]byte{}}
+	args = append(args, compositesOf(1)...)
 	assert.Zero(t, testing.AllocsPerRun(10, func() { op.Set(true, "select", args) }))
 }
 
@@ -150,6 +151,21 @@ func TestShapeKeepsWhatItsConflictsHaveInCommon(t *testing.T) {
 	assert.False(t, m.IsContended(opOf("update", 99, "cold")))
 	assert.False(t, m.IsContended(opOf("delete", 99, "hot")))
 	assert.Equal(t, shapeWarmupRuns+2*shapePenalty, m.runs(opOf("update", 99, "hot")))
+}
+
+func TestOnlyFrequentDeadlocksMakeWorkContended(t *testing.T) {
+	m, op := newTestRegistry(), opOf("set local")
+	var last *Conflict
+	for range toleratedConflicts + 1 {
+		assert.False(t, m.IsContended(op))
+		ticket := m.NewTicket(op, last)
+		if last != nil {
+			assert.NoError(t, ticket.Wait(t.Context(), time.Time{}))
+		}
+		last = m.RecordConflict(op, ticket, last, ConflictReport{Deadlock: true})
+		ticket.Release()
+	}
+	assert.True(t, m.IsContended(op))
 }
 
 func TestRowJoinsStatements(t *testing.T) {

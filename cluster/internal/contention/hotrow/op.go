@@ -16,65 +16,49 @@ const valueSlots = 8
 // statement. Hashing is deferred, because most statements never meet a conflict. An Op is not
 // safe for concurrent use.
 type Op struct {
-	sql    string
-	args   []any
-	values [valueSlots]uint32 // values has the hashes of the arguments once args is nil.
+	sql string
+	// args is nil once values is final.
+	args []any
+	// values has the hashes of the arguments once hashed is set.
+	values [valueSlots]uint32
+	hashed bool
 	tx     bool
 }
 
-// Set stores a statement. The arguments of a transaction are hashed at once, because its
-// conflict may come at COMMIT. Other arguments must stay unchanged until Clear.
+// Set stores a statement. The arguments must stay unchanged until DropArgs or Clear. Those of a
+// transaction are hashed at once, because its conflict may come at COMMIT.
 func (o *Op) Set(tx bool, sql string, args []any) {
-	o.sql, o.args, o.values, o.tx = sql, args, [valueSlots]uint32{}, tx
+	o.sql, o.args, o.hashed, o.tx = sql, args, false, tx
 	if tx {
-		o.hashArgs()
+		o.hashArgs(valueHasher{})
 	}
 }
+
+// DropArgs leaves the arguments of a transaction's statement to their owner.
+func (o *Op) DropArgs() { o.args = nil }
 
 // Clear forgets the statement.
 func (o *Op) Clear() { o.sql, o.args = "", nil }
 
-func (o *Op) hashArgs() {
+func (o *Op) hashArgs(hasher valueHasher) {
+	o.values, o.hashed = [valueSlots]uint32{}, true
 	for i, a := range o.args {
 		v := &o.values[min(i, valueSlots-1)]
-		*v = uint32(mix(uint64(*v), hashValue(a)) >> 32)
+		*v = uint32(mix(uint64(*v), hasher.hash(a)) >> 32)
 	}
-	o.args = nil
-}
-
-// hashValue hashes numbers, booleans, texts, bytes, times, and arrays of these or pointers
-// to them. Values of other types count as equal.
-func hashValue(a any) uint64 {
-	switch a := a.(type) {
-	case int64:
-		return uint64(a)
-	case []byte:
-		return hashText(a)
-	case time.Time:
-		return uint64(a.UnixNano())
-	default:
-		return hashReflected(reflect.Indirect(reflect.ValueOf(a)))
+	if hasher.opaqueParts == 0 || hasher.callValuers {
+		o.args = nil
 	}
 }
 
-func hashReflected(v reflect.Value) (h uint64) {
-	switch {
-	case v.Kind() == reflect.String:
-		return hashText(v.String())
-	case v.CanInt():
-		return uint64(v.Int())
-	case v.CanUint():
-		return v.Uint()
-	case v.CanFloat():
-		return uint64(int64(v.Float() * 1e6))
-	case v.Kind() == reflect.Bool && v.Bool():
-		return 1
-	case v.Kind() == reflect.Array:
-		for i := range min(v.Len(), maxValueBytes) {
-			h = mix(h, hashReflected(v.Index(i)))
-		}
+// refine returns the features f of o with the values of opaque Valuers, if o still has them. That
+// runs code of the application, so it is only for a statement whose shape has had a conflict.
+func (o *Op) refine(f features) features {
+	if o.args == nil {
+		return f
 	}
-	return h
+	o.hashArgs(valueHasher{callValuers: true})
+	return o.features()
 }
 
 // Only these many bytes of a value and of a statement are hashed, which bounds the cost.
@@ -103,7 +87,9 @@ type features struct {
 }
 
 func (o *Op) features() (f features) {
-	o.hashArgs()
+	if !o.hashed {
+		o.hashArgs(valueHasher{})
+	}
 	copy(f.values[:], o.values[:])
 	if o.tx {
 		f.shape = 1 // a statement in a transaction differs from the same statement in autocommit
@@ -141,7 +127,7 @@ func token(text string) (int, stmtclass.Lexeme) {
 // Shape returns a hash of a statement's text without its literals and comments.
 func Shape(sql string) uint64 { return (&Op{sql: sql}).features().shape }
 
-// HashesFully reports whether an Op would hash all of sql and args, so that statements with
+// HashesFully reports whether an Op is certain to hash all of sql and args, so that statements with
 // other values have other hashes.
 func HashesFully(sql string, args []any) bool {
 	if len(sql) > maxTextBytes {

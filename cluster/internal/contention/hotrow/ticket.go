@@ -67,6 +67,7 @@ func (r *Registry) NewTicket(op *Op, previous *Conflict) *Ticket {
 	if previous == nil && !r.mayContain(f.shape, now) {
 		return nil
 	}
+	f = op.refine(f)
 	own, row, shared := r.recordRun(&f, now)
 	workStart := now
 	if previous != nil {
@@ -93,6 +94,7 @@ func (r *Registry) IsContended(op *Op) bool {
 	if !r.mayContain(f.shape, now) {
 		return false
 	}
+	f = op.refine(f)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	exact, shape := r.findLocked(f.exact, now), r.findLocked(f.shape, now)
@@ -217,7 +219,7 @@ func (r *Registry) RecordConflict(op *Op, t *Ticket, previous *Conflict, report 
 	if r == nil || op.sql == "" {
 		return nil
 	}
-	f, now := op.features(), time.Now()
+	f, now := op.refine(op.features()), time.Now()
 	recorded := &Conflict{count: 1, workStart: now, shape: f.shape, row: Row(report.Detail)}
 	var own, shared *keyqueue.Permit
 	if t != nil && !t.conflicted {
@@ -241,10 +243,12 @@ func (r *Registry) RecordConflict(op *Op, t *Ticket, previous *Conflict, report 
 		shared.RecordUnrelatedConflict()
 	}
 	recorded.at = time.Now()
-	recorded.limiter = r.addConflict(&f, recorded.row, queued && exclusive, queued && shared != nil, now)
 	if report.Deadlock {
+		recorded.limiter = r.addDeadlock(&f, now)
 		r.shared.RecordDeadlock(now)
 		recorded.limiter.RecordDeadlock(now)
+	} else {
+		recorded.limiter = r.addConflict(&f, recorded.row, queued && exclusive, queued && shared != nil, now)
 	}
 	recorded.Queued = queued && !recorded.limiter.Disabled(now) && !r.shared.Disabled(now)
 	return recorded
