@@ -177,6 +177,7 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	}
 	if !o.Done() {
 		s.server.lease.Answered() // the caller may take any time to read the rows
+		o.Result.Cached = false   // a later error isn't due to an outdated description
 	}
 	return err
 }
@@ -475,6 +476,7 @@ const exploredParameter = "simnode.client"
 func (s *Session) newFailure(ctx context.Context, o *operation, err error) *failure {
 	node := o.Conn.Node
 	f := &failure{cause: err, code: pgerr.Code(err), node: node, attempt: o.attempts, started: o.Result.Started}
+	f.pgxErrors = s.cluster.hasPgxErrors()
 	f.facts = decision.Facts{Profile: node.Profile(), Request: o.RequestFacts(), Response: o.ResponseFacts(err)}
 	request, response, session := &f.facts.Request, &f.facts.Response, &f.facts.Session
 	standby := node.Role().Reason == role.ReasonRecovery

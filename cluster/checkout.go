@@ -116,7 +116,10 @@ func (k *checkout) Closed() {
 }
 
 // Finish implements native.Host.
-func (k *checkout) Finish() error { return k.rows.Close() }
+func (k *checkout) Finish() error { return callerError(k.rows.Close()) }
+
+// CallerError implements native.Host.
+func (k *checkout) CallerError(err error) error { return callerError(err) }
 
 // RowsLost implements native.Host.
 func (k *checkout) RowsLost() error {
@@ -166,7 +169,7 @@ func (k *checkout) begin(ctx context.Context, opts *pgx.TxOptions) error {
 	if k.exposed || !isStandardBegin(opts) {
 		if err := k.sendBegin(ctx); err != nil {
 			k.discardTx()
-			return err
+			return callerError(err)
 		}
 	}
 	k.openTx(opts.CommitQuery)
@@ -234,7 +237,7 @@ func (k *checkout) discardTx() {
 func (k *checkout) open(ctx context.Context, sql string, args []any) error {
 	o := k.operation(sql, args)
 	o.WantsRows = true
-	return k.session.run(ctx, o, &k.rows)
+	return callerError(k.session.run(ctx, o, &k.rows))
 }
 
 // dropResult skips what is left of an open result.
@@ -260,7 +263,7 @@ func (a access) exec(ctx context.Context, sql string, args []any) (pgconn.Comman
 	defer a.releaseIfUnused()
 	o := a.operation(sql, args)
 	err := a.session.run(ctx, o, nil)
-	return o.Result.Tag, err
+	return o.Result.Tag, callerError(err)
 }
 
 func (a access) query(ctx context.Context, sql string, args []any) (pgx.Rows, error) {
@@ -316,7 +319,7 @@ func (a access) sendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
 			if sent.Tx != nil {
 				a.discardTx()
 			}
-			return pgx.FailedBatchResults(b, err)
+			return pgx.FailedBatchResults(b, callerError(err))
 		}
 		o.Fail(err) // the results before the error are still given out
 	}
@@ -347,7 +350,7 @@ func (a access) copyFrom(ctx context.Context, table pgx.Identifier, columns []st
 		_ = s.Rollback() // the error that counts is COPY's
 	}
 	if err != nil {
-		return 0, err
+		return 0, callerError(err)
 	}
 	return o.Result.Tag.RowsAffected(), nil
 }

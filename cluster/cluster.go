@@ -509,3 +509,6 @@ func anyAvailable(v *balancer.View, r balancer.Request) bool {
 	}
 	return false
 }
+
+// hasPgxErrors reports whether errors=pgx is set.
+func (c *Cluster) hasPgxErrors() bool { return c.settings.Errors == dsn.ErrorsPgx }

@@ -65,6 +65,9 @@ func (driverAPI) Listen(ctx, running context.Context, l *Listener, c *Cluster) e
 // HasKey reports whether ctx has the key of WithKey.
 func (driverAPI) HasKey(ctx context.Context) bool { return hintsOf(ctx).key != "" }
 
+// CallerError calls callerError.
+func (driverAPI) CallerError(err error) error { return callerError(err) }
+
 // WatchTx calls watchTx.
 func (driverAPI) WatchTx(ctx context.Context) (context.Context, *txWatch) { return watchTx(ctx) }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/catalog"
 	"github.com/anywriter/anywriter/cluster/internal/decision"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -34,6 +35,8 @@ type effects struct {
 	calls atomic.Pointer[committedCalls]
 	// cluster is that of the call's latest statement.
 	cluster atomic.Pointer[Cluster]
+	// pgxErrors is set once the call has used a cluster with errors=pgx.
+	pgxErrors atomic.Bool
 	// returned is set when the function has returned. Its goroutines may still be at work.
 	returned atomic.Bool
 }
@@ -159,7 +162,8 @@ var errCommittedEarlier = errors.New("the function isn't called again, because a
 // committed anything. Otherwise it makes sure that the error stays true. ctx is the context of
 // Retry's caller.
 func (e *effects) amend(ctx context.Context, err error) error {
-	if !OutcomeOf(err).SafeToRepeat() {
+	unwrappedCode := e.unwrappedCode(err)
+	if !OutcomeOf(err).SafeToRepeat() && unwrappedCode == "" {
 		return err
 	}
 	c := e.cluster.Load()
@@ -167,7 +171,25 @@ func (e *effects) amend(ctx context.Context, err error) error {
 	if !usedRaw && e.close() && !e.calledOverload(ctx) {
 		return err
 	}
-	return endedError(decision.AfterPartialCommit, err, OpError{Err: withReason(errCommittedEarlier, err)})
+	return endedError(decision.AfterPartialCommit, err, OpError{SQLState: unwrappedCode, Err: withReason(errCommittedEarlier, err)})
+}
+
+// noteErrorsOf records that the function may get errors from c.
+func (e *effects) noteErrorsOf(c *Cluster) {
+	for ; e != nil && c.hasPgxErrors(); e = e.outer {
+		e.pgxErrors.Store(true)
+	}
+}
+
+// unwrappedCode returns the SQLSTATE of err if callerError may have removed its outcome, or else "".
+func (e *effects) unwrappedCode(err error) string {
+	if !e.pgxErrors.Load() || OutcomeOf(err) != Unknown {
+		return ""
+	}
+	if code := pgerr.Code(err); pgerr.BlamesStatement(code) {
+		return code
+	}
+	return ""
 }
 
 const (

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,7 +62,8 @@ var (
 )
 
 // OutcomeOf returns what an error says about the statement or transaction that
-// it came from: Committed for nil, Unknown for an error that isn't ours.
+// it came from: Committed for nil, Unknown for an error that isn't ours. That includes
+// an error that errors=pgx has left unwrapped.
 func OutcomeOf(err error) Outcome {
 	if err == nil {
 		return Committed // the variables below are on the heap
@@ -140,17 +142,44 @@ type OpError struct {
 
 	decision  decision.Decision
 	explained *Explanation
-	lostRuns  int // lostRuns is operation.lostRuns.
+	lostRuns  int  // lostRuns is operation.lostRuns.
+	pgxErrors bool // pgxErrors is set with errors=pgx.
 }
 
 // Error returns the cause, and after it the node and, if there were several, the number
-// of attempts.
+// of attempts. A first attempt's error of the SQLSTATE class 22, 23, 42 or P0 has only pgx's text,
+// if the rollback is certain and no retry could help.
 func (e *OpError) Error() string {
+	if e.isOrdinary() {
+		return e.Err.Error()
+	}
 	text := pgerr.Text(e.Err)
 	if e.Node == "" { // the driver itself has refused the statement
 		text = pgerr.Prefix + text
 	}
 	return pgerr.Sentence(text, e.Node, e.Attempts)
+}
+
+// isOrdinary reports whether a single server would have given pgx the same error, so that the driver
+// has nothing to add. A run that has only renewed a cached description isn't another attempt.
+func (e *OpError) isOrdinary() bool {
+	if !pgerr.BlamesStatement(e.SQLState) || pgerr.Verbatim(e.Err) == nil {
+		return false
+	}
+	final := e.Outcome.SafeToRepeat() && e.decision.Repeat == decision.RepeatNothing
+	retried := e.Attempts > len(e.Earlier)+1 || slices.ContainsFunc(e.Earlier, func(a Attempt) bool {
+		return decisionOf(a.Err).Retry != sqlstate.RetrySameSession
+	})
+	return final && !retried
+}
+
+// callerError returns the error that database/sql's or pgx's interface reports for a session's
+// error, which may be nil. It must be the last step, because an unwrapped error has no outcome.
+func callerError(err error) error {
+	if e, ok := err.(*OpError); ok && e.pgxErrors && e.isOrdinary() {
+		return pgerr.Verbatim(e.Err)
+	}
+	return err
 }
 
 // Unwrap returns the cause.
@@ -627,6 +656,8 @@ type failure struct {
 	bound bool
 	// fenceErr says why the commit fence has given no answer.
 	fenceErr error
+	// pgxErrors is set with errors=pgx.
+	pgxErrors bool
 }
 
 // Errors that tell the caller why an outcome is what it is.
@@ -684,7 +715,7 @@ func (f *failure) toError(d decision.Decision, attempts int, earlier []Attempt) 
 	if note != nil {
 		err = fmt.Errorf("%w (%w)", err, note)
 	}
-	return newError(d, OpError{Node: f.node.Addr(), SQLState: f.code, Attempts: attempts, Earlier: earlier, Err: err})
+	return newError(d, OpError{Node: f.node.Addr(), SQLState: f.code, Attempts: attempts, Earlier: earlier, Err: err, pgxErrors: f.pgxErrors})
 }
 
 // newError completes e by a decision. An unknown outcome has an error type of its own.

@@ -326,13 +326,13 @@ func (t *poolTx) Commit(ctx context.Context) error {
 		_, err := s.Exec(ctx, t.commitSQL, nil)
 		if err != nil {
 			k.discardTx()
-			return err
+			return callerError(err)
 		}
 		if !s.server.connected() || s.server.conn.PG.TxStatus() == 'I' {
 			s.tx.commitSent(nil)
 		}
 	}
-	return s.Commit(ctx)
+	return callerError(s.Commit(ctx))
 }
 
 // Rollback undoes the transaction, even if ctx has ended, or the work since the savepoint.
@@ -386,7 +386,7 @@ func (t *poolTx) Prepare(ctx context.Context, name, sql string) (*pgconn.Stateme
 	task, o := &exchange.Prepare{Name: name, SQL: sql}, a.operation(sql, nil)
 	o.Task, o.Info.Class = task, stmtclass.Empty
 	err := a.session.run(ctx, o, nil)
-	return task.Desc, err
+	return task.Desc, callerError(err)
 }
 
 // LargeObjects implements pgx.Tx.

@@ -430,7 +430,7 @@ func (w *txWatch) Verdict(ctx context.Context, closure, end error) error {
 	facts := decision.TxFacts{
 		End: w.end, EndedBy: w.endedBy, PartlyCommitted: w.partlyCommitted,
 		Closure: errorFacts(closure), First: errorFacts(w.firstErr), Commit: errorFacts(w.commitErr),
-		ContextDone: over != nil, WrapsContext: over != nil && errors.Is(closure, over), WrapsCommit: errors.Is(closure, w.commitErr),
+		ContextDone: over != nil, WrapsContext: over != nil && errors.Is(closure, over), WrapsCommit: errors.Is(closure, callerError(w.commitErr)),
 	}
 	switch decision.DecideTx(&facts) {
 	case decision.TxCommitted:
@@ -444,7 +444,7 @@ func (w *txWatch) Verdict(ctx context.Context, closure, end error) error {
 	case decision.TxClosureFailed:
 		return closure
 	case decision.TxCommitFailed:
-		return w.commitErr
+		return callerError(w.commitErr)
 	case decision.TxCommitErrorHidden:
 		return &ClosureError{First: w.commitErr, Err: closure}
 	case decision.TxStatementFailed:
@@ -482,6 +482,7 @@ func (t *txObservers) begin(ctx context.Context, c *Cluster) {
 	if w.effects != nil {
 		t.loop, t.effects = w.effects.loop, w.effects
 		t.loop.cluster.CompareAndSwap(nil, c)
+		t.effects.noteErrorsOf(c)
 	}
 	switch {
 	case !w.single:

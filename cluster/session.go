@@ -108,6 +108,7 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result err
 	o.Mode, o.effects = s.cluster.execMode, effectsOf(ctx)
 	for e := o.effects; e.needsCounts(); e = e.outer {
 		e.cluster.Store(s.cluster)
+		e.noteErrorsOf(s.cluster)
 	}
 	defer func() { s.contention.EndStatement(s.openOp != nil) }()
 	if err := s.waitForTurn(ctx, o); err != nil {

@@ -132,6 +132,9 @@ type Settings struct {
 	// Prepare (prepare) selects when a server checks a prepared statement: in Prepare ("eager",
 	// the default), or at the first execution ("lazy").
 	Prepare string
+	// Errors (errors) is "pgx" to return the errors that have pgx's text without an [OpError] around
+	// them; see [OpError.Error]. The methods of a [Session] always wrap them. The default is "wrapped".
+	Errors string
 	// SessionReset (session_reset) selects which changes to a server session are undone before
 	// the connection is reused.
 	SessionReset SessionReset

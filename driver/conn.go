@@ -93,12 +93,13 @@ func (c *conn) Close() error {
 
 // recoverPanic converts a panic in application code, such as a context's methods, to an error.
 // Otherwise database/sql would lose the handle, or block forever in the transaction's Rollback.
-// It must be deferred directly.
+// It must be deferred directly, and first, because it also gives any other error its final form.
 func (c *conn) recoverPanic(while string, err *error) {
 	if v := recover(); v != nil {
 		*err = &cluster.PanicError{While: while, Value: v}
 		internals.DiscardConn(c.session, *err)
 	}
+	*err = internals.CallerError(*err)
 }
 
 // CheckNamedValue accepts every value: pgx encodes what database/sql's own

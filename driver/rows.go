@@ -51,7 +51,7 @@ func (r *rows) Close() error {
 	}
 	err := r.rows.Close()
 	*r = rows{} // the handle keeps nothing of the result
-	return err
+	return internals.CallerError(err)
 }
 
 // Next puts the next row into dest.
@@ -75,7 +75,7 @@ func (r *rows) advance() error {
 	if !r.rows.Next() {
 		r.values = nil
 		if err := r.rows.Err(); err != nil {
-			return err
+			return internals.CallerError(err)
 		}
 		return io.EOF
 	}
@@ -96,7 +96,7 @@ func (r *rows) NextResultSet() error {
 	r.values = nil
 	if !r.rows.NextResult() {
 		if err := r.rows.Err(); err != nil {
-			return err
+			return internals.CallerError(err)
 		}
 		return io.EOF
 	}

@@ -101,6 +101,7 @@ func (o *TxOptions) retry() *cluster.RetryOptions {
 // RunTx wraps the driver's errors in a [*RetryError] if it made several attempts or a limit
 // prevented another. [errors.As] finds the last [*OpError], [*OutcomeUnknownError] or
 // [*NoNodeError] in it, with the earlier attempts. RunTx returns other errors of fn unchanged.
+// An error that errors=pgx leaves unwrapped stays so, also after several attempts.
 //
 // On a [sql.Conn], all attempts stay on its node. If the connection breaks, RunTx returns an error
 // that wraps [ErrSessionLost].

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -90,6 +92,9 @@ func (w *settingWatcher) observeFailure(err error) {
 // refusedByServer reports whether a server has answered a statement with an error. With another
 // driver, a session outlives only such a failure.
 func refusedByServer(err error) bool {
+	if _, unwrapped := err.(*pgconn.PgError); unwrapped { // by the rows, with errors=pgx
+		return true
+	}
 	var op *OpError
 	return errors.As(err, &op) && op.SQLState != "" && op.Outcome != NotSent
 }

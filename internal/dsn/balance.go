@@ -91,13 +91,10 @@ func balanceKeys() []Key {
 }
 
 // writerOrderKey describes writer_order. Its default lets programs with different lists agree on
-// the one writer. Settings that a program has filled in itself may leave the field empty.
+// the one writer.
 func writerOrderKey() Key {
-	k := nameKey("writer_order", []string{WritersByIdentity, WritersAsListed}, WritersByIdentity,
+	return optionalNameKey("writer_order", []string{WritersByIdentity, WritersAsListed}, WritersByIdentity,
 		func(s *Settings) *string { return &s.WriterOrder })
-	known := k.valid
-	k.valid = func(s *Settings) bool { return s.WriterOrder == "" || known(s) }
-	return k
 }
 
 // list splits a value at its commas; none is the list without elements.

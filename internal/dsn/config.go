@@ -82,6 +82,7 @@ type Settings struct {
 	ConflictAffinity                       string
 	Hedge                                  string
 	Prepare                                string
+	Errors                                 string
 	SessionReset                           SessionReset
 	Engine                                 string
 	CommitFence                            string
@@ -137,6 +138,12 @@ const defaultAcquireTimeout = time.Second
 const (
 	PrepareEager = "eager"
 	PrepareLazy  = "lazy"
+)
+
+// The values of errors.
+const (
+	ErrorsWrapped = "wrapped"
+	ErrorsPgx     = "pgx"
 )
 
 // The values of read_from.

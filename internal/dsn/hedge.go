@@ -7,9 +7,7 @@ func (s Settings) Hedges() bool { return s.Hedge == hedgeP95 }
 
 // hedgeKeys holds the key of hedged reads.
 func hedgeKeys() []Key {
-	key := nameKey("hedge", []string{"off", hedgeP95}, "off",
+	key := optionalNameKey("hedge", []string{"off", hedgeP95}, "off",
 		func(s *Settings) *string { return &s.Hedge })
-	named := key.valid
-	key.valid = func(s *Settings) bool { return s.Hedge == "" || named(s) }
 	return []Key{key}
 }

@@ -75,6 +75,8 @@ func retryKeys() []Key {
 	return []Key{
 		nameKey("prepare", []string{PrepareEager, PrepareLazy}, PrepareEager,
 			func(s *Settings) *string { return &s.Prepare }),
+		optionalNameKey("errors", []string{ErrorsWrapped, ErrorsPgx}, ErrorsWrapped,
+			func(s *Settings) *string { return &s.Errors }),
 		afterSet(intKey("retry_max_attempts", defaultRetryMaxAttempts, 1, 1000,
 			func(s *Settings) *int { return &s.RetryMaxAttempts }),
 			func(s *Settings) { s.RetryMaxAttemptsSet = s.RetryMaxAttempts == defaultRetryMaxAttempts }),
@@ -165,6 +167,14 @@ func nameKey(name string, allowed []string, def string, field func(*Settings) *s
 		},
 		valid: func(s *Settings) bool { return known(*field(s)) },
 	}
+}
+
+// optionalNameKey is nameKey for a field that Settings may leave empty if a program has filled them in itself.
+func optionalNameKey(name string, allowed []string, def string, field func(*Settings) *string) Key {
+	k := nameKey(name, allowed, def, field)
+	known := k.valid
+	k.valid = func(s *Settings) bool { return *field(s) == "" || known(s) }
+	return k
 }
 
 // intKey describes a key whose value is a whole number.

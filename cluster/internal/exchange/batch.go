@@ -286,7 +286,7 @@ func (b *Batch) describe(ctx context.Context, x *Exchange) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return x.describeItems(ctx, missing)
+	return pgerr.DescribingBatch.Wrap(x.describeItems(ctx, missing))
 }
 
 // encode encodes the arguments of all statements, before anything is sent.

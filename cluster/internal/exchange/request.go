@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/internal/decision"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/wire/copystream"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -181,7 +182,7 @@ func (c *Copy) send(ctx context.Context, x *Exchange) (err error) {
 	// the same size. The round trip also finds a dead connection while the source is unread.
 	entry, err := x.describeOther(ctx, "select "+c.columnList()+" from "+c.Table.Sanitize(), pgx.QueryExecModeDescribeExec)
 	if err != nil {
-		return err
+		return pgerr.DescribingCopy.Wrap(err)
 	}
 	stream := copystream.New(c.Source, x.Conn.Pgx.TypeMap(), entry.Desc.Fields)
 	if err := x.checkTimelineAhead(ctx); err != nil {

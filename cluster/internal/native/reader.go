@@ -21,6 +21,8 @@ type Source interface {
 type Host interface {
 	// Finish reads a batch to its end and returns its final error.
 	Finish() error
+	// CallerError returns what the application gets for the error of a Source, which may be nil.
+	CallerError(err error) error
 	// RowsLost returns the error for rows of a batch that was committed without a response.
 	RowsLost() error
 	// Ended is called with the result's final error, which may be that of a scan.

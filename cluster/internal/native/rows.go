@@ -46,7 +46,7 @@ func (r *Rows) Close() {
 	}
 	source := r.source
 	r.detach()
-	r.err, r.tag = join(r.err, source.Close()), source.Tag()
+	r.err, r.tag = join(r.err, d.Host.CallerError(source.Close())), source.Tag()
 	if d.batch != nil {
 		d.batch.err = r.err
 		d.batch.cursor.trace(r.err)

@@ -31,3 +31,13 @@ func Code(err error) string {
 	facts, _ := Facts(err)
 	return facts.Code
 }
+
+// BlamesStatement reports whether a code says that the statement or its data are wrong, or comes
+// from a PL/pgSQL function. Programs expect such errors, and handle them.
+func BlamesStatement(code string) bool {
+	switch sqlstate.ClassOf(code) {
+	case sqlstate.ClassDataException, sqlstate.ClassIntegrityConstraintViolation, sqlstate.ClassSyntaxErrorOrAccessRuleViolation, sqlstate.ClassPLpgSQLError:
+		return true
+	}
+	return false
+}

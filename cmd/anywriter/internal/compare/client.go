@@ -104,6 +104,7 @@ func openDriver(ctx context.Context, sim *simnode.Sim, inMemory bool) (*client, 
 	if inMemory {
 		cfg.DialFunc = sim.Dial
 	}
+	cfg.Settings.Errors = "wrapped" // an unwrapped error has no outcome
 	db, err := cluster.Open(ctx, cfg)
 	if err != nil {
 		return nil, err

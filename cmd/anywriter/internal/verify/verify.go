@@ -102,6 +102,7 @@ func open(ctx context.Context, c Config) (*verifier, error) {
 func controlConfig(c Config) cluster.Config {
 	config := c.Cluster
 	config.Settings.CommitFence = "off"
+	config.Settings.Errors = "wrapped"  // an unwrapped error has no outcome
 	config.Settings.MaxConnsPerNode = 2 // for insertTwice
 	config.Settings.AcquireTimeout, config.Settings.AcquireTimeoutSet = c.stepTimeout(), true
 	config.Settings.MinIdle, config.Settings.MinIdleSet = 1, true // an unused pool would stop probing
