@@ -43,7 +43,8 @@ func (s *Session) placeWork(ctx context.Context, o *operation, h *hints) error {
 	}
 	target := s.beginWrite(o, h)
 	f := s.facts(sessionstate.BeforeStatement)
-	f.Node.OffTarget = s.server.lease.Node.Misses(target) && !s.route.choice.Overrides(target.Scope)
+	justChosen := !s.use.Used() && s.route.choice.Overrides(target.Scope) // another search would end alike
+	f.Node.OffTarget = s.server.lease.Node.Misses(target) && !justChosen
 	f.Work.MovesUpTo = target.MovesUpTo
 	if sessionstate.Next(&f) == sessionstate.Move {
 		s.server.release(false)

@@ -153,7 +153,8 @@ func (w *workload) Facts() nodestate.Work {
 	if spread.Requested(w.ctx) || o != nil && o.purpose == toPrepare {
 		return nodestate.Work{}
 	}
-	facts := nodestate.Work{Writes: !w.MayRead(), Unrepeatable: w.unrepeatable(), Reserves: w.route.reserving, Keyed: w.keyed}
+	reads := w.MayRead()
+	facts := nodestate.Work{Reads: reads, Writes: !reads, Unrepeatable: w.unrepeatable(), Reserves: w.route.reserving, Keyed: w.keyed}
 	if o != nil {
 		info := o.Class()
 		facts.SkipsLocked, facts.AsksBackendPID = info.SkipsLocked, info.AsksBackendPID

@@ -59,8 +59,8 @@ func (w Wrapper) hideMethods(conn fullConn) sqldriver.Conn {
 	}
 }
 
-// openDB opens a DB whose Connect calls connect behind the wrapper. The test's end closes it.
-func (w Wrapper) openDB(t *testing.T, connect func(context.Context) (sqldriver.Conn, error)) *sql.DB {
+// OpenDB opens a DB whose Connect calls connect behind the wrapper. The test's end closes it.
+func (w Wrapper) OpenDB(t *testing.T, connect func(context.Context) (sqldriver.Conn, error)) *sql.DB {
 	db := sql.OpenDB(connectorFunc(func(ctx context.Context) (sqldriver.Conn, error) {
 		return w.Wrap(driverFunc(func(string) (sqldriver.Conn, error) { return connect(ctx) })).Open("")
 	}))

@@ -63,7 +63,7 @@ func (s wrappedSim) connector(t *testing.T, params ...string) *driver.Connector 
 }
 
 func (s wrappedSim) open(t *testing.T, params ...string) *sql.DB {
-	return s.openDB(t, s.connector(t, params...).Connect)
+	return s.OpenDB(t, s.connector(t, params...).Connect)
 }
 
 // usedConn returns a sql.Conn that has run some statements. Its handle has had a checkout before.
@@ -262,7 +262,7 @@ func checkSequenceNames(t *testing.T, s wrappedSim) {
 // checkOpenRows checks that rows keep their connection, whose type map they use.
 func checkOpenRows(t *testing.T, s wrappedSim) {
 	connector := s.connector(t, "max_conns_per_node=1")
-	db := s.openDB(t, connector.Connect)
+	db := s.OpenDB(t, connector.Connect)
 	pool, err := connector.Cluster()
 	require.NoError(t, err)
 	conn, err := db.Conn(t.Context())

@@ -154,7 +154,7 @@ type tenantDB struct {
 
 func (s wrappedSim) openTenantDB(t *testing.T, scheme tenantScheme, params ...string) *tenantDB {
 	connector, db := s.connector(t, params...), &tenantDB{scheme: scheme}
-	db.DB = s.openDB(t, func(ctx context.Context) (sqldriver.Conn, error) {
+	db.DB = s.OpenDB(t, func(ctx context.Context) (sqldriver.Conn, error) {
 		db.mu.Lock()
 		db.connects++
 		db.mu.Unlock()

@@ -88,7 +88,7 @@ func selectOneInTx(db *sql.DB) error {
 }
 
 func checkFreshToken(t *testing.T, w Wrapper, role *tokenRole) {
-	db := w.openDB(t, role.open)
+	db := w.OpenDB(t, role.open)
 	require.NoError(t, selectOne(db))
 	calls := []func(*sql.DB) error{selectOne}
 	if w.ResetSession { // database/sql repeats these on another handle only if that method fails
@@ -104,7 +104,7 @@ func checkFreshToken(t *testing.T, w Wrapper, role *tokenRole) {
 // checkTokenOfIdleHandles checks that a call doesn't wait for the connections that idle handles
 // keep behind a wrapper without IsValid.
 func checkTokenOfIdleHandles(t *testing.T, w Wrapper, role *tokenRole) {
-	db := w.openDB(t, role.open)
+	db := w.OpenDB(t, role.open)
 	first, err := db.Conn(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, first.QueryRowContext(t.Context(), "select 1").Scan(new(int)))
@@ -125,7 +125,7 @@ func checkTokenOfIdleHandles(t *testing.T, w Wrapper, role *tokenRole) {
 // checkCachedToken has a wrapper that gets a new token only if Open fails.
 func checkCachedToken(t *testing.T, w Wrapper, role *tokenRole) {
 	cached := role.dsn()
-	db := w.openDB(t, func(context.Context) (sqldriver.Conn, error) {
+	db := w.OpenDB(t, func(context.Context) (sqldriver.Conn, error) {
 		conn, err := driver.Driver{}.Open(cached)
 		if err == nil {
 			return conn, nil
@@ -143,7 +143,7 @@ func checkCachedToken(t *testing.T, w Wrapper, role *tokenRole) {
 
 // checkTokenInTx runs only transactions, whose statements database/sql doesn't repeat.
 func checkTokenInTx(t *testing.T, w Wrapper, role *tokenRole) {
-	db := w.openDB(t, role.open)
+	db := w.OpenDB(t, role.open)
 	require.NoError(t, selectOneInTx(db))
 	for range 2 {
 		role.expire(t)
@@ -163,7 +163,7 @@ func checkTokenInTx(t *testing.T, w Wrapper, role *tokenRole) {
 // checkRaisedRefusal has a statement fail with the code of a refused login, after it was sent.
 func checkRaisedRefusal(t *testing.T, w Wrapper, role *tokenRole) {
 	connects := 0
-	db := w.openDB(t, func(ctx context.Context) (sqldriver.Conn, error) {
+	db := w.OpenDB(t, func(ctx context.Context) (sqldriver.Conn, error) {
 		connects++
 		return role.open(ctx)
 	})
@@ -178,7 +178,7 @@ func checkRaisedRefusal(t *testing.T, w Wrapper, role *tokenRole) {
 // checkWrongPassword has a wrapper that never gets another password.
 func checkWrongPassword(t *testing.T, w Wrapper, role *tokenRole) {
 	dsn := role.dsn()
-	db := w.openDB(t, func(context.Context) (sqldriver.Conn, error) { return driver.Driver{}.Open(dsn) })
+	db := w.OpenDB(t, func(context.Context) (sqldriver.Conn, error) { return driver.Driver{}.Open(dsn) })
 	role.expire(t)
 	for range 3 {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -85,7 +85,7 @@ func (t *Topology) Leases() int {
 
 func (n *Node) stats(r health.Report) NodeStats {
 	v, state, conns := n.topology.view.Load(), n.state(), n.pool.Stat()
-	writes, reads := v.usualWriteRoute(), v.readRoute()
+	writes, reads := v.usualWriteRoute(), v.usualReadRoute()
 	farForWrites, farForReads := writes.passesOver(n), reads.passesOver(n)
 	s := NodeStats{
 		Addr: n.addr, Engine: state.Profile.String(), Version: state.Version, Zone: state.Placement.Zone, SameAs: state.SameAs,

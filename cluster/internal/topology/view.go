@@ -50,6 +50,11 @@ func (v *view) usualWriteRoute() *route {
 	return v.routes[nodestate.Place(v.gathering, nodestate.Work{Writes: true}, false).Scope][nodestate.Write]
 }
 
+// usualReadRoute is usualWriteRoute for a read.
+func (v *view) usualReadRoute() *route {
+	return v.routes[nodestate.Place(v.gathering, nodestate.Work{Reads: true}, false).Scope][nodestate.Read]
+}
+
 // inReserve reports whether a writer gets no writes while others work.
 func (v *view) inReserve(n *Node) bool {
 	return n.state().Prohibition() == nodestate.Allowed && v.routes[nodestate.Named][nodestate.Write].has(n) && !v.usualWriteRoute().has(n)
@@ -60,6 +65,8 @@ func (v *view) whyInReserve() string {
 	switch v.gathering {
 	case nodestate.ForForeignKeys, nodestate.ForSessionSettings:
 		return "in reserve: all writes go to one other node"
+	case nodestate.ForFreshReads:
+		return "in reserve: all writes and reads go to one other node"
 	case nodestate.ForCopies:
 		return "in reserve: it is a copy of the node that gets the work"
 	default:
@@ -363,7 +370,7 @@ func (t *Topology) policy() nodestate.Policy {
 	return nodestate.Policy{
 		Engine: s.Engine, ReadFrom: s.ReadFrom, MaxWriters: s.MaxWriters, BalancerNamed: s.BalancerNamed(), Mixed: t.config.Mixed,
 		LimitsLag: s.MaxLag > 0, Discovers: t.discovers(), AwaitsDiscovery: t.awaitsDiscovery(), Used: t.used.Load(),
-		Unbalanced: t.quorum.unbalanced.Load(), OrdersAsListed: s.OrdersAsListed(),
+		Unbalanced: t.quorum.unbalanced.Load(), OrdersAsListed: s.OrdersAsListed(), Hedges: s.Hedges(),
 	}
 }
 

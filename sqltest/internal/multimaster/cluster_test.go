@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
@@ -82,6 +83,16 @@ const rareProbes = "probe_interval=1m"
 // open is openProbing with rare probes.
 func (n nodes) open(t testing.TB, params ...string) *sql.DB {
 	return n.openProbing(t, append(params, rareProbes)...)
+}
+
+// openInTurn is open with a seed. Work that is spread then takes the nodes in turn, although no balancer is named.
+func (n nodes) openInTurn(t *testing.T, params ...string) *sql.DB {
+	config := drivertest.Config(t, n.dsn(append(params, rareProbes)...))
+	config.Seed = 1
+	db := sql.OpenDB(driver.NewConnector(config))
+	t.Cleanup(func() { _ = db.Close() })
+	drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter, cluster.RoleWriter)
+	return db
 }
 
 // openProbing opens the driver, and waits until all nodes take writes. It is for tests in which a node fails.

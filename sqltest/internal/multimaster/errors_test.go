@@ -111,7 +111,7 @@ func TestNodeThatIsNotOnline(t *testing.T) {
 	assert.Contains(t, node.Note, "not online")
 
 	// A program that starts now doesn't take the node for plain PostgreSQL.
-	late := openDB(t, "anywriter", s.dsn("commit_fence=table"))
+	late := openDB(t, "anywriter", s.dsn("commit_fence=table", "read_from=any"))
 	require.NoError(t, writes["RunTx"](t.Context(), late))
 	awaitStats(t, late, 1, func(n cluster.NodeStats) bool { return n.Reason == health.ReasonNotReady })
 	s.offline[1].Store(false)

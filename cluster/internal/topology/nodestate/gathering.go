@@ -20,6 +20,9 @@ const (
 	ForRowLocks
 	// ForForeignKeys is an engine whose foreign keys hold only within one node.
 	ForForeignKeys
+	// ForFreshReads is ForForeignKeys, but reads prefer the writer too. That node releases a transaction's
+	// locks before the others have its commit, and has its own ctid, xmin and unlogged tables.
+	ForFreshReads
 	// ForSessionSettings is a cluster with Policy.Unbalanced.
 	ForSessionSettings
 	// ForMaxWriters is a cluster with max_writers=1.
@@ -36,6 +39,7 @@ func (r *Ranker) gathering(copies bool) Gathering {
 		return r.any(r.members, func(s *State) bool { return has(s.Profile) })
 	}
 	rowLocks := anyProfile(func(p *engine.Profile) bool { return p.NodeLocalRowLocks })
+	foreignKeys := anyProfile(func(p *engine.Profile) bool { return p.NodeLocalForeignKeys })
 	switch p := r.policy; {
 	case len(r.members) < 2, !rowLocks && !r.mesh, r.any(r.members, isWorker):
 		return NoGathering
@@ -43,8 +47,10 @@ func (r *Ranker) gathering(copies bool) Gathering {
 		return ForSessionSettings
 	case p.MaxWriters > 1, p.MaxWriters == 0 && p.BalancerNamed:
 		return NoGathering
-	case anyProfile(func(p *engine.Profile) bool { return p.NodeLocalForeignKeys }):
+	case foreignKeys && p.spreadsReads():
 		return ForForeignKeys
+	case foreignKeys:
+		return ForFreshReads
 	case p.MaxWriters == 1:
 		return ForMaxWriters
 	case copies:
@@ -58,8 +64,9 @@ func (r *Ranker) gathering(copies bool) Gathering {
 
 // Work is what Place needs to know of an operation that names no node.
 type Work struct {
-	// Writes is set unless the work may run on a node that takes no writes.
-	Writes bool
+	// Reads is set if the work may run on a node that takes no writes, and Writes otherwise. Neither is
+	// set for work that has the same result on every node, such as a ping.
+	Reads, Writes bool
 	// Unrepeatable is set if a conflict would reach the program, because nothing runs the work again.
 	Unrepeatable bool
 	// SkipsLocked is set for a statement with SKIP LOCKED, which skips only the locks of its own node.
@@ -95,10 +102,13 @@ const GatherFor = time.Minute
 // Target.Gathers.
 func Place(g Gathering, w Work, following bool) Target {
 	oneWriter := Target{Scope: LockNode, MovesUpTo: sessionstate.HasRead, Tracked: w.Writes, AwaitsHandover: w.Writes}
+	foreignKeys := g == ForForeignKeys || g == ForFreshReads
 	switch {
-	case g == ForForeignKeys && (w.Writes || w.AsksBackendPID):
+	case foreignKeys && (w.Writes || w.AsksBackendPID):
 		oneWriter.MovesUpTo = sessionstate.HasWritten // every node has the session's commits
 		return oneWriter
+	case g == ForFreshReads && w.Reads:
+		return Target{Scope: PreferLockNode, MovesUpTo: sessionstate.HasWritten}
 	case g == NoGathering, !w.Writes:
 		return Target{}
 	case g == ForMaxWriters, g == ForSessionSettings:
@@ -140,7 +150,12 @@ func (g Gathering) Describe() Description {
 	case ForForeignKeys:
 		return Description{
 			Work: "all writes", Reason: "row locks and foreign keys hold only within one node",
-			HowToSpread: "To use all writers, set balancer=p2c. The program must then retry conflicts, and not rely on foreign keys.",
+			HowToSpread: spreadDespiteForeignKeys,
+		}
+	case ForFreshReads:
+		return Description{
+			Work: "all writes and reads", Reason: "row locks and foreign keys hold only within one node",
+			HowToSpread: "To read on all nodes, set read_from=any. A read under a lock may then be stale. " + spreadDespiteForeignKeys,
 		}
 	case ForSessionSettings:
 		return Description{Work: "all statements", Reason: "the sessions' settings hold only within one node"}
@@ -159,3 +174,5 @@ func (g Gathering) Describe() Description {
 }
 
 const spreadMesh = "To use all writers, give each write a key with WithKey, or set balancer=p2c if the program only inserts."
+
+const spreadDespiteForeignKeys = "To use all writers, set balancer=p2c. The program must then retry conflicts, and not rely on foreign keys."

@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
+	"github.com/anywriter/anywriter/health"
 )
 
 func TestGathering(t *testing.T) {
@@ -22,8 +23,10 @@ func TestGathering(t *testing.T) {
 		{"simnode", "W W W", Policy{BalancerNamed: true}, NoGathering},
 		{"simnode", "W W W", Policy{MaxWriters: 2}, NoGathering},
 		{"simnode", "W W W", Policy{MaxWriters: 1, BalancerNamed: true}, ForMaxWriters},
-		{"multimaster", "W W W", Policy{}, ForForeignKeys},
-		{"multimaster", "W W W", Policy{MaxWriters: 1}, ForForeignKeys},
+		{"multimaster", "W W W", Policy{}, ForFreshReads},
+		{"multimaster", "W W W", Policy{Hedges: true}, ForForeignKeys},
+		{"multimaster", "W W W", Policy{ReadFrom: "any"}, ForForeignKeys},
+		{"multimaster", "W W W", Policy{MaxWriters: 1}, ForFreshReads},
 		{"multimaster", "W W W", Policy{BalancerNamed: true}, NoGathering},
 		{"multimaster", "W W W", Policy{BalancerNamed: true, Unbalanced: true}, ForSessionSettings},
 		{"spock", "W W", Policy{}, ForMesh},
@@ -64,7 +67,10 @@ func TestPlace(t *testing.T) {
 		"a plain transaction with a key":  {ForRowLocks, Work{Writes: true, Unrepeatable: true, Keyed: true}, true, anyNode},
 		"SKIP LOCKED":                     {ForRowLocks, Work{Writes: true, SkipsLocked: true}, false, Target{Scope: PreferLockNode, Tracked: true}},
 		"Acquire":                         {ForRowLocks, Work{Writes: true, Reserves: true}, false, Target{Scope: PreferLockNode, Tracked: true}},
-		"multimaster: a read":             {ForForeignKeys, Work{}, false, anyNode},
+		"multimaster: a read":             {ForFreshReads, Work{Reads: true, Keyed: true}, false, Target{Scope: PreferLockNode, MovesUpTo: sessionstate.HasWritten}},
+		"multimaster: a spread read":      {ForForeignKeys, Work{Reads: true}, false, anyNode},
+		"multimaster: a ping":             {ForFreshReads, Work{}, false, anyNode},
+		"multimaster: a write":            {ForFreshReads, Work{Writes: true}, false, lockNode},
 		"multimaster: pg_backend_pid":     {ForForeignKeys, Work{AsksBackendPID: true}, false, Target{Scope: LockNode, MovesUpTo: sessionstate.HasWritten}},
 		"multimaster: a key":              {ForForeignKeys, Work{Writes: true, Keyed: true}, false, lockNode},
 		"max_writers=1: a key":            {ForMaxWriters, Work{Writes: true, Keyed: true}, false, oneWriter},
@@ -96,6 +102,22 @@ func TestPreferredWriter(t *testing.T) {
 		}
 		assert.Equal(t, c.want, usable(clusterOf(t, c.nodes, Policy{Degraded: degraded}), Request{Scope: PreferLockNode}), "%+v", c)
 	}
+}
+
+func TestFreshReadsLeaveOnlyAnUnavailableLockNode(t *testing.T) {
+	readers := func(change func(first *State)) []int {
+		policy := Policy{Degraded: balancer.Set{}.With(0)}
+		nodes := clusterOf(t, "W W W", policy).nodes
+		for i := range nodes {
+			nodes[i].Profile = profile(t, "multimaster")
+		}
+		change(&nodes[0])
+		return NewRanker(nodes, policy).Rank(Request{Access: Read, Scope: PreferLockNode}).Groups[0]
+	}
+	assert.Equal(t, []int{0}, readers(func(*State) {}), "degraded")
+	assert.Equal(t, []int{1}, readers(func(s *State) { s.Health.State = health.Down }))
+	assert.Equal(t, []int{0, 1, 2}, readers(func(s *State) { s.Offline = true }))
+	assert.Equal(t, []int{0, 1, 2}, readers(func(s *State) { s.Health.State = health.Unknown }))
 }
 
 func TestDemotion(t *testing.T) {

@@ -111,6 +111,9 @@ func (r *Ranker) Rank(req Request) Ranking {
 	if r.policy.Unbalanced && req.Scope != Named {
 		req.Scope = LockNode
 	}
+	if r.Gathering == ForFreshReads && req.Scope == PreferLockNode {
+		req.Scope = r.freshReadScope()
+	}
 	var ranking Ranking
 	switch {
 	case req.Scope == Named && req.Access == Read:
@@ -160,6 +163,15 @@ func (r *Ranker) writersFor(scope Scope) []int {
 	default:
 		return writers
 	}
+}
+
+// freshReadScope returns what PreferLockNode means to a read that must see the lock node's commits. No
+// other node is a second best, and slowness is no reason to leave.
+func (r *Ranker) freshReadScope() Scope {
+	if r.any(r.writersFor(LockNode), (*State).Available) {
+		return LockNode
+	}
+	return Default
 }
 
 // preferredWriter returns the first writer that is available and not degraded. It settles for a

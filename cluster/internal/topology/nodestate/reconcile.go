@@ -8,6 +8,7 @@ import (
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/pgpool"
 )
 
@@ -18,6 +19,8 @@ type Policy struct {
 	MaxWriters       int
 	// BalancerNamed is set if the program has chosen a balancer.
 	BalancerNamed bool
+	// Hedges is set if hedge is on.
+	Hedges bool
 	// OrdersAsListed is set if writer_order is listed.
 	OrdersAsListed bool
 	// Mixed is set if the nodes may belong to different clusters.
@@ -33,6 +36,11 @@ type Policy struct {
 	LimitsLag bool
 	// Used is set once an operation has got a connection.
 	Used bool
+}
+
+// spreadsReads reports whether the program has asked for reads on other nodes than its writes.
+func (p Policy) spreadsReads() bool {
+	return p.Hedges || p.ReadFrom == dsn.ReadFromAny || p.ReadFrom == dsn.ReadFromPreferReplicas
 }
 
 // Reconcile updates the Relations of all nodes after an event.
