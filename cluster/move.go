@@ -28,7 +28,12 @@ func (s *Session) keepOrReplaceLease(ctx context.Context, o *operation, h *hints
 	f := s.facts(sessionstate.BeforeStatement)
 	f.Conn.Dead = !s.verifyLease(ctx, o)
 	f.Node, f.Work = s.workload(o, h).factsOn(s.server.lease.Node)
-	switch sessionstate.Next(&f) {
+	return s.carryOut(ctx, sessionstate.Next(&f), o, h)
+}
+
+// carryOut follows a verdict before a statement.
+func (s *Session) carryOut(ctx context.Context, verdict sessionstate.Verdict, o *operation, h *hints) error {
+	switch verdict {
 	case sessionstate.Move:
 		s.server.release(false)
 		return s.newLease(ctx, o, h)
@@ -36,12 +41,18 @@ func (s *Session) keepOrReplaceLease(ctx context.Context, o *operation, h *hints
 		return s.dropDeadLease(ctx)
 	case sessionstate.RefuseOnSubscriber:
 		return asNotSent(s.Node(), errBound)
+	case sessionstate.RefuseOffTarget:
+		return asNotSent(s.Node(), errOffTarget)
 	case sessionstate.RefuseOnWorker:
 		return asNotSent(s.Node(), errOnWorker)
 	default:
 		return nil
 	}
 }
+
+// errOffTarget refuses a write in a session that can't move to the one writer.
+var errOffTarget = errors.New("all writes must run on one node, but what the session has done in a read-only transaction ties it to another node; " +
+	"make settings before that transaction, or write on another connection")
 
 // errOnWorker refuses a statement in a session that can't move to the coordinator.
 var errOnWorker = errors.New("schema changes, locks, large objects and notifications must run on the coordinator, " +

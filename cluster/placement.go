@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
-	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 )
 
 // Placement says which work the driver keeps on one writer, because spreading it could change its
@@ -34,26 +33,33 @@ func (p Placement) String() string {
 	return text
 }
 
-// placeWork is called when the session holds a connection for an operation. If the operation begins
-// a write, the session may have to move to the writer on which the pool's writes gather, and wait
-// there for those that are still open elsewhere.
+// placeWork is called when the session holds a connection for an operation. The session may have to
+// move to the writer on which the pool's work gathers. A write then waits there for those that are
+// still open elsewhere.
 func (s *Session) placeWork(ctx context.Context, o *operation, h *hints) error {
 	if !s.needsPlacement(h) {
 		return nil
 	}
-	target := s.beginWrite(o, h)
+	work := s.workload(o, h)
+	facts, target := s.server.beginWork(work)
 	f := s.facts(sessionstate.BeforeStatement)
 	justChosen := !s.use.Used() && s.route.choice.Overrides(target.Scope) // another search would end alike
-	f.Node.OffTarget = s.server.lease.Node.Misses(target) && !justChosen
-	f.Work.MovesUpTo = target.MovesUpTo
-	if sessionstate.Next(&f) == sessionstate.Move {
-		s.server.release(false)
+	if s.server.lease.Node.Misses(target) && !justChosen {
+		f.Node = sessionstate.Node{OffTarget: true, OnlyForReads: target.Required && s.route.placed == placedForReads}
+		f.Work = sessionstate.Work{Writes: work.mayChangeData(), MovesUpTo: target.MovesUpTo}
+	}
+	switch verdict := sessionstate.Next(&f); {
+	case verdict == sessionstate.Move:
 		s.route.node = "" // yieldConn has tied the session to its node
-		if err := s.newLease(ctx, o, h); err != nil {
+		if err := s.carryOut(ctx, verdict, o, h); err != nil {
 			return err
 		}
-		target = s.beginWrite(o, h)
+		facts, target = s.server.beginWork(work)
+	case f.Node.OnlyForReads:
+		s.server.lease.EndWrite() // so the next statement of a transaction is checked too
+		return s.carryOut(ctx, verdict, o, h)
 	}
+	s.route.recordPlacement(facts)
 	s.server.lease.AwaitHandover(ctx, target)
 	return nil
 }
@@ -61,20 +67,12 @@ func (s *Session) placeWork(ctx context.Context, o *operation, h *hints) error {
 // placeRawUse is placeWork for a connection that the program is about to get, so that the session can't move.
 func (s *Session) placeRawUse() {
 	if s.needsPlacement(&noHints) {
-		s.server.lease.AwaitHandover(context.Background(), s.beginWrite(nil, &noHints))
+		_, target := s.server.beginWork(s.workload(nil, &noHints))
+		s.server.lease.AwaitHandover(context.Background(), target)
 	}
 }
 
-// needsPlacement reports whether the session's next operation may begin a write that gathers.
+// needsPlacement reports whether the session's next operation may begin work that gathers.
 func (s *Session) needsPlacement(h *hints) bool {
 	return s.cluster.topology.Gathers() && !s.server.lease.Writing() && !s.route.reserving && !s.route.named(h, &s.tx)
-}
-
-// beginWrite counts an operation on the session's node, and returns its target after that.
-func (s *Session) beginWrite(o *operation, h *hints) nodestate.Target {
-	facts := s.workload(o, h).Facts()
-	facts.Keyed = facts.Keyed || s.route.choice.Keyed()
-	t := s.cluster.topology
-	s.server.lease.BeginWrite(t.Place(facts))
-	return t.Place(facts)
 }

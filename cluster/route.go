@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -78,7 +79,9 @@ func (s *Session) acquire(ctx context.Context, work *workload, r *topology.Reque
 	r.Work, r.Handle, r.Setup = work, s.handle.followed, s.handle.setup.commands.Key()
 	s.server.lease, err = s.cluster.topology.Acquire(ctx, r, &s.route.choice)
 	if err == nil {
-		s.server.conn, s.route.wasOnLockNode = exchange.Checkout(s.server.lease.Conn), false
+		s.server.conn = exchange.Checkout(s.server.lease.Conn)
+		s.route.wasOnLockNode = false
+		s.route.placed = notPlaced
 	}
 	return err
 }
@@ -114,7 +117,8 @@ func (s *Session) dropDeadLease(ctx context.Context) error {
 // undo, binds the session to its connection.
 func (s *Session) markUsed(o *operation) {
 	read := o.ReadOnly || o.Info.Class == stmtclass.Read || o.Info.Class == stmtclass.Empty
-	if !read || o.Info.Dirties(s.cluster.settings.ResetsStrictly()) {
+	setsLocally := o.Info.Class == stmtclass.Session && s.tx.readOnly() // unless it dirties the session
+	if !read && !setsLocally || o.Info.Dirties(s.cluster.settings.ResetsStrictly()) {
 		s.use.RecordWrite()
 	} else {
 		s.use.RecordRead()
@@ -147,8 +151,27 @@ type route struct {
 	reserving bool
 	// wasOnLockNode is set if the current connection has been used while its node was the lock node.
 	wasOnLockNode bool
+	placed        placedFor
 	// choice says how the current connection was chosen.
 	choice topology.Choice
+}
+
+// placedFor says which work placeWork has left on the current connection. Each value includes those before it.
+type placedFor uint8
+
+const (
+	notPlaced placedFor = iota
+	placedForReads
+	placedForWrites
+)
+
+func (r *route) recordPlacement(work nodestate.Work) {
+	switch {
+	case work.Writes:
+		r.placed = placedForWrites
+	case work.Reads:
+		r.placed = max(r.placed, placedForReads)
+	}
 }
 
 // pinned reports whether the session or the statement's context is tied to a node.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 )
 
 // serverLink is a session's hold on a server connection. The zero value holds none.
@@ -56,7 +57,15 @@ func (l *serverLink) disown() { l.lease, l.conn = topology.Lease{}, nil }
 
 func (l *serverLink) lostError() error { return fmt.Errorf("%w: %w", ErrSessionLost, l.lost) }
 
-// endWrite ends the write of Session.placeWork, unless the server's transaction is still open.
+// beginWork counts work on the connection's node if it writes, and returns its facts and its target after that.
+func (l *serverLink) beginWork(work *workload) (nodestate.Work, nodestate.Target) {
+	facts, t := work.Facts(), work.cluster.topology
+	facts.Keyed = facts.Keyed || work.route.choice.Keyed()
+	l.lease.BeginWrite(t.Place(facts))
+	return facts, t.Place(facts)
+}
+
+// endWrite ends the write of beginWork, unless the server's transaction is still open.
 func (l *serverLink) endWrite() {
 	if l.lease.Writing() && !l.inTx() {
 		l.lease.EndWrite()

@@ -88,6 +88,9 @@ func (w *workload) writes() bool {
 	return w.op != nil && w.op.Class().Class == stmtclass.Write && !w.MayRead()
 }
 
+// mayChangeData is like writes, but includes the application's use of the connection, and excludes set_config.
+func (w *workload) mayChangeData() bool { return w.op == nil || w.writes() && !w.op.onlySets() }
+
 // writesOnSubscriber reports whether the statement may write on a one-way subscriber that the
 // program hasn't named.
 func (w *workload) writesOnSubscriber(n *topology.Node) bool {

@@ -53,6 +53,9 @@ type Node struct {
 	WasLockNode bool
 	// OffTarget is set if the work gathers on another writer; see nodestate.Place.
 	OffTarget bool
+	// OnlyForReads is set, only with OffTarget, if a write here could damage data, and the session has got
+	// the node for a read. A session that has written here may go on, as it would with pgx.
+	OnlyForReads bool
 }
 
 // Work describes the statement, or the application's use of the connection.

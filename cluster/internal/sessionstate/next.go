@@ -22,6 +22,8 @@ const (
 	AbortTx
 	// RefuseOnSubscriber refuses a write. The session goes on.
 	RefuseOnSubscriber
+	// RefuseOffTarget refuses a write that belongs on the one writer. The session goes on.
+	RefuseOffTarget
 	// RefuseOnWorker refuses work for the coordinator. The session goes on.
 	RefuseOnWorker
 )
@@ -52,6 +54,8 @@ func beforeStatement(f *Facts) Verdict {
 		return Move
 	case node.Subscriber && work.Writes:
 		return RefuseOnSubscriber
+	case node.OnlyForReads && work.Writes:
+		return RefuseOffTarget
 	case node.Worker && work.WrongOnWorker:
 		return RefuseOnWorker
 	default:

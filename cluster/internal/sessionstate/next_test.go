@@ -25,6 +25,7 @@ func TestNext(t *testing.T) {
 		offLockNode = Node{OffLockNode: true}
 		formerNode  = Node{OffLockNode: true, WasLockNode: true}
 		offTarget   = Node{OffTarget: true}
+		readNode    = Node{OffTarget: true, OnlyForReads: true}
 
 		stays          = bySession{}
 		movesIfUnused  = bySession{Move, Stay, Stay, Stay, Stay}
@@ -52,6 +53,8 @@ func TestNext(t *testing.T) {
 		{"a mesh's one writer", Facts{Node: offTarget, Work: Work{MovesUpTo: HasRead}}, movesIfRead},
 		{"the same after a yield", Facts{Yielded: true, Node: offTarget, Work: Work{MovesUpTo: HasRead}}, stays},
 		{"multimaster's writer", Facts{Yielded: true, Node: offTarget, Work: Work{MovesUpTo: HasWritten}}, movesIfNoState},
+		{"a write after spread reads", Facts{Node: readNode, Work: Work{Writes: true, MovesUpTo: HasRead}}, movesIfReadOr(RefuseOffTarget)},
+		{"a setting after spread reads", Facts{Node: readNode, Work: Work{NeedsWriter: true, MovesUpTo: HasRead}}, movesIfRead},
 
 		{"a late lock", Facts{Event: BeforeSend, Node: offLockNode, Work: Work{Locks: MayLock}}, bySession{3: FailOffLockNode, 4: AbortTx}},
 		{"a late setting", Facts{Event: BeforeSend, Node: offLockNode, Work: Work{Locks: PrefersLockNode}}, stays},

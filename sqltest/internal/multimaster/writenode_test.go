@@ -1,14 +1,17 @@
 package multimaster
 
 import (
+	"context"
 	"database/sql"
 	"strconv"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 func TestAllWritesGoToTheLockNode(t *testing.T) {
@@ -45,5 +48,55 @@ func TestAllWritesGoToTheLockNode(t *testing.T) {
 			require.NoError(t, db.QueryRowContext(driver.WithNode(t.Context(), other), insert).Scan(&port))
 			assert.Equal(t, portOf(other), port)
 		}
+	})
+}
+
+// afterReadOnlySetting returns a sql.Conn that has made a setting in a read-only transaction, and its node's port.
+func afterReadOnlySetting(t *testing.T, db *sql.DB) (conn *sql.Conn, port string) {
+	conn, err := db.Conn(t.Context())
+	require.NoError(t, err)
+	tx, err := conn.BeginTx(t.Context(), &sql.TxOptions{ReadOnly: true})
+	require.NoError(t, err)
+	port = value(t, tx, "select "+portSQL)
+	_, err = tx.Exec("set work_mem = '8MB'")
+	require.NoError(t, err)
+	require.NoError(t, tx.Commit())
+	return conn, port
+}
+
+func TestSettingInAReadOnlyTransactionMovesNoWrite(t *testing.T) {
+	const insert = "insert into t (v) values (1) returning " + portSQL
+	longtest.SkipBelow(t, longtest.Full)
+	onBoth(t, func(t *testing.T, n nodes) {
+		f := newLockFixture(t, n)
+		db := f.openInTurn(t)
+		assert.Equal(t, []string{f.port}, portsOf(func() string {
+			conn, _ := afterReadOnlySetting(t, db)
+			defer conn.Close()
+			port := value(t, conn, insert)
+			assert.Equal(t, "8MB", value(t, conn, "show work_mem"))
+			return port
+		}))
+
+		spread := f.openInTurn(t, "read_from=any")
+		assert.Greater(t, len(portsOf(func() string {
+			conn, port := afterReadOnlySetting(t, spread)
+			defer conn.Close()
+			_, err := conn.ExecContext(t.Context(), insert)
+			if port == f.port {
+				require.NoError(t, err)
+				return port
+			}
+			require.ErrorContains(t, err, "ties it to another node")
+			assert.Equal(t, driver.NotSent, driver.OutcomeOf(err))
+			assert.ErrorContains(t, driver.RunTx(t.Context(), conn, nil, func(_ context.Context, tx *sql.Tx) error {
+				value(t, tx, "select 1")
+				_, err := tx.Exec(insert)
+				return err
+			}), "ties it to another node")
+			assert.ErrorContains(t, driver.WithPgx(t.Context(), conn, func(*pgx.Conn) error { return nil }), "ties it to another node")
+			assert.Equal(t, "a", value(t, conn, "select set_config('app.tenant', 'a', false)"), "the session goes on")
+			return port
+		})), 1)
 	})
 }

@@ -85,6 +85,8 @@ type Target struct {
 	Scope Scope
 	// MovesUpTo is the highest level at which a session on another node gives up its connection.
 	MovesUpTo sessionstate.Level
+	// Required is set if a write on another node could damage data, and not only conflict.
+	Required bool
 	// Tracked is set if a handover must wait for the work.
 	Tracked bool
 	// AwaitsHandover is set if the work waits for the tracked work on other nodes.
@@ -106,6 +108,7 @@ func Place(g Gathering, w Work, following bool) Target {
 	switch {
 	case foreignKeys && (w.Writes || w.AsksBackendPID):
 		oneWriter.MovesUpTo = sessionstate.HasWritten // every node has the session's commits
+		oneWriter.Required = w.Writes
 		return oneWriter
 	case g == ForFreshReads && w.Reads:
 		return Target{Scope: PreferLockNode, MovesUpTo: sessionstate.HasWritten}
@@ -116,6 +119,7 @@ func Place(g Gathering, w Work, following bool) Target {
 	case w.Keyed:
 		return Target{}
 	case g == ForMesh, g == ForCopies:
+		oneWriter.Required = true
 		return oneWriter
 	case w.Unrepeatable, following, w.SkipsLocked, w.Reserves:
 		return Target{

@@ -51,7 +51,9 @@ func TestPlace(t *testing.T) {
 		follows   = Target{Scope: PreferLockNode, Tracked: true, AwaitsHandover: true}
 		oneWriter = Target{Scope: LockNode, MovesUpTo: sessionstate.HasRead, Tracked: true, AwaitsHandover: true}
 	)
-	lockNode := oneWriter
+	meshWriter := oneWriter
+	meshWriter.Required = true
+	lockNode := meshWriter
 	lockNode.MovesUpTo = sessionstate.HasWritten
 	for name, c := range map[string]struct {
 		gathering Gathering
@@ -74,9 +76,9 @@ func TestPlace(t *testing.T) {
 		"multimaster: pg_backend_pid":     {ForForeignKeys, Work{AsksBackendPID: true}, false, Target{Scope: LockNode, MovesUpTo: sessionstate.HasWritten}},
 		"multimaster: a key":              {ForForeignKeys, Work{Writes: true, Keyed: true}, false, lockNode},
 		"max_writers=1: a key":            {ForMaxWriters, Work{Writes: true, Keyed: true}, false, oneWriter},
-		"mesh: a write":                   {ForMesh, Work{Writes: true}, false, oneWriter},
+		"mesh: a write":                   {ForMesh, Work{Writes: true}, false, meshWriter},
 		"mesh: a key":                     {ForMesh, Work{Writes: true, Keyed: true}, false, anyNode},
-		"copies: a write":                 {ForCopies, Work{Writes: true}, false, oneWriter},
+		"copies: a write":                 {ForCopies, Work{Writes: true}, false, meshWriter},
 	} {
 		assert.Equal(t, c.want, Place(c.gathering, c.work, c.following), name)
 	}
