@@ -275,6 +275,9 @@ func (s *Session) endAttempt(ctx context.Context, o *operation) {
 	} else {
 		s.endWithError(ctx, o, result)
 	}
+	if s.server.lease.Writing() && !o.Tx.Open() && o.effects == nil {
+		s.server.gatherIfUnrepeatable(o)
+	}
 	s.server.endWrite()
 	s.commitCounter().recordEffect(ctx, o)
 	if s.cluster.events.attempts.Load() {

@@ -44,6 +44,8 @@ type operation struct {
 	// acquired is set if the current attempt has acquired the session's connection, and
 	// acquiredEarly if the operation did so before, for its QueryRewriter.
 	acquired, acquiredEarly bool
+	// streaming is set if the caller has got the result before its end, so that no retry can follow.
+	streaming bool
 	// resolved is set if the commit fence was asked about the current attempt.
 	resolved bool
 	// omitFenceRow is set once the fence's row has made an attempt exceed a limit.
@@ -55,6 +57,20 @@ type operation struct {
 // onlySets reports whether the operation makes settings of the session, and does nothing else.
 func (o *operation) onlySets() bool {
 	return o.Info.Dirt == stmtclass.DirtSetting && o.Task == nil && stmtclass.OnlySets(o.SQL)
+}
+
+// anyCommandWrites reports whether one of the commands may write. The class of a text doesn't tell, because
+// it is Write whenever there are several.
+func (o *operation) anyCommandWrites() bool {
+	if info := o.Class(); info.Commands == 1 || info.Ambiguous || o.Task != nil {
+		return info.Class == stmtclass.Write
+	}
+	for command := range stmtclass.Commands(o.SQL) {
+		if stmtclass.Classify(command).Class == stmtclass.Write {
+			return true
+		}
+	}
+	return false
 }
 
 // purpose says why an operation sends its statement.

@@ -6,9 +6,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
+	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
 // serverLink is a session's hold on a server connection. The zero value holds none.
@@ -63,6 +65,22 @@ func (l *serverLink) beginWork(work *workload) (nodestate.Work, nodestate.Target
 	facts.Keyed = facts.Keyed || work.route.choice.Keyed()
 	l.lease.BeginWrite(t.Place(facts))
 	return facts, t.Place(facts)
+}
+
+// gatherIfUnrepeatable is called when an autocommit write outside Retry ends. If its conflict can't be
+// retried, the pool's writes gather. Further writes that would fail alike keep them together.
+func (l *serverLink) gatherIfUnrepeatable(o *operation) {
+	if !o.streaming && o.Result.Err == nil {
+		return
+	}
+	d := decisionOf(o.Result.Err)
+	unrepeatable := o.streaming || d.Repeat != decision.RepeatStatement
+	switch {
+	case unrepeatable && d.Kind == sqlstate.Conflict:
+		l.lease.StartGathering()
+	case o.streaming:
+		l.lease.ExtendGathering()
+	}
 }
 
 // endWrite ends the write of beginWork, unless the server's transaction is still open.

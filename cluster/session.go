@@ -126,6 +126,7 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result err
 	}
 	if err == nil {
 		s.markUsed(o)
+		o.streaming = s.openOp == o
 		s.use.OnlySettings = onlySettings && o.onlySets()
 	}
 	return err

@@ -88,8 +88,14 @@ func (w *workload) writes() bool {
 	return w.op != nil && w.op.Class().Class == stmtclass.Write && !w.MayRead()
 }
 
-// mayChangeData is like writes, but includes the application's use of the connection, and excludes set_config.
-func (w *workload) mayChangeData() bool { return w.op == nil || w.writes() && !w.op.onlySets() }
+// mayChangeData is like writes, but includes the application's use of the connection, and excludes texts
+// that only read or make settings.
+func (w *workload) mayChangeData() bool {
+	if w.op == nil {
+		return true
+	}
+	return w.writes() && w.op.anyCommandWrites() && !w.op.onlySets()
+}
 
 // writesOnSubscriber reports whether the statement may write on a one-way subscriber that the
 // program hasn't named.
@@ -177,7 +183,16 @@ func (w *workload) unrepeatable() bool {
 	info := o.Class()
 	beginsTx := info.Control == stmtclass.ControlBegin || info.ControlsTx && info.Commands > 1
 	inRetry := o.effects != nil
-	return info.Procedural || (beginsTx || info.CopyIn) && !inRetry
+	switch {
+	case info.Procedural:
+		return true
+	case inRetry:
+		return false
+	case o.WantsRows && info.Commands > 1 && o.anyCommandWrites():
+		return true // the caller gets its first result before the commit
+	default:
+		return beginsTx || info.CopyIn
+	}
 }
 
 // lockUse says how the work depends on the lock node.

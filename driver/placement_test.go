@@ -205,10 +205,11 @@ func TestUnrepeatableWorkGathersTheWrites(t *testing.T) {
 	const logNodeSQL = "insert into log (v) values (" + nodeSQL + "::int)"
 	exec := func(query string) func(writers) { return func(w writers) { execOK(w.t, w.db, query) } }
 	for name, work := range map[string]func(writers){
-		"BeginTx":      func(w writers) { w.plain(w.t.Context(), logNodeSQL+" returning v")() },
-		"BEGIN as SQL": exec("begin; " + logNodeSQL + "; commit"),
-		"DO":           exec("do $$ begin " + logNodeSQL + "; end $$"),
-		"CALL":         exec("call log_node()"),
+		"BeginTx":                 func(w writers) { w.plain(w.t.Context(), logNodeSQL+" returning v")() },
+		"BEGIN as SQL":            exec("begin; " + logNodeSQL + "; commit"),
+		"DO":                      exec("do $$ begin " + logNodeSQL + "; end $$"),
+		"CALL":                    exec("call log_node()"),
+		"a Query of two commands": func(w writers) { w.node(w.t.Context(), w.db, logNodeSQL+"; select 1") },
 		"COPY": func(w writers) {
 			_, err := drivertest.ClusterOf(w.t, w.db).CopyFrom(w.t.Context(), pgx.Identifier{"log"}, []string{"id"}, pgx.CopyFromRows([][]any{{-1}}))
 			require.NoError(w.t, err)
@@ -248,6 +249,52 @@ func TestUnrepeatableWorkGathersTheWrites(t *testing.T) {
 				assert.Equal(t, lockNodeOnly, nodesUsed(w.runTx(t.Context(), writeSQL)))
 				assert.Equal(t, allNodes, nodesUsed(w.autocommit(t.Context(), "select "+nodeSQL)))
 			})
+		})
+	}
+}
+
+func TestRepeatableTextsOfSeveralCommandsGatherNothing(t *testing.T) {
+	onWriters(t, nil, func(t *testing.T, w writers) {
+		execOK(t, w.db, writeSQL+"; select 1")
+		assert.Equal(t, allNodes, nodesUsed(w.autocommit(t.Context(), "select "+nodeSQL+"; select 1")))
+		assert.Equal(t, allNodes, nodesUsed(w.autocommit(t.Context(), writeSQL)))
+	})
+}
+
+// The caller gets the first rows of a large result before its commit, so a conflict can't be retried.
+func TestConflictAfterALargeResultGathersTheWrites(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	const largeSQL = "update counter set n = n + 1 returning repeat('x', 70000)"
+	for name, write := range map[string]func(writers) error{
+		"Query": func(w writers) error { return w.db.QueryRow(largeSQL).Scan(new(string)) },
+		"batch": func(w writers) error {
+			batch := new(pgx.Batch)
+			batch.Queue(largeSQL)
+			return drivertest.ClusterOf(w.t, w.db).SendBatch(w.t.Context(), batch).Close()
+		},
+	} {
+		onWriters(t, []string{"probe_interval=5s", "conflict_affinity=off"}, func(t *testing.T, w writers) {
+			failuresOfBurst := func() int64 {
+				var failed atomic.Int64
+				inParallel(6, func() {
+					if err := write(w); err != nil {
+						assert.ErrorContains(t, err, "40001")
+						failed.Add(1)
+					}
+				})
+				return failed.Load()
+			}
+			require.NoError(t, write(w))
+			assert.Equal(t, allNodes, nodesUsed(w.autocommit(t.Context(), writeSQL)), "%s without a conflict", name)
+			for bursts := 0; failuresOfBurst() == 0; bursts++ {
+				require.Less(t, bursts, 20, "%s never conflicts", name)
+			}
+			for range 3 { // such writes keep the gathering up
+				assert.Zero(t, failuresOfBurst(), name)
+				time.Sleep(35 * time.Second)
+			}
+			time.Sleep(30 * time.Second)
+			assert.Equal(t, allNodes, nodesUsed(w.autocommit(t.Context(), writeSQL)), name)
 		})
 	}
 }
@@ -319,6 +366,32 @@ func TestSessionMovesToTheOnlyWriter(t *testing.T) {
 			}))
 		})
 	}
+}
+
+func TestReadOnlyTransactionDoesNotSplitTheWritesOfAMesh(t *testing.T) {
+	onWriters(t, []string{"engine=mesh", "read_from=any"}, func(t *testing.T, w writers) {
+		ctx := t.Context()
+		for setting, ties := range map[string]bool{"set work_mem = '8MB'": true, "set local work_mem = '8MB'": false} {
+			assert.Equal(t, allNodes, nodesUsed(func() string {
+				conn, err := w.db.Conn(ctx)
+				require.NoError(t, err)
+				defer conn.Close()
+				tx, err := conn.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
+				require.NoError(t, err)
+				reader := w.node(ctx, tx, "select "+nodeSQL)
+				_, err = tx.Exec(setting)
+				require.NoError(t, err)
+				require.NoError(t, tx.Commit())
+				if ties && reader != "1" {
+					_, err = conn.ExecContext(ctx, writeSQL)
+					assert.Equal(t, driver.NotSent, driver.OutcomeOf(err))
+				} else {
+					assert.Equal(t, "1", w.node(ctx, conn, writeSQL), setting)
+				}
+				return reader
+			}))
+		}
+	})
 }
 
 func TestGatheredWorkLeavesAFaultyNode(t *testing.T) {

@@ -103,7 +103,7 @@ func (w *nodeWrites) currentDemotion() nodestate.Demotion {
 // openWrite is a transaction or an autocommit statement with Target.Tracked. The zero value is none.
 type openWrite struct {
 	open bool
-	// leads is Target.Gathers.
+	// leads is set by StartGathering.
 	leads bool
 	// faulted is set once one of its statements has failed because of the node.
 	faulted bool
@@ -144,10 +144,25 @@ func (l *Lease) BeginWrite(target nodestate.Target) {
 	if !target.Tracked {
 		return
 	}
-	l.Conn.write = openWrite{open: true, leads: target.Gathers}
+	l.Conn.write = openWrite{open: true}
 	l.Node.writes.open.Add(1)
-	if t := l.Node.topology; target.Gathers {
+	if target.Gathers {
+		l.StartGathering()
+	}
+}
+
+// StartGathering treats the open write as one with Target.Gathers. It requires Writing.
+func (l *Lease) StartGathering() {
+	if t := l.Node.topology; !l.Conn.write.leads {
+		l.Conn.write.leads = true
 		t.gatherer.beginLeader(t.clock.Nanos())
+	}
+}
+
+// ExtendGathering calls StartGathering if the pool's writes gather already.
+func (l *Lease) ExtendGathering() {
+	if t := l.Node.topology; t.gatherer.following(t.clock.Nanos()) {
+		l.StartGathering()
 	}
 }
 

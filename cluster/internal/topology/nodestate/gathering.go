@@ -146,7 +146,7 @@ func (g Gathering) Describe() Description {
 	switch g {
 	case ForRowLocks:
 		return Description{
-			Work:   "plain transactions, COPY FROM, CALL, DO and a first statement with SKIP LOCKED",
+			Work:   "plain transactions, COPY FROM, CALL, DO, a query of several commands that writes, and a first statement with SKIP LOCKED",
 			Reason: "two writers of one row conflict unless they use the same node",
 			HowToSpread: "After such work, the pool's other writes without a key may go there for a minute. " +
 				"To use all writers, run transactions with RunTx, or set balancer=p2c and retry conflicts.",
