@@ -88,6 +88,9 @@ func (driverAPI) DiscardConn(s *Session, cause error) { s.discardConn(cause) }
 // ReleaseIfBroken calls Session.releaseIfBroken.
 func (driverAPI) ReleaseIfBroken(s *Session) { s.releaseIfBroken() }
 
+// SetInherited says whether the session's next call may be that of another user; see sessionstate.Use.
+func (driverAPI) SetInherited(s *Session, inherited bool) { s.use.Inherited = inherited }
+
 // LostError returns the error of a session that has lost its connection, or nil.
 func (driverAPI) LostError(s *Session) error {
 	if s.server.lost == nil {

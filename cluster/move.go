@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 )
 
 // This file connects a session to sessionstate.Next. It collects the facts, and carries out the
@@ -27,7 +28,16 @@ func (s *Session) keepOrReplaceLease(ctx context.Context, o *operation, h *hints
 	s.server.lease.Unpark()
 	f := s.facts(sessionstate.BeforeStatement)
 	f.Conn.Dead = !s.verifyLease(ctx, o)
-	f.Node, f.Work = s.workload(o, h).factsOn(s.server.lease.Node)
+	work, node := s.workload(o, h), s.server.lease.Node
+	countsAsUnused := s.use.Inherited && s.use.Level(f.InTx) != sessionstate.HasState
+	offRoute := false
+	if countsAsUnused {
+		var r topology.Request
+		s.fillRequest(&r, work)
+		offRoute = !node.Reuse(&r, &s.route.choice)
+	}
+	f.Node, f.Work = work.factsOn(node)
+	f.Node.OffRoute = offRoute
 	return s.carryOut(ctx, sessionstate.Next(&f), o, h)
 }
 
@@ -39,6 +49,10 @@ func (s *Session) carryOut(ctx context.Context, verdict sessionstate.Verdict, o 
 		return s.newLease(ctx, o, h)
 	case sessionstate.FailDeadConn:
 		return s.dropDeadLease(ctx)
+	case sessionstate.FailOffTarget:
+		err := asNotSent(s.Node(), errOffTarget)
+		s.discardConn(err)
+		return err
 	case sessionstate.RefuseOnSubscriber:
 		return asNotSent(s.Node(), errBound)
 	case sessionstate.RefuseOffTarget:

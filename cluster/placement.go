@@ -43,8 +43,9 @@ func (s *Session) placeWork(ctx context.Context, o *operation, h *hints) error {
 	work := s.workload(o, h)
 	facts, target := s.server.beginWork(work)
 	f := s.facts(sessionstate.BeforeStatement)
-	justChosen := !s.use.Used() && s.route.choice.Overrides(target.Scope) // another search would end alike
-	if s.server.lease.Node.Misses(target) && !justChosen {
+	justChosen := !s.use.Used() || s.use.Inherited // so another search would end alike
+	overridden := justChosen && s.route.choice.Overrides(target.Scope)
+	if s.server.lease.Node.Misses(target) && !overridden {
 		f.Node = sessionstate.Node{OffTarget: true, OnlyForReads: target.Required && s.route.placed == placedForReads}
 		f.Work = sessionstate.Work{Writes: work.mayChangeData(), MovesUpTo: target.MovesUpTo}
 	}

@@ -27,22 +27,16 @@ func (s *Session) leaseFor(ctx context.Context, o *operation, h *hints) error {
 
 // newLease gets a connection for a session that holds none.
 func (s *Session) newLease(ctx context.Context, o *operation, h *hints) error {
-	work, txKey := s.workload(o, h), s.contention.TxKey()
+	work := s.workload(o, h)
 	var r topology.Request
-	r.Node, r.Key, r.OwnKey = h.node, h.key, work.keyed
-	r.Avoid, r.Renew, r.MustPing = s.route.avoid, s.route.renew, s.route.mustPing
-	r.SkipsFailover = o != nil && o.SQL == pingSQL
+	s.fillRequest(&r, work)
 	// The application's hooks get this context if a connection has to be opened.
-	if pinned := work.pinnedNode(); r.Node == "" && pinned != "" {
-		r.Node, ctx = pinned, WithNode(ctx, pinned)
+	if r.Node != h.node {
+		ctx = WithNode(ctx, r.Node)
 	}
-	if r.Key == "" && txKey != "" {
+	if txKey := s.contention.TxKey(); h.key == "" && txKey != "" {
 		ctx = WithKey(ctx, txKey)
 	}
-	if r.Key == "" {
-		r.Key = s.contention.RoutingKey()
-	}
-	r.Ejected = s.contention.Ejected()
 	if err := s.acquire(ctx, work, &r); err != nil {
 		return publicError(err)
 	}
@@ -50,10 +44,22 @@ func (s *Session) newLease(ctx context.Context, o *operation, h *hints) error {
 	if work.writesOnSubscriber(s.server.lease.Node) { // yieldConn has tied the session to it
 		return asNotSent(s.Node(), errBound)
 	}
-	if s.use.Wrote() { // it has left its connection for the lock node
+	if s.use.Wrote() { // on another connection
 		return s.server.forgetSequences(ctx)
 	}
 	return nil
+}
+
+// fillRequest says in an empty request which node some work needs.
+func (s *Session) fillRequest(r *topology.Request, work *workload) {
+	r.Work = work
+	r.Node, r.Key, r.OwnKey = cmp.Or(work.hints.node, work.pinnedNode()), work.hints.key, work.keyed
+	if r.Key == "" {
+		r.Key = s.contention.RoutingKey()
+	}
+	r.Avoid, r.Renew, r.MustPing = s.route.avoid, s.route.renew, s.route.mustPing
+	r.SkipsFailover = work.op != nil && work.op.SQL == pingSQL
+	r.Ejected = s.contention.Ejected()
 }
 
 // workload describes an operation, which may be nil. The result is valid until the next call.

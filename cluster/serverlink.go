@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/internal/sqlstate"
@@ -94,7 +95,7 @@ func (l *serverLink) endWrite() {
 // lastval must fail there, and not return the values of the connection's last user.
 func (l *serverLink) forgetSequences(ctx context.Context) error {
 	err := l.conn.PG.Exec(ctx, "discard sequences").Close()
-	if err != nil {
+	if err != nil && pgerr.Code(err) != sqlstate.FeatureNotSupported {
 		node := l.addr()
 		l.release(true)
 		return asNotSent(node, err)

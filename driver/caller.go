@@ -81,6 +81,20 @@ func calledByDBPing() bool {
 	return false
 }
 
+// calledByDB reports whether the caller runs inside a statement, a Ping or a BeginTx of a sql.DB, and not
+// of a sql.Conn or of a wrapper's Connect.
+func calledByDB() bool {
+	for name := range sqlCallers {
+		switch name {
+		case "(*DB).ExecContext", "(*DB).QueryContext", "(*DB).PrepareContext", "(*DB).PingContext", "(*DB).BeginTx":
+			return true
+		case opensForCaller:
+			return false
+		}
+	}
+	return false
+}
+
 // sqlCaller returns the innermost function of database/sql on the call stack, or "". The outer ones
 // don't count, because a Connect may use another DB.
 func sqlCaller() string {

@@ -18,7 +18,8 @@ import (
 // database/sql calls IsValid at the end of a checkout, and ResetSession at the start of the next.
 // Both methods are optional, and many wrappers, such as those for tracing, don't forward them.
 // Without IsValid, the handle keeps its server connection between calls, but yields it when other
-// handles need it. The next ResetSession ends the previous checkout.
+// handles need it. The next ResetSession ends the previous checkout. Without that method too, any call
+// may be a new user's, so a handle without state changes its node as an unused one would.
 //
 // Where the handle can't go on as that session, it ends, and database/sql calls Connect for another.
 // That must stay rare: a handle for a waiting caller gets neither its context nor ResetSession.
@@ -38,6 +39,8 @@ type wrapperState struct {
 
 	// used is set once the handle has had a call.
 	used bool
+	// servedDB is set once a call has come from the sql.DB itself. It is kept only until forwarded tells more.
+	servedDB bool
 	// endedBy is why the handle runs nothing more outside a sql.Tx, or nil.
 	endedBy error
 }
@@ -54,6 +57,9 @@ type yielder interface {
 // wrapper and connector.
 type forwardedCalls struct {
 	isValid, resetSession atomic.Bool
+	// missed is set once a checkout has evidently ended. Until then, the two methods may only be
+	// missing because the DB's first sql.Conn is still open.
+	missed atomic.Bool
 }
 
 func newWrapperState(session *cluster.Session, forwarded *forwardedCalls) *wrapperState {
@@ -111,6 +117,9 @@ func (w *wrapperState) close() (returnHidden bool) {
 		return false
 	}
 	w.yielder.Close()
+	if w.used && w.endedBy == nil {
+		w.forwarded.missed.Store(true)
+	}
 	return w.endedBy == nil
 }
 
@@ -124,10 +133,26 @@ func (w *wrapperState) beforeCall(query string) error {
 	if w.connChanged && stmtclass.Classify(query).UsesSequenceState {
 		return fmt.Errorf("%w: %w", ErrSessionLost, errConnChanged)
 	}
+	inherited := false
 	if w.hidesReturns() && !w.forwarded.resetSession.Load() {
 		internals.ReleaseIfBroken(w.session)
+		w.lookForMissedCheckout()
+		inherited = w.forwarded.missed.Load() && w.openRows == 0
 	}
+	internals.SetInherited(w.session, inherited)
 	return nil
+}
+
+// lookForMissedCheckout is called before each call, until one of the two methods has been forwarded. A
+// call of the sql.DB has a checkout of its own, so any other call on its handle belongs to another one.
+func (w *wrapperState) lookForMissedCheckout() {
+	if w.forwarded.missed.Load() || w.session.InTx() {
+		return
+	}
+	w.servedDB = w.servedDB || calledByDB()
+	if w.servedDB && w.used {
+		w.forwarded.missed.Store(true)
+	}
 }
 
 var errConnChanged = errors.New("something between database/sql and this driver doesn't forward driver.Validator, so that " +

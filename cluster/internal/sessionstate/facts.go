@@ -39,7 +39,7 @@ type Conn struct {
 }
 
 // Node says how the session's node differs from a writer that may get any work. If the program has named
-// the node, only ReadOnly may be set.
+// the node, only ReadOnly and OffRoute may be set.
 type Node struct {
 	// ReadOnly is set if the node takes no writes.
 	ReadOnly bool
@@ -51,6 +51,8 @@ type Node struct {
 	OffLockNode bool
 	// WasLockNode is set, only with OffLockNode, if the connection was used while its node was the lock node.
 	WasLockNode bool
+	// OffRoute is set, only with Use.Inherited, if a new session would not get this node for the work.
+	OffRoute bool
 	// OffTarget is set if the work gathers on another writer; see nodestate.Place.
 	OffTarget bool
 	// OnlyForReads is set, only with OffTarget, if a write here could damage data, and the session has got

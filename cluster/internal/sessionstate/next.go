@@ -18,6 +18,8 @@ const (
 	FailDeadConn
 	// FailOffLockNode ends the session as in a failover, because no further attempt could reach the lock node.
 	FailOffLockNode
+	// FailOffTarget is like RefuseOffTarget, but ends the session, which would refuse every later user's writes.
+	FailOffTarget
 	// AbortTx fails the transaction as a conflict. Its next attempt can begin on the lock node.
 	AbortTx
 	// RefuseOnSubscriber refuses a write. The session goes on.
@@ -54,6 +56,8 @@ func beforeStatement(f *Facts) Verdict {
 		return Move
 	case node.Subscriber && work.Writes:
 		return RefuseOnSubscriber
+	case node.OnlyForReads && work.Writes && f.Use.Inherited:
+		return FailOffTarget
 	case node.OnlyForReads && work.Writes:
 		return RefuseOffTarget
 	case node.Worker && work.WrongOnWorker:
@@ -67,6 +71,8 @@ func beforeStatement(f *Facts) Verdict {
 func leavesNode(f *Facts) bool {
 	node, work := &f.Node, &f.Work
 	switch {
+	case f.Use.Inherited && (node.OffRoute || node.OffTarget):
+		return f.level() != HasState
 	case node.OffLockNode && work.Locks != NoLocks:
 		return f.level() <= HasWritten // every node has the session's commits
 	case node.ReadOnly && work.NeedsWriter, node.Worker && work.PrefersCoordinator:

@@ -20,6 +20,7 @@ func verdicts(f Facts) (got bySession) {
 
 func TestNext(t *testing.T) {
 	var (
+		inherited   = Use{Inherited: true}
 		write       = Work{NeedsWriter: true, Writes: true}
 		standby     = Node{ReadOnly: true}
 		offLockNode = Node{OffLockNode: true}
@@ -60,6 +61,11 @@ func TestNext(t *testing.T) {
 		{"a late setting", Facts{Event: BeforeSend, Node: offLockNode, Work: Work{Locks: PrefersLockNode}}, stays},
 		{"a function on the former lock node", Facts{Event: BeforeSend, Node: formerNode, Work: Work{Locks: MayLock}}, bySession{4: AbortTx}},
 		{"a lock there", Facts{Event: BeforeSend, Node: formerNode, Work: Work{Locks: Locks}}, bySession{3: FailOffLockNode, 4: AbortTx}},
+
+		{"an inherited session on a suitable node", Facts{Use: inherited, Work: write}, stays},
+		{"on another node", Facts{Use: inherited, Node: Node{OffRoute: true}}, movesIfNoState},
+		{"when a gathering has just begun", Facts{Use: inherited, Node: offTarget}, movesIfNoState},
+		{"after spread reads", Facts{Use: inherited, Node: readNode, Work: write}, bySession{Move, Move, Move, FailOffTarget, FailOffTarget}},
 
 		{"idle in a quiet pool", Facts{Event: CheckoutMayEnd}, stays},
 		{"idle in a busy pool", Facts{Event: CheckoutMayEnd, Conn: Conn{Contended: true}}, bySession{Move, Move, MoveWithinNode, StayBeyondLimit, StayBeyondLimit}},

@@ -31,6 +31,10 @@ type Use struct {
 	AccessModeSet bool
 	// OnlySettings is set while the checkout has made settings, and nothing has used them.
 	OnlySettings bool
+	// Inherited is set if a wrapper hides the checkouts, so that all of this may be an earlier user's
+	// doing. A session without state then counts as unused for the choice of its node. Its failures are
+	// still judged by Ran, because it may be a sql.Conn.
+	Inherited bool
 }
 
 // RecordRead notes a statement that has left nothing behind.

@@ -167,6 +167,23 @@ func (t *Topology) acquire(ctx context.Context, r *Request, choice *Choice) (Lea
 	return s.lease, err
 }
 
+// Reuse reports whether a connection to the node can serve a request in place of Acquire. If so, it
+// replaces the earlier request in the connection's choice. Only Acquire finds the node of a key, which
+// is worth another connection only where spreading can change a result.
+func (n *Node) Reuse(r *Request, choice *Choice) bool {
+	t := n.topology
+	var s search
+	s.Request, s.topology, s.beganAt = *r, t, t.clock.Nanos()
+	s.beginRound(s.beganAt)
+	nodeMatters := s.view.gathering != nodestate.NoGathering || s.view.divided != nil
+	keyDecides := r.OwnKey && r.Node == "" && s.route.onlyNode() == nil
+	if keyDecides && nodeMatters || !s.route.has(n) || !s.wants(n) {
+		return false
+	}
+	choice.hint, choice.keyed, choice.confinement = r.Node, r.OwnKey, s.confinement
+	return true
+}
+
 // begunOperations returns the number of the newest operation. That includes the one for which the
 // topology was opened, whose goroutine may be slower than the first login.
 func (t *Topology) begunOperations() uint64 {
