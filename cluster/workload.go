@@ -167,6 +167,7 @@ func (w *workload) Facts() nodestate.Work {
 	if o != nil {
 		info := o.Class()
 		facts.SkipsLocked, facts.AsksBackendPID = info.SkipsLocked, info.AsksBackendPID
+		facts.Reserves = facts.Reserves || info.Dirties(false) && !w.tx.active()
 	}
 	return facts
 }

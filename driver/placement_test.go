@@ -344,6 +344,22 @@ func TestGatheringKeepsKeysNamesAndUsedSessions(t *testing.T) {
 	})
 }
 
+// The session can't move afterwards, and may go on with a plain transaction.
+func TestSessionWithStateBeginsOnTheLockNode(t *testing.T) {
+	onWriters(t, nil, func(t *testing.T, w writers) {
+		for _, first := range []string{"set work_mem = '8MB'", "select pg_advisory_lock_shared(1)"} {
+			assert.Equal(t, lockNodeOnly, nodesUsed(func() string {
+				conn := w.conn()
+				defer conn.Close()
+				_, err := conn.ExecContext(t.Context(), first)
+				require.NoError(t, err)
+				return w.node(t.Context(), conn, writeSQL)
+			}), first)
+		}
+		assert.Equal(t, allNodes, nodesUsed(w.autocommit(t.Context(), writeSQL)))
+	})
+}
+
 func TestSettingsSpreadPlainTransactions(t *testing.T) {
 	for param, want := range map[string][]string{"balancer=round_robin": allNodes, "max_writers=3": allNodes, "max_writers=2": {"1", "2"}} {
 		onWriters(t, []string{param}, func(t *testing.T, w writers) {

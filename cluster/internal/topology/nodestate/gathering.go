@@ -71,7 +71,8 @@ type Work struct {
 	Unrepeatable bool
 	// SkipsLocked is set for a statement with SKIP LOCKED, which skips only the locks of its own node.
 	SkipsLocked bool
-	// Reserves is set if the program takes a connection for work that it hasn't shown yet.
+	// Reserves is set if the program takes a connection for work that it hasn't shown yet, or leaves state
+	// there that will keep the session from moving.
 	Reserves bool
 	// AsksBackendPID is set for a call of pg_backend_pid, whose result holds until the session moves.
 	AsksBackendPID bool
