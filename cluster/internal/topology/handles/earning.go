@@ -56,6 +56,30 @@ type Earning struct {
 	knee        int
 	pause       time.Duration
 	pausedUntil int64
+	saturation  saturation
+}
+
+// saturation remembers that slots have made the leases slower, also across a new baseline. The leases in a
+// server's queue all wait for the same few long statements. So they look precise although one window differs
+// much from the next, and one of the many tries would succeed by chance. Longer windows prevent that.
+type saturation struct {
+	windowLeases int
+	until        int64
+}
+
+func (s saturation) recent(now int64) bool { return now < s.until }
+
+// minLeases returns how many leases a window needs.
+func (s saturation) minLeases(now int64) int {
+	if s.recent(now) {
+		return s.windowLeases
+	}
+	return minWindowLeases
+}
+
+// confirmed returns the state after a failed try. It lasts beyond the next try.
+func (s saturation) confirmed(now int64) saturation {
+	return saturation{windowLeases: min(4*s.minLeases(now), saturatedWindowLeases), until: now + int64(2*maxPause)}
 }
 
 // MayEarn reports whether the leases so far are long enough to earn slots, so that the server's limit matters.
@@ -71,7 +95,8 @@ func (e Earning) next(f SlotFacts, n NodeSlots, waiting bool) Earning {
 		return e
 	}
 	e.window = e.window.add(n.Ended, f.Now)
-	if !e.window.complete(f.Now) {
+	// Each slot must have its turn, because the first leases after a step have found a shorter queue.
+	if !e.window.complete(f.Now, max(e.saturation.minLeases(f.Now), n.InUse)) {
 		return e
 	}
 	m, slots := e.window.leases.measurement(), e.slots
@@ -107,10 +132,12 @@ func (e Earning) judge(f SlotFacts, m measurement, conns int, waiting bool) Earn
 	case !e.deviated:
 		e.deviated = true
 		return e
+	case slower && waiting && m.inUse <= cautiousSlots: // a step's first window may have had cheaper work
+		return Earning{saturation: e.saturation.confirmed(f.Now)}
 	default:
 		// The work or the server has changed. If the leases are faster with half the slots, they
 		// deviate again. Otherwise the slots return.
-		return Earning{slots: halved(m.inUse), baseline: m.typical}
+		return Earning{slots: halved(m.inUse), baseline: m.typical, saturation: e.saturation}
 	}
 	return e.grow(m, conns, f.Base, f.Now)
 }
@@ -144,6 +171,7 @@ func (e Earning) backOff(m measurement, base int, now int64) Earning {
 	e.knee = max(min(int(headroom*withoutQueue), m.inUse), base)
 	e.pause = min(max(4*e.pause, minPause), maxPause)
 	e.pausedUntil, e.deviated = now+int64(e.pause), false
+	e.saturation = e.saturation.confirmed(now)
 	e.slots = e.knee
 	if m.inUse <= cautiousSlots {
 		e.slots = 0 // it costs little to measure the baseline again
@@ -168,6 +196,8 @@ func (e Earning) grow(m measurement, conns, base int, now int64) Earning {
 		next = e.slots // a cautious step needs a second window, in case the first had cheaper work
 	case e.slots >= cautiousSlots && m.inUse >= burstInUse, e.slots == 0 && m.inUse >= fastGrowthFrom:
 		next = int(fastGrowth * float64(m.inUse))
+	case e.saturation.recent(now) && m.inUse < burstInUse:
+		next = min(m.inUse, base) + base // each try uses the connections of the last
 	default:
 		next = min(m.inUse+base, cautiousSlots)
 	}

@@ -38,12 +38,15 @@ func mixed(s server, share float64, factor time.Duration) server {
 	}
 }
 
-// closedLoop is a model of callers without a pause on one node. It calls NextSlots each millisecond.
+// closedLoop is a model of callers without a pause on one node. It calls NextSlots at each tick.
 type closedLoop struct {
 	callers int
+	tick    time.Duration
 	node    NodeSlots
 	now     int64
 	random  *rand.Rand
+	// countsLongLeases adds the rule for long leases. It needs a server whose leases don't all end at once.
+	countsLongLeases bool
 	// running has the leases in use.
 	running []modelLease
 }
@@ -51,14 +54,25 @@ type closedLoop struct {
 type modelLease struct{ beganAt, endsAt int64 }
 
 func newClosedLoop(callers int) *closedLoop {
-	return &closedLoop{callers: callers, node: NodeSlots{Slots: 16, MaxConnections: math.MaxInt}, now: 1, random: rand.New(rand.NewPCG(1, 2))}
+	node := NodeSlots{Slots: 16, MaxConnections: math.MaxInt}
+	return &closedLoop{callers: callers, tick: time.Millisecond, node: node, now: 1, random: rand.New(rand.NewPCG(1, 2))}
+}
+
+// onTwoCores is a server with one queue for two processors. work returns the processor time of a lease.
+func (l *closedLoop) onTwoCores(work server) server {
+	var firstFreeAt, secondFreeAt int64
+	return func(inUse int, random *rand.Rand) time.Duration {
+		endsAt := max(firstFreeAt, l.now) + int64(work(inUse, random))
+		firstFreeAt, secondFreeAt = min(endsAt, secondFreeAt), max(endsAt, secondFreeAt)
+		return time.Duration(endsAt - l.now)
+	}
 }
 
 // run returns the mean and the highest number of slots in use.
 func (l *closedLoop) run(d time.Duration, s server) (mean float64, peak int) {
-	steps := int(d / time.Millisecond)
+	steps := int(d / l.tick)
 	for range steps {
-		l.now += int64(time.Millisecond)
+		l.now += int64(l.tick)
 		l.step(s)
 		mean += float64(len(l.running)) / float64(steps)
 		peak = max(peak, len(l.running))
@@ -68,13 +82,16 @@ func (l *closedLoop) run(d time.Duration, s server) (mean float64, peak int) {
 
 func (l *closedLoop) step(s server) {
 	n := &l.node
-	n.InUse, n.Ended = len(l.running), LeaseTimes{}
+	n.InUse, n.Ended, n.LongLeases = len(l.running), LeaseTimes{}, 0
 	running := l.running[:0]
 	for _, lease := range l.running {
 		if lease.endsAt <= l.now {
 			n.Ended.Add(time.Duration(lease.endsAt-lease.beganAt), n.InUse)
-		} else {
-			running = append(running, lease)
+			continue
+		}
+		running = append(running, lease)
+		if l.countsLongLeases && l.now-lease.beganAt >= int64(LongLease) {
+			n.LongLeases++
 		}
 	}
 	inUse := min(n.Slots, l.callers)
@@ -122,6 +139,24 @@ func TestSaturatedServerEarnsFewSlots(t *testing.T) {
 		mean, peak := newClosedLoop(300).run(time.Duration(longtest.Count(t, 1, 10, 60))*time.Minute, s)
 		assert.LessOrEqual(t, peak, cautiousSlots, name)
 		assert.Less(t, mean, 24.0, name)
+	}
+}
+
+// Some long statements in a row delay all leases of a window alike. Those may become long leases, which
+// add a few slots.
+func TestQueueOfMixedStatementsEarnsFewSlots(t *testing.T) {
+	for name, work := range map[string]server{
+		"a quarter takes 13 ms": mixed(withRoom(time.Millisecond), 0.25, 13),
+		"a tenth takes 20 ms":   mixed(withRoom(500*time.Microsecond), 0.1, 40),
+	} {
+		for seed := range longtest.Count(t, 5, 20, 20) {
+			l := newClosedLoop(300)
+			l.tick = 3 * time.Millisecond
+			l.countsLongLeases = true
+			l.random = rand.New(rand.NewPCG(uint64(seed), 2))
+			_, peak := l.run(80*time.Second, l.onTwoCores(work))
+			assert.LessOrEqual(t, peak, cautiousSlots+16, "%s, seed %d", name, seed)
+		}
 	}
 }
 

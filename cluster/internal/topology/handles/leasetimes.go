@@ -75,6 +75,8 @@ const (
 	minWindowTime = 100 * time.Millisecond
 	// minWindowLeases makes it unlikely that a window lacks a kind of work with a share of a tenth.
 	minWindowLeases = 64
+	// saturatedWindowLeases measures a queue's throughput to 6 % if a quarter of the work takes 13 times as long.
+	saturatedWindowLeases = 512
 )
 
 // window collects the leases that end while a node's slots stay the same.
@@ -101,6 +103,6 @@ func (w window) add(ended LeaseTimes, now int64) window {
 	return w
 }
 
-func (w window) complete(now int64) bool {
-	return w.leases.count >= minWindowLeases && now-w.beganAt >= int64(minWindowTime) && w.leases.precise()
+func (w window) complete(now int64, minLeases int) bool {
+	return w.leases.count >= minLeases && now-w.beganAt >= int64(minWindowTime) && w.leases.precise()
 }
