@@ -144,10 +144,17 @@ func TestBurstsEarnSlots(t *testing.T) {
 }
 
 // onTwoCores returns a call that keeps one of a server's two processors busy for a time in microseconds.
+// The processor with less work gets the call. Taking turns would let the queue for one lock grow without a
+// bound, and lock waits add slots.
 func onTwoCores(db *sql.DB, micros func() int64) func(context.Context) error {
-	var calls atomic.Int64
+	var work [2]atomic.Int64
 	return func(ctx context.Context) error {
-		_, err := db.ExecContext(ctx, "select pg_advisory_xact_lock($1), pg_sleep($2)", calls.Add(1)%2, float64(micros())/1e6)
+		core, cost := 0, micros()
+		if work[1].Load() < work[0].Load() {
+			core = 1
+		}
+		work[core].Add(cost)
+		_, err := db.ExecContext(ctx, "select pg_advisory_xact_lock($1), pg_sleep($2)", core, float64(cost)/1e6)
 		return err
 	}
 }
@@ -176,17 +183,23 @@ func TestVeryShortStatementsEarnNoSlot(t *testing.T) {
 	})
 }
 
+// inTurn returns a function that cycles through some values.
+func inTurn[T any](values ...T) func() T {
+	var calls atomic.Int64
+	return func() T { return values[int(calls.Add(1))%len(values)] }
+}
+
+// A random mix has runs of long statements, which add slots. The model in package handles has such mixes.
 func TestMixedStatementsCauseNoSteadyLogins(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	period := time.Duration(longtest.Count(t, 0, 70, 600)) * time.Second
 	for name, call := range map[string]func(*sql.DB) func(context.Context) error{
 		"with room": func(db *sql.DB) func(context.Context) error {
-			return func(ctx context.Context) error {
-				return statementOn(db, []string{"select pg_sleep(0.01)", "select pg_sleep(0.04)", "select pg_sleep(0.4)"}[rand.N(3)])(ctx)
-			}
+			query := inTurn("select pg_sleep(0.01)", "select pg_sleep(0.04)", "select pg_sleep(0.4)")
+			return func(ctx context.Context) error { return statementOn(db, query())(ctx) }
 		},
 		"saturated": func(db *sql.DB) func(context.Context) error {
-			return onTwoCores(db, func() int64 { return []int64{1000, 1000, 1000, 13000}[rand.N(4)] })
+			return onTwoCores(db, inTurn[int64](1000, 1000, 1000, 13000))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -196,7 +209,7 @@ func TestMixedStatementsCauseNoSteadyLogins(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				logins := db.sockets.total.Load()
 				time.Sleep(period)
-				require.LessOrEqual(t, db.sockets.total.Load()-logins, int64(16), "one further try")
+				require.LessOrEqual(t, db.sockets.total.Load()-logins, int64(12), "one try with 44 slots instead of 32")
 			})
 		})
 	}
@@ -286,7 +299,8 @@ func TestSlowWriterEarnsNoSlot(t *testing.T) {
 	drivertest.InVirtualTime(t, nil, func(t *testing.T, sim *simnode.Sim, db *sql.DB) {
 		_, err := sim.Node(1).Delay(simnode.Statements("% as work"), 30*time.Millisecond, 0)
 		require.NoError(t, err)
-		repeat(t, 150, 2*time.Second, func() { execOK(t, db, "select pg_sleep(0.015) as work") })
+		// Connections may be replaced from the age of 2 s, and the last ones would then be missing.
+		repeat(t, 150, 1500*time.Millisecond, func() { execOK(t, db, "select pg_sleep(0.015) as work") })
 		require.Equal(t, []int{16, 50, 50}, nodeConns(t, db))
 	})
 }
