@@ -137,9 +137,11 @@ func TestNearNodesGetTheWork(t *testing.T) {
 	}
 }
 
+// A call that prepares its statement takes two round trips, and the balancer would then prefer the other node
+// for about a second.
 func TestNodesOfOneRegionShareTheWork(t *testing.T) {
 	t.Parallel()
-	inRegions(t, simnode.Config{}, []int{3, 5, 70}, "", func(r regions) {
+	inRegions(t, simnode.Config{}, []int{3, 5, 70}, "default_query_exec_mode=exec", func(r regions) {
 		shares := r.shares(4)
 		require.Greater(r.t, min(shares[0], shares[1]), 25)
 		require.Zero(r.t, shares[2])
@@ -463,6 +465,7 @@ func TestSecondNearestNodeGrowsWhenTheNearestCannot(t *testing.T) {
 	t.Parallel()
 	longtest.SkipBelow(t, longtest.Full)
 	inRegions(t, simnode.Config{MaxConnections: 60}, []int{20, 40, 300}, "", func(r regions) {
+		r.SetMaxIdleConns(150) // a new handle may replace an old connection
 		r.run(r.t.Context(), 150, 3*time.Second, 0, regionWork)
 		require.Equal(r.t, 30, r.stats().Nodes[1].Conns)
 	})
