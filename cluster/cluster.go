@@ -30,6 +30,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/retry"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // Cluster is a connection pool for a set of nodes. It probes the nodes and chooses one for each
@@ -512,3 +513,8 @@ func anyAvailable(v *balancer.View, r balancer.Request) bool {
 
 // hasPgxErrors reports whether errors=pgx is set.
 func (c *Cluster) hasPgxErrors() bool { return c.settings.Errors == dsn.ErrorsPgx }
+
+// functionVersion returns the version whose built-in functions every node has.
+func (c *Cluster) functionVersion() stmtclass.Version {
+	return stmtclass.VersionOf(c.topology.OldestVersion())
+}

@@ -5,14 +5,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -126,4 +129,71 @@ func TestOverloadedBuiltInWithoutAnotherAttempt(t *testing.T) {
 	proxy.MustAdd(atSync("provolatile", faultproxy.CutReply, faultproxy.After))
 	_, err = conn.ExecContext(t.Context(), "select log('a', $1)", "lost answer")
 	require.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%v", err)
+}
+
+// laterCalls are reads with the first version of PostgreSQL in which their function is built in.
+var laterCalls = map[string]int{
+	"select any_value(1)":         16,
+	"select json_array(1)":        16,
+	"select json_value('1', '$')": 17,
+	"select * from json_table('1', '$' columns (n int path '$'))": 17,
+	"select uuidv7()": 18,
+}
+
+func TestFunctionsOfLaterVersions(t *testing.T) {
+	db := drivertest.OpenShared(t)
+	var version int
+	require.NoError(t, db.QueryRow("select current_setting('server_version_num')::int / 10000").Scan(&version))
+	conn, err := drivertest.ClusterOf(t, db).Acquire(t.Context())
+	require.NoError(t, err)
+	defer conn.Release()
+	for query, since := range laterCalls {
+		check := func(err error) {
+			assert.Equal(t, version >= since, err == nil, "%s: %v", query, err)
+			assert.Equal(t, version >= since, conn.Explain().Class == "Read", query)
+		}
+		for range 2 { // the second time the statement is cached
+			b := new(pgx.Batch)
+			b.Queue(query)
+			check(conn.SendBatch(t.Context(), b).Close())
+			check(errorOnly(conn.Exec(t.Context(), query)))
+		}
+	}
+}
+
+// A call of the application's own uuidv7 runs once, whether or not the server has one too.
+func TestOwnFunctionWithALaterName(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "create table entries (way text)")
+	drivertest.Control(t, server, "create function uuidv7(text, int) returns int language sql as 'insert into entries values ($1) returning 1'")
+	db, proxy := throughProxy(t, server.DSN(), server.Addr())
+	require.NoError(t, db.Ping())
+	proxy.MustAdd(atSync("lost answer", faultproxy.CutReply, faultproxy.After))
+	_, err := db.Exec("select uuidv7($1, 1)", "lost answer")
+	assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), err)
+	assert.Equal(t, "1", drivertest.Control(t, server, "select count(*) from entries"))
+}
+
+// A node that hasn't answered may be a writer of an older version.
+func TestLaterFunctionWaitsForEveryNode(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, ServerVersion: 16})
+		restart := sim.Node(3).Kill()
+		db := drivertest.OpenSim(t, sim, true)
+		defer db.Close()
+		conn, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		defer conn.Close()
+		class := func() string {
+			virtualtime.Sleep(20 * time.Second)
+			require.NoError(t, errorOnly(conn.ExecContext(t.Context(), "select any_value($1::int)", 1)))
+			return drivertest.Explain(t, conn).Class
+		}
+		assert.Equal(t, []string{"Write", "Write"}, []string{class(), class()})
+		restart()
+		drivertest.WaitState(t, db, 2, health.Up)
+		assert.Equal(t, "Read", class())
+	})
 }

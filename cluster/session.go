@@ -106,6 +106,9 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result err
 	onlySettings := s.use.OnlySettings || !s.use.Used()
 	s.use.OnlySettings = false
 	o.Mode, o.effects = s.cluster.execMode, effectsOf(ctx)
+	if o.Task == nil { // a batch is classified already
+		o.Version = s.cluster.functionVersion()
+	}
 	for e := o.effects; e.needsCounts(); e = e.outer {
 		e.cluster.Store(s.cluster)
 		e.noteErrorsOf(s.cluster)

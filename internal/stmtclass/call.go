@@ -2,6 +2,9 @@ package stmtclass
 
 import "bytes"
 
+// longestFunction is the length in bytes of the longest name that PostgreSQL allows.
+const longestFunction = 63
+
 // volatility is what is known of a built-in function's name.
 type volatility uint8
 
@@ -88,7 +91,11 @@ func (c *classifier) call() {
 	if c.last[1].kind == tokenDot && !c.inCatalog() {
 		name = nil
 	}
-	switch builtIn(name) {
+	kind, since := builtIn(name)
+	if !c.hasVersion(since) {
+		kind = notBuiltIn
+	}
+	switch kind {
 	case harmless:
 		if c.last[1].kind != tokenDot {
 			c.info.Calls |= nameOf(name)
@@ -98,6 +105,9 @@ func (c *classifier) call() {
 		c.info.NeedsPrimary = (c.info.NeedsPrimary || needsPrimary(name)) && !c.asksRole
 		return
 	case notBuiltIn:
+		if c.takeJSONSyntax(name) {
+			return
+		}
 		// In the definition of a table, most words before a parenthesis aren't
 		// functions, and a default isn't called.
 		if c.cmd.query || c.cmd.verb != kwNone && c.cmd.verb != kwCreate {
@@ -122,6 +132,31 @@ func (c *classifier) call() {
 		"pg_try_advisory_lock", "pg_try_advisory_lock_shared":
 		c.cmd.dirt |= DirtAdvisory
 	}
+}
+
+// hasVersion reports whether the servers have a version, and records that the result depends on it.
+func (c *classifier) hasVersion(since Version) bool {
+	c.info.versioned = c.info.versioned || since > Version15
+	return c.info.version >= since
+}
+
+// takeJSONSyntax reports whether the last token, which looks like the call of name, is SQL/JSON's
+// syntax. With quotes or a schema, the same name is the application's.
+func (c *classifier) takeJSONSyntax(name []byte) bool {
+	before := c.last[1]
+	if c.last[0].kind != tokenWord || before.kind == tokenDot {
+		return false
+	}
+	if c.cmd.jsonTable && string(name) == "columns" { // behind a path or a name, where no call can stand
+		isName := before.kind == tokenQuoted || before.kind == tokenWord && before.kw == kwNone
+		return before.kind == tokenString || isName && c.last[2].kw == kwAs
+	}
+	since, ok := jsonSyntax(name)
+	if !ok || !c.hasVersion(since) {
+		return false
+	}
+	c.cmd.jsonTable = c.cmd.jsonTable || string(name) == "json_table"
+	return true
 }
 
 // noteServerLocal records the call of a serverLocalFunction.
@@ -184,18 +219,19 @@ func (c *classifier) inCatalog() bool {
 	return string(c.functionName(buf[:0], schema)) == "pg_catalog"
 }
 
-// builtIn returns what is known of the function with this name.
-func builtIn(name []byte) volatility {
-	switch {
-	case len(name) == 0:
-		return notBuiltIn
-	case harmlessVolatile(name):
-		return harmless
-	case unsafeStable(name):
-		return volatile
-	default:
-		return generatedVolatility(name)
+// builtIn returns what is known of the function with this name, and the first version that has it.
+func builtIn(name []byte) (kind volatility, since Version) {
+	kind = generatedVolatility(name)
+	if kind == notBuiltIn {
+		kind, since = laterVolatility(name)
 	}
+	switch {
+	case harmlessVolatile(name):
+		kind = harmless
+	case unsafeStable(name):
+		kind = volatile
+	}
+	return kind, since
 }
 
 // harmlessVolatile lists volatile built-in functions that change nothing and
@@ -208,7 +244,8 @@ func harmlessVolatile(name []byte) bool {
 		"pg_table_size", "pg_indexes_size", "pg_database_size", "pg_tablespace_size",
 		"pg_last_wal_replay_lsn", "pg_last_wal_receive_lsn", "pg_current_wal_lsn",
 		"pg_last_xact_replay_timestamp", "pg_control_checkpoint", "pg_control_system",
-		"pg_blocking_pids", "pg_isolation_test_session_is_blocked":
+		"pg_blocking_pids", "pg_isolation_test_session_is_blocked",
+		"array_sample", "array_shuffle", "random_normal", "uuidv4", "uuidv7":
 		return true
 	}
 	return false

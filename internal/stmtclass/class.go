@@ -246,8 +246,10 @@ type Info struct {
 	// Ambiguous is true if the text means something else in another Syntax.
 	Ambiguous bool
 
-	syntax             Syntax // syntax is that of the fields that describe the commands.
-	wordStart, wordEnd uint32 // wordStart and wordEnd delimit Word.
+	syntax             Syntax  // syntax is that of the fields that describe the commands.
+	version            Version // version is the one for which the text was classified.
+	versioned          bool    // versioned is set if the text calls a function that only some versions have.
+	wordStart, wordEnd uint32  // wordStart and wordEnd delimit Word.
 }
 
 // Dirties reports whether the session must be reset after the text ran.

@@ -16,8 +16,9 @@ type reading struct {
 func (r *reading) rejected() bool { return r.info.Malformed || r.strayBackslash }
 
 // read classifies a text in an encoding that is asciiSafe.
-func read(sql string, escapes escapeRule) (r reading) {
+func read(sql string, escapes escapeRule, v Version) (r reading) {
 	c := classifier{lex: lexer{text: sql, backslashEscapes: escapes == escapesInPlain, byteEscapes: escapes == escapesInBytes}}
+	c.info.version = v
 	for {
 		t := c.lex.next()
 		switch t.kind {
@@ -103,6 +104,7 @@ type command struct {
 	drops   bool   // drops is set if ON COMMIT DROP was seen.
 	holds   bool   // holds is set if WITH HOLD was seen.
 
+	jsonTable    bool // jsonTable is set if JSON_TABLE was seen.
 	createsTable bool // createsTable is set if CREATE or the INTO of SELECT INTO was seen, and no TEMP after it.
 }
 

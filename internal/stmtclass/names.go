@@ -5,9 +5,9 @@ package stmtclass
 type Names uint64
 
 // NameOf returns the set with one name, spelled as the catalog has it. It is empty
-// unless Info.Calls can have that name.
+// unless Info.Calls can have that name in some Version.
 func NameOf(name []byte) Names {
-	if builtIn(name) != harmless {
+	if kind, _ := builtIn(name); kind != harmless {
 		return 0
 	}
 	return nameOf(name)

@@ -2,9 +2,6 @@
 
 package stmtclass
 
-// longestFunction is the length in bytes of the longest built-in name.
-const longestFunction = 44
-
 // generatedVolatility returns what pg_proc says of the functions with this name.
 func generatedVolatility(name []byte) volatility {
 	switch string(name) {

@@ -57,8 +57,8 @@ func SyntaxOf(parameter func(name string) string) (s Syntax) {
 //
 // The class and the effects on the session hold in every [Syntax]: a text is a Read only if each
 // way to read it agrees. The fields that describe its commands are those of the default syntax;
-// see [Info.In].
-func Classify(sql string) Info { return Syntax{}.classify(sql) }
+// see [Info.In]. The built-in functions are those of PostgreSQL 15; see [Version.Classify].
+func Classify(sql string) Info { return Version15.Classify(sql) }
 
 // In returns the Info of the same text, sql, for a session with the syntax s. It differs from i
 // only if i is Ambiguous.
@@ -66,11 +66,11 @@ func (i Info) In(s Syntax, sql string) Info {
 	if !i.Ambiguous || i.syntax == s {
 		return i
 	}
-	return s.classify(sql)
+	return s.classify(sql, i.version)
 }
 
-func (s Syntax) classify(sql string) Info {
-	own := read(s.encoding.mask(sql), s.escapes)
+func (s Syntax) classify(sql string, v Version) Info {
+	own := read(s.encoding.mask(sql), s.escapes, v)
 	info := own.info
 	info.syntax = s
 	if s.encoding == shiftJIS2004 {
@@ -92,7 +92,7 @@ func (s Syntax) classify(sql string) Info {
 				continue
 			}
 			// A server parses all commands before it runs any, so a text that it rejects does nothing.
-			if other := read(text, rule); !other.rejected() && other.info.meaning() != own.info.meaning() {
+			if other := read(text, rule, v); !other.rejected() && other.info.meaning() != own.info.meaning() {
 				info.include(&other.info)
 			}
 		}
@@ -120,6 +120,7 @@ func (i *Info) include(other *Info) {
 	i.Configures, i.ConfiguresAny = i.Configures || other.Configures, i.ConfiguresAny || other.ConfiguresAny
 	i.SetsReadOnly, i.LocksRows = i.SetsReadOnly || other.SetsReadOnly, i.LocksRows || other.LocksRows
 	i.SkipsLocked, i.AsksBackendPID = i.SkipsLocked || other.SkipsLocked, i.AsksBackendPID || other.AsksBackendPID
+	i.versioned = i.versioned || other.versioned
 	i.Deletes = i.Deletes || other.Deletes
 	i.Serializable = i.Serializable || other.Serializable
 	i.LocksOrNotifies = i.LocksOrNotifies || other.LocksOrNotifies

@@ -18,7 +18,7 @@ func TestReadOnlyInEverySyntax(t *testing.T) {
 		"select $\x95|$'$\x95|$, f(), $\x95|$'$\x95|$",
 		"select \x95|lower('a')",
 	} {
-		assert.Equal(t, Read, read(sql, escapesInE).info.Class, "%q in the default syntax", sql)
+		assert.Equal(t, Read, read(sql, escapesInE, Version15).info.Class, "%q in the default syntax", sql)
 		info := Classify(sql)
 		assert.Equal(t, Write, info.Class, "%q", sql)
 		assert.Contains(t, info.Because(sql), "standard_conforming_strings", "%q", sql)

@@ -90,7 +90,7 @@ func (c *classifier) readBody(body string) {
 			continue // the rest matters only where the function is called
 		}
 		modes.take(word, &c.info)
-		if advisoryFunction(name) && builtIn(name) == volatile {
+		if advisoryFunction(name) && generatedVolatility(name) == volatile {
 			c.noteServerLocal(name)
 		}
 	}

@@ -108,7 +108,7 @@ func (b *Batch) classify(r *Request) {
 		if i > 0 && it.sql == b.items[i-1].sql {
 			it.info = b.items[i-1].info
 		} else {
-			it.info = b.classOf(it.sql)
+			it.info = b.classOf(it.sql, r.Version)
 		}
 		if representative.info.Class != stmtclass.Write && it.info.Class == stmtclass.Write {
 			representative = it
@@ -152,16 +152,16 @@ func (b *Batch) classify(r *Request) {
 
 // classOf caches stmtclass.Classify, which costs more than sending a short statement. The
 // connection's cache can't be used, because the class decides which connection is taken.
-func (b *Batch) classOf(sql string) stmtclass.Info {
+func (b *Batch) classOf(sql string, v stmtclass.Version) stmtclass.Info {
 	const maxTexts, maxTextBytes = 256, 4096
 	info, known := b.classes[sql]
-	if known {
+	if known && info.HoldsFor(v) {
 		return info
 	}
 	if b.classes == nil || len(b.classes) == maxTexts {
 		b.classes = map[string]stmtclass.Info{}
 	}
-	info = stmtclass.Classify(sql)
+	info = v.Classify(sql)
 	if len(sql) <= maxTextBytes {
 		b.classes[sql] = info
 	}

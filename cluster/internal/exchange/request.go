@@ -26,6 +26,8 @@ type Request struct {
 	// Info is zero until the text has been classified; see Class.
 	Info stmtclass.Info
 
+	// Version says which functions count as built in.
+	Version stmtclass.Version
 	// WantsRows is set if the caller reads the result.
 	WantsRows bool
 	// Native is set if the caller reads rows as pgx does, and may name a prepared statement.
@@ -39,7 +41,7 @@ type Request struct {
 // Class returns the classification of the text, and computes it on the first call.
 func (r *Request) Class() stmtclass.Info {
 	if r.Info.Class == stmtclass.Unknown {
-		r.Info = stmtclass.Classify(r.SQL)
+		r.Info = r.Version.Classify(r.SQL)
 	}
 	return r.Info
 }

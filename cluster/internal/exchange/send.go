@@ -25,6 +25,9 @@ func (x *Exchange) Send(ctx context.Context) error {
 	entry := x.lookUp()
 	x.Result.Cached = entry != nil && x.cachesDescriptions()
 	if entry != nil && x.Mode == pgx.QueryExecModeCacheStatement {
+		if !entry.Info.HoldsFor(x.Version) {
+			entry.Info = x.Version.Classify(x.SQL)
+		}
 		x.applyClass(entry.Info)
 		if err := x.checkServer(ctx); err != nil {
 			return err

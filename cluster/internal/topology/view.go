@@ -31,6 +31,8 @@ type view struct {
 	// gathering says why some work gathers on one writer, and degraded is nodestate.Policy.Degraded.
 	gathering nodestate.Gathering
 	degraded  balancer.Set
+	// oldestVersion is the result of Topology.OldestVersion.
+	oldestVersion int
 	// divided is the result of Topology.Divided.
 	divided error
 	// wrongList, if not nil, is the error of every operation; see nodestate.WrongList.
@@ -216,6 +218,9 @@ func (t *Topology) HasHealthyWriter() bool {
 	return slices.ContainsFunc(t.view.Load().writeRoute().groups, func(g *routeGroup) bool { return g.picks.Eligible() > 0 })
 }
 
+// OldestVersion returns the lowest major version of the nodes, or 0; see nodestate.OldestVersion.
+func (t *Topology) OldestVersion() int { return t.view.Load().oldestVersion }
+
 // HadWriter reports whether a node has ever taken writes.
 func (t *Topology) HadWriter() bool { return t.hadWriter.Load() }
 
@@ -320,6 +325,7 @@ func (t *Topology) publishLocked(changed map[*Node]nodestate.State) (news afterm
 	if m := nodestate.WrongList(v.states, policy); m.Found() {
 		v.wrongList = t.mismatchError(m)
 	}
+	v.oldestVersion = nodestate.OldestVersion(v.states)
 	started := t.advanceStartup(v)
 	v.degraded = v.findDegraded()
 	policy.Degraded = v.degraded
