@@ -3,6 +3,7 @@ package driver_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -366,6 +367,36 @@ func TestSettingsSpreadPlainTransactions(t *testing.T) {
 			assert.Equal(t, want, nodesUsed(w.plain(t.Context(), writeSQL)), param)
 		})
 	}
+}
+
+// asMultimaster makes the driver treat the simulator as multimaster.
+var asMultimaster = []string{"engine=multimaster", "multimaster.wait_peer_commits=on"}
+
+func TestSettingsSpreadTheReadsOfMultimaster(t *testing.T) {
+	for param, want := range map[string][]string{
+		"read_from=writers": lockNodeOnly, "max_writers=2": {"1", "2"},
+		"read_from=any": allNodes, "read_from=prefer_replicas": allNodes, "hedge=p95": allNodes, "balancer=round_robin": allNodes,
+	} {
+		onWriters(t, append([]string{param}, asMultimaster...), func(t *testing.T, w writers) {
+			assert.Equal(t, want, nodesUsed(w.autocommit(t.Context(), "select "+nodeSQL)), param)
+		})
+	}
+}
+
+func TestReadsOfMultimasterLeaveOnlyALockNodeThatReleasesNothing(t *testing.T) {
+	onWriters(t, append([]string{"max_conns_per_node=2"}, asMultimaster...), func(t *testing.T, w writers) {
+		ctx := t.Context()
+		inParallel(12, func() { assert.Equal(t, "1", w.node(ctx, w.db, "select "+nodeSQL+" from pg_sleep(0.4)")) })
+
+		first, _ := w.begin(writeSQL)
+		second, _ := w.begin(writeSQL)
+		conn, began := w.conn(), time.Now()
+		defer conn.Close()
+		assert.NotEqual(t, "1", w.node(ctx, conn, "select "+nodeSQL))
+		assert.InDelta(t, 1, time.Since(began).Seconds(), 0.1)
+		require.NoError(t, errors.Join(first.Commit(), second.Commit()))
+		assert.Equal(t, "1", w.node(ctx, conn, "select "+nodeSQL))
+	})
 }
 
 func TestSessionMovesToTheOnlyWriter(t *testing.T) {

@@ -85,7 +85,7 @@ func (n nodes) open(t testing.TB, params ...string) *sql.DB {
 	return n.openProbing(t, append(params, rareProbes)...)
 }
 
-// openInTurn is open with a seed. Work that is spread then takes the nodes in turn, although no balancer is named.
+// openInTurn is open with a seed. Work that is spread then takes the nodes in turn, unless one seems slow.
 func (n nodes) openInTurn(t *testing.T, params ...string) *sql.DB {
 	config := drivertest.Config(t, n.dsn(append(params, rareProbes)...))
 	config.Seed = 1

@@ -42,9 +42,7 @@ func TestReadsPreferTheLockNode(t *testing.T) {
 		for i, node := range stats.Nodes {
 			assert.Equal(t, i == f.index, node.GetsReads)
 		}
-		for _, param := range []string{"hedge=p95", "read_from=any", "read_from=prefer_replicas", "balancer=round_robin", "max_writers=3"} {
-			assert.Greater(t, len(readers(t.Context(), f.openInTurn(t, param))), 1, param)
-		}
+		assert.Len(t, readers(t.Context(), f.spread(t)), 3)
 	})
 }
 

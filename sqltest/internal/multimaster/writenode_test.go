@@ -78,8 +78,8 @@ func TestSettingInAReadOnlyTransactionMovesNoWrite(t *testing.T) {
 			return port
 		}))
 
-		spread := f.openInTurn(t, "read_from=any")
-		assert.Greater(t, len(portsOf(func() string {
+		spread := f.spread(t, "max_writers=1", "read_from=any")
+		assert.Len(t, portsOf(func() string {
 			conn, port := afterReadOnlySetting(t, spread)
 			defer conn.Close()
 			_, err := conn.ExecContext(t.Context(), insert)
@@ -97,6 +97,6 @@ func TestSettingInAReadOnlyTransactionMovesNoWrite(t *testing.T) {
 			assert.ErrorContains(t, driver.WithPgx(t.Context(), conn, func(*pgx.Conn) error { return nil }), "ties it to another node")
 			assert.Equal(t, "a", value(t, conn, "select set_config('app.tenant', 'a', false)"), "the session goes on")
 			return port
-		})), 1)
+		}), 3)
 	})
 }
