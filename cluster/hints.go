@@ -32,7 +32,8 @@ func hintsOf(ctx context.Context) *hints {
 
 // WithNode sends an operation to the node with an address, written as in the DSN. If that node
 // can't take the operation, or no node has the address, the operation fails. A read may go to a
-// node that takes no writes, whatever read_from says.
+// node that takes no writes, whatever read_from says. If several working addresses lead to one server,
+// each of them names that server, and the operation runs through the one that the pool uses.
 //
 // The hint chooses the node on which a checkout begins. On the context that begins a transaction
 // it applies to the first statement. Inside a transaction, or in a session that has already run a

@@ -16,7 +16,7 @@ import (
 
 // Request says what an operation needs. The zero value asks for any node that takes writes.
 type Request struct {
-	// Node is the address of the only node that will do, or "".
+	// Node is the address of the only node that will do, or "". It may be an alias of that node.
 	Node string
 	// Key, if not empty, sends requests with the same key to the same node. OwnKey is set if it
 	// is the program's, and not one that the driver has learned.
@@ -123,6 +123,7 @@ func (t *Topology) acquire(ctx context.Context, r *Request, choice *Choice) (Lea
 	}
 	var s search // filled in place: a literal would be built aside and then copied
 	s.Request, s.topology = *r, t
+	s.named = r.Node
 	s.seq = t.sequence.Add(1) // before awaitStartup; see awaitUnused
 	s.calledAt = t.clock.Nanos()
 	s.beganAt = s.calledAt

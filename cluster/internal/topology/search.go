@@ -24,6 +24,9 @@ import (
 type search struct {
 	Request
 	topology *Topology
+	// named is the address that the request names, or "". Each round sets Request.Node to the address
+	// that is in use for its server.
+	named string
 	// seq is the operation's number.
 	seq uint64
 	// calledAt is when Acquire was called, beganAt when the wait for the first probes ended, and
@@ -216,6 +219,9 @@ func (s *search) leaseFailed(ctx context.Context, l *Lease, err error) error {
 func (s *search) beginRound(now int64) {
 	s.view, s.pickedAt, s.draw.NowNanos = s.topology.view.Load(), now, now
 	s.failed, s.full, s.errs = balancer.Set{}, balancer.Set{}, s.errs[:0]
+	if s.named != "" {
+		s.Node = s.view.addrInUse(s.named)
+	}
 	s.enterRoute()
 }
 

@@ -124,8 +124,7 @@ func (n *Node) trial(hookCtx context.Context, mayDial bool) {
 		n.perform(nodestate.Effects{ProbeNow: true})
 		return
 	}
-	isWorkingAlias := s.SameAs != "" && s.Available()
-	if !isWorkingAlias && s.Role.Role != role.Superseded {
+	if !s.WorkingAlias() && s.Role.Role != role.Superseded {
 		r := connRequest{caller: logins.Trial}
 		if !mayDial {
 			r.source = idleOnly

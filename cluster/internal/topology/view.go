@@ -76,6 +76,18 @@ func (v *view) whyInReserve() string {
 	}
 }
 
+// addrInUse returns the address that gets the work of addr's server. An alias that doesn't work stands
+// only for itself, because it may lead to another server by now.
+func (v *view) addrInUse(addr string) string {
+	for i := range v.states {
+		s := &v.states[i]
+		if s.Addr == addr && s.Membership.Active() && s.WorkingAlias() {
+			return s.SameAs
+		}
+	}
+	return addr
+}
+
 func (v *view) status(i int) Status {
 	n, state := v.nodes[i], &v.states[i]
 	s := Status{

@@ -44,3 +44,26 @@ func TestSearchOutlastsRefusalIfAliasTakesOver(t *testing.T) {
 		require.NoError(t, s.refused())
 	})
 }
+
+// Which of a server's addresses is in use depends on which has answered first, so a request may name either.
+func TestRequestMayNameAnAlias(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 2, InMemory: true})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, sim.Close()) }()
+		servers := map[string]int{"a:1": 1, "b:1": 1, "c:1": 2}
+		top := open(t, "postgres://postgres@a:1,b:1,c:1/postgres?sslmode=disable", func(ctx context.Context, network, addr string) (net.Conn, error) {
+			return sim.Dial(ctx, network, sim.Node(servers[addr]).Addr())
+		})
+		defer top.Close()
+		for range 10 {
+			for addr, server := range servers {
+				lease, err := top.Acquire(t.Context(), &Request{Node: addr}, nil)
+				require.NoError(t, err)
+				lease.Release(false)
+				require.Equal(t, server, servers[lease.Node.Addr()])
+			}
+			virtualtime.Sleep(time.Second)
+		}
+	})
+}

@@ -220,6 +220,9 @@ func (s *State) Refusal() *Refusal {
 // Available reports whether the prober finds the node fit for work, if only in panic mode.
 func (s *State) Available() bool { return s.healthy() && !s.Offline }
 
+// WorkingAlias reports whether the node is available, but another address is used for its server.
+func (s *State) WorkingAlias() bool { return s.SameAs != "" && s.Available() }
+
 // healthy is Available, but also true of a node that has only just gone offline.
 func (s *State) healthy() bool {
 	return s.RoleKnown && s.Refusal() == nil && (s.Health.State.Serving() || s.Health.State == health.Suspect)

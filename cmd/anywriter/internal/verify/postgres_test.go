@@ -1,9 +1,12 @@
 package verify
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -170,4 +173,30 @@ func TestCitusIsToldWhatWasNotChecked(t *testing.T) {
 	r := runOn(t, server.DSN(), generous, nil)
 	require.Equal(t, Held, r.Result, "%v", r)
 	require.Contains(t, r.String(), "has distributed no table")
+}
+
+// Each of the run's pools uses the address that has answered it first. Here that is another one for
+// the first pool than for the later ones.
+func TestTwoPgpoolsBeforeOneServer(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	first, second := pgtest.StartPgpool(t, pgtest.PgpoolOptions{}, server), pgtest.StartPgpool(t, pgtest.PgpoolOptions{}, server)
+	config := drivertest.Config(t, "postgres://postgres@"+first.Addr()+","+second.Addr()+"/postgres?sslmode=disable&probe_interval=1m")
+	var slow atomic.Value
+	slow.Store(second.Addr())
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if addr == slow.Load() {
+			longtest.Elapse(t, 200*time.Millisecond)
+		}
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	for _, n := range config.Nodes {
+		n.Conn.DialFunc = dial
+	}
+	r := runWith(t.Context(), t, Config{Cluster: config, Duration: 2 * time.Second, Timeout: generous}, actions{
+		atReading: func() { slow.Store(first.Addr()) },
+	})
+	require.Equal(t, Held, r.Result, "%v", r)
+	requireNoSchema(t, server)
 }
