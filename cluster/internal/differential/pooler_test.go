@@ -30,6 +30,11 @@ type pooler struct {
 	standby serverDialer
 	// transactionMode makes clients share server connections between transactions.
 	transactionMode bool
+	// answersBegin makes the pooler answer a request that begins with BEGIN by itself, unless the request
+	// has two Executes. PgDog does so.
+	answersBegin bool
+	// cutAfterBegin makes it close the client's connection after the next such answer.
+	cutAfterBegin atomic.Bool
 	// maxClients limits the clients, unless it is 0. Further logins fail with fullCode.
 	maxClients int
 	fullCode   string
@@ -222,6 +227,9 @@ func (c *poolerClient) forward(request []message) error {
 	if err != nil {
 		return err
 	}
+	if c.pooler.answersBegin && c.status == 'I' && passesForBegin(request, texts) {
+		return c.answerBegin(server, request, texts[0])
+	}
 	if err := server.prepare(parsed, used); err != nil {
 		return err
 	}
@@ -239,6 +247,40 @@ func (c *poolerClient) forward(request []message) error {
 	}
 	_, writeErr := c.conn.Write(slices.Concat(response...))
 	return errors.Join(err, writeErr)
+}
+
+// passesForBegin reports whether a request of the extended protocol begins with BEGIN, and executes nothing else.
+func passesForBegin(request []message, texts []string) bool {
+	executes := slices.DeleteFunc(slices.Clone(request), func(m message) bool { return m[0] != 'E' })
+	return len(executes) == 1 && len(texts) > 0 && strings.HasPrefix(texts[0], "begin")
+}
+
+// answerBegin sends only BEGIN to the server, and answers each message of the request as if it were BEGIN's.
+func (c *poolerClient) answerBegin(server *serverConn, request []message, begin string) error {
+	if _, err := server.roundTrip(encode(&pgproto3.Query{String: begin})); err != nil {
+		return err
+	}
+	c.status = 'T'
+	answers := map[byte]pgproto3.Message{
+		'P': &pgproto3.ParseComplete{}, 'B': &pgproto3.BindComplete{}, 'D': &pgproto3.NoData{},
+		'E': &pgproto3.CommandComplete{CommandTag: []byte("BEGIN")}, 'S': &pgproto3.ReadyForQuery{TxStatus: c.status},
+	}
+	var response []pgproto3.Message
+	for _, m := range request {
+		answer, ok := answers[m[0]]
+		if !ok {
+			return errors.New("unexpected message beside BEGIN")
+		}
+		if m[0] == 'D' && decode[pgproto3.Describe](m).ObjectType == 'S' {
+			response = append(response, &pgproto3.ParameterDescription{})
+		}
+		response = append(response, answer)
+	}
+	_, err := c.conn.Write(encode(response...))
+	if c.pooler.cutAfterBegin.Swap(false) {
+		return c.conn.Close()
+	}
+	return err
 }
 
 // inspect returns the SQL of a request, the names that it prepares, and the statements

@@ -1,6 +1,8 @@
 package differential_test
 
 import (
+	"context"
+	"fmt"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -82,5 +84,50 @@ func TestFullPooler(t *testing.T) {
 				})
 			})
 		})
+	}
+}
+
+// A description that shares BEGIN's request would come from the pooler, without parameters or columns.
+func TestPoolerThatAnswersBegin(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "create table visits (name text)")
+	proxy := &pooler{primary: dialTCP(server.Addr()), transactionMode: true, answersBegin: true}
+	dsn, ctx := drivertest.Patient(proxy.listen(t)), t.Context()
+	const insert = "insert into visits values ($1) returning name"
+	query := func(tx pgx.Tx, name string) error { return tx.QueryRow(ctx, insert, name).Scan(&name) }
+	for kind, first := range map[string]func(tx pgx.Tx, name string) error{
+		"query": query,
+		"batch": func(tx pgx.Tx, name string) error {
+			var batch pgx.Batch
+			batch.Queue(insert, name)
+			return tx.SendBatch(ctx, &batch).Close()
+		},
+		"prepare": func(tx pgx.Tx, name string) error {
+			if desc, err := tx.Prepare(ctx, "visit", insert); err != nil || len(desc.ParamOIDs) != 1 {
+				return fmt.Errorf("described as %v: %v", desc, err)
+			}
+			return query(tx, name)
+		},
+		"cut after BEGIN": func(tx pgx.Tx, name string) error {
+			proxy.cutAfterBegin.Store(true)
+			defer proxy.cutAfterBegin.Store(false)
+			return query(tx, name)
+		},
+	} {
+		for _, mode := range []string{"cache_statement", "describe_exec"} {
+			t.Run(kind+"/"+mode, func(t *testing.T) {
+				pool := drivertest.ClusterOf(t, drivertest.OpenDSN(t, dsn+"&default_query_exec_mode="+mode))
+				for _, end := range []func(pgx.Tx, context.Context) error{pgx.Tx.Rollback, pgx.Tx.Commit} {
+					tx, err := pool.Begin(ctx)
+					require.NoError(t, err)
+					defer tx.Rollback(ctx)
+					require.NoError(t, first(tx, t.Name()))
+					require.NoError(t, end(tx, ctx))
+				}
+				require.Equal(t, "1", drivertest.Control(t, server, "select count(*) from visits where name = '"+t.Name()+"'"))
+			})
+		}
 	}
 }

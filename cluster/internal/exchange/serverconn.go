@@ -130,7 +130,7 @@ func (sc *ServerConn) describe(ctx context.Context, sql, begin string, named boo
 	span := sc.tracer.Prepare(ctx, sc.Pgx, "", sql)
 	ctx = span.Context(ctx)
 	entry, err := sc.Preparer.Describe(ctx, prepared.Request{
-		SQL: sql, Begin: begin, Named: named, Dedicated: sc.Node.Profile().Name == "dsql",
+		SQL: sql, Begin: begin, SyncAfterBegin: sc.BehindPooler(), Named: named, Dedicated: sc.Node.Profile().Name == "dsql",
 		TraceBegin: func() trace.Span { return sc.tracer.Query(ctx, sc.Pgx, begin, nil) },
 	})
 	span.End(pgconn.CommandTag{}, err)

@@ -32,6 +32,10 @@ type Request struct {
 	SQL string
 	// Begin is sent before it in the same flush; "" for nothing.
 	Begin string
+	// SyncAfterBegin makes Begin a request of its own in that flush. PgDog answers a request that executes
+	// only BEGIN by itself, and describes each statement in it as having no parameters and no columns.
+	// If Begin fails, the statement is still described, which runs nothing.
+	SyncAfterBegin bool
 	// Named asks for a statement that stays on the server.
 	Named bool
 	// Dedicated is set if the engine is known to give each connection its own session.
@@ -184,13 +188,16 @@ func (p *Preparer) prepare(ctx context.Context, r Request, name string) (*pgconn
 		pipe.SendQueryParams(pidSQL, nil, nil, nil, nil)
 		pipe.SendPipelineSync()
 	}
-	for _, old := range p.cache.Stale() {
-		pipe.SendDeallocate(old)
-	}
 	var span trace.Span
 	if r.Begin != "" {
 		span = r.TraceBegin()
 		pipe.SendQueryParams(r.Begin, nil, nil, nil, nil)
+		if r.SyncAfterBegin {
+			pipe.SendPipelineSync()
+		}
+	}
+	for _, old := range p.cache.Stale() {
+		pipe.SendDeallocate(old)
 	}
 	pipe.SendPrepare(name, r.SQL, nil)
 	if err := pipe.Sync(); err != nil {
@@ -242,7 +249,7 @@ func readPrepared(pipe *pgconn.Pipeline, begin *trace.Span) (*pgconn.StatementDe
 			if err != nil {
 				return nil, err
 			}
-		case *pgconn.CloseComplete:
+		case *pgconn.CloseComplete, *pgconn.PipelineSync:
 		default:
 			return nil, errNoDescription
 		}
