@@ -578,6 +578,9 @@ func (s *Session) applyDecision(ctx context.Context, o *operation, f *failure, d
 		s.cluster.checked.Drop(o.SQL)
 	}
 	refusal := f.facts.Response.Error
+	if refusal != nil {
+		o.ForgetFailedRead()
+	}
 	if o.Result.Named && f.code == sqlstate.InvalidSQLStatementName && refusal != nil && refusal.Where == "" {
 		o.Conn.Preparer.Missing() // the next attempt sends it without a name
 	}

@@ -193,6 +193,12 @@ func (b *Batch) dropStatements(conn *ServerConn) {
 	}
 }
 
+func (b *Batch) dropFailedRead(conn *ServerConn) {
+	if b.current < len(b.items) && !b.items[b.current].info.Changes {
+		conn.Stmts.Drop(b.items[b.current].sql)
+	}
+}
+
 func (b *Batch) send(ctx context.Context, x *Exchange) error {
 	b.current = 0
 	if t := x.Conn.tracer.Batch; t != nil {

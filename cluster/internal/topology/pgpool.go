@@ -19,6 +19,12 @@ func (n *Node) MayBePgpool() bool {
 	return name == "postgres" || name == "citus" || name == "aurora"
 }
 
+// MayBeReplicatingPgpool reports whether the node may be a Pgpool-II in one of its replication modes.
+func (n *Node) MayBeReplicatingPgpool() bool {
+	mode := n.Pgpool()
+	return n.MayBePgpool() && (mode == pgpool.Unknown || mode == pgpool.Replicating)
+}
+
 // Pgpool returns what DetectPgpool has last found.
 func (n *Node) Pgpool() pgpool.Mode { return n.state().Pgpool }
 

@@ -10,10 +10,13 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -52,6 +55,47 @@ func TestOrdinaryProgram(t *testing.T) {
 				r.requireAttached(t)
 			})
 		}
+	}
+}
+
+// Pgpool-II prepares a read on one server. Once that read has failed, it binds it on both.
+func TestFailedReadIsUsedAgain(t *testing.T) {
+	parallel(t)
+	const read = "select fail_with($1)"
+	ways := map[string]func(ctx context.Context, conn *cluster.Conn, code string) error{
+		"autocommit": func(ctx context.Context, conn *cluster.Conn, code string) error {
+			return conn.QueryRow(ctx, read, code).Scan(nil)
+		},
+		"transaction": func(ctx context.Context, conn *cluster.Conn, code string) error {
+			return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return tx.QueryRow(ctx, read, code).Scan(nil) })
+		},
+		"batch": func(ctx context.Context, conn *cluster.Conn, code string) error {
+			var batch pgx.Batch
+			batch.Queue(read, code)
+			return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return tx.SendBatch(ctx, &batch).Close() })
+		},
+	}
+	for mode, opts := range map[string]pgtest.PgpoolOptions{"native": native, "snapshot": snapshot} {
+		r := startRig(t, opts)
+		for _, server := range []*pgtest.Server{r.first, r.second} {
+			queryValue(t, server.Addr(), `create function fail_with(code text) returns int stable language plpgsql as
+				$$ begin if code <> '' then raise using errcode = code; end if; return 1; end $$`)
+		}
+		for way, run := range ways {
+			t.Run(mode+"/"+way, func(t *testing.T) {
+				pool, err := driver.FromDB(open(t, r.Addr()))
+				require.NoError(t, err)
+				conn, err := pool.Acquire(t.Context())
+				require.NoError(t, err)
+				defer conn.Release()
+				require.NoError(t, run(t.Context(), conn, ""))
+				for _, code := range []string{"22012", "23514"} {
+					require.ErrorContains(t, run(t.Context(), conn, code), code)
+					require.NoError(t, run(t.Context(), conn, ""))
+				}
+			})
+		}
+		r.requireAttached(t)
 	}
 }
 

@@ -27,6 +27,7 @@ var (
 	streaming  = pgtest.PgpoolOptions{SpareFirst: true}
 	unbalanced = pgtest.PgpoolOptions{Settings: map[string]string{"load_balance_mode": "off"}}
 	native     = pgtest.PgpoolOptions{Native: true, SpareFirst: true}
+	snapshot   = pgtest.PgpoolOptions{Native: true, SpareFirst: true, Settings: map[string]string{"backend_clustering_mode": "snapshot_isolation"}}
 )
 
 // rig is a Pgpool-II in front of two servers that have the table t and the fence table.
@@ -42,6 +43,11 @@ func startRig(t testing.TB, opts pgtest.PgpoolOptions) *rig {
 		r.second = startServer(t)
 	} else {
 		r.second = r.first.Standby(t)
+	}
+	if opts.Settings["backend_clustering_mode"] == "snapshot_isolation" {
+		for _, server := range []*pgtest.Server{r.first, r.second} {
+			queryValue(t, server.Addr(), "alter database postgres set default_transaction_isolation = 'repeatable read'")
+		}
 	}
 	r.Pgpool = pgtest.StartPgpool(t, opts, r.first, r.second)
 	return r
