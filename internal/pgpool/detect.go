@@ -51,13 +51,14 @@ const (
 // The transaction stays usable, but has a snapshot afterwards. A result other than Unknown holds
 // even if there is an error.
 func Detect(ctx context.Context, conn *pgconn.PgConn) (Mode, error) {
-	switch own, seen, err := ports(ctx, conn); {
+	a := newAsker(conn)
+	switch own, seen, err := a.ports(ctx); {
 	case err != nil:
 		return Unknown, err
 	case own != "" && own == seen:
 		return NoProxy, nil
 	}
-	version, err := ask(ctx, conn, versionQuery, sqlstate.IsLastingRefusal)
+	version, err := a.ask(ctx, versionQuery, sqlstate.IsLastingRefusal)
 	var fatal *pgconn.PgError
 	switch {
 	case errors.As(err, &fatal) && fatal.Code == undefinedObject: // exit_on_error is on
@@ -67,11 +68,11 @@ func Detect(ctx context.Context, conn *pgconn.PgConn) (Mode, error) {
 	case version == "":
 		return OtherProxy, nil
 	}
-	clustering, err := ask(ctx, conn, "pgpool show backend_clustering_mode", anyCode)
+	clustering, err := a.ask(ctx, "pgpool show backend_clustering_mode", anyCode)
 	if err != nil {
 		return Unknown, err
 	}
-	balancing, err := ask(ctx, conn, "pgpool show load_balance_mode", anyCode)
+	balancing, err := a.ask(ctx, "pgpool show load_balance_mode", anyCode)
 	if err != nil {
 		return Unknown, err
 	}
@@ -80,20 +81,8 @@ func Detect(ctx context.Context, conn *pgconn.PgConn) (Mode, error) {
 
 // ShowsProxy reports whether a connection is seen to lead through any kind of proxy. The server logs nothing.
 func ShowsProxy(ctx context.Context, conn *pgconn.PgConn) bool {
-	own, seen, _ := ports(ctx, conn) // an error shows nothing
+	own, seen, _ := newAsker(conn).ports(ctx) // an error shows nothing
 	return own != "" && seen != "" && own != seen
-}
-
-// ports returns the two ports of a connection as the client sees them, and as the server does. own is
-// empty unless the client uses TCP, and seen is empty if the server doesn't say.
-func ports(ctx context.Context, conn *pgconn.PgConn) (own, seen string, err error) {
-	local, _ := conn.Conn().LocalAddr().(*net.TCPAddr)
-	remote, _ := conn.Conn().RemoteAddr().(*net.TCPAddr)
-	if local != nil && remote != nil {
-		own = strconv.Itoa(local.Port) + " " + strconv.Itoa(remote.Port)
-	}
-	seen, err = ask(ctx, conn, portsQuery, anyCode)
-	return own, seen, err
 }
 
 // modeOf interprets the settings backend_clustering_mode and load_balance_mode. Versions before
@@ -112,9 +101,32 @@ func modeOf(clustering, balancing string) Mode {
 // anyCode takes every error for a refusal. It suits a query without whose answer Detect assumes the worst.
 func anyCode(string) bool { return true }
 
+// asker sends the queries of one detection.
+type asker struct {
+	conn *pgconn.PgConn
+	// inTx is set if a transaction was open before the first query. The later status can't be trusted: in
+	// snapshot mode, Pgpool-II may report an open transaction after an autocommit read.
+	inTx bool
+}
+
+func newAsker(conn *pgconn.PgConn) asker { return asker{conn: conn, inTx: conn.TxStatus() != 'I'} }
+
+// ports returns the two ports of a connection as the client sees them, and as the server does. own is
+// empty unless the client uses TCP, and seen is empty if the server doesn't say.
+func (a asker) ports(ctx context.Context) (own, seen string, err error) {
+	local, _ := a.conn.Conn().LocalAddr().(*net.TCPAddr)
+	remote, _ := a.conn.Conn().RemoteAddr().(*net.TCPAddr)
+	if local != nil && remote != nil {
+		own = strconv.Itoa(local.Port) + " " + strconv.Itoa(remote.Port)
+	}
+	seen, err = a.ask(ctx, portsQuery, anyCode)
+	return own, seen, err
+}
+
 // ask is queryValue, but keeps a refusal from aborting an open transaction.
-func ask(ctx context.Context, conn *pgconn.PgConn, sql string, isRefusal func(code string) bool) (string, error) {
-	if conn.TxStatus() == 'I' {
+func (a asker) ask(ctx context.Context, sql string, isRefusal func(code string) bool) (string, error) {
+	conn := a.conn
+	if !a.inTx {
 		return queryValue(ctx, conn, sql, isRefusal)
 	}
 	if err := conn.Exec(ctx, savepoint).Close(); err != nil {

@@ -1,5 +1,11 @@
 package exchange
 
+import (
+	"context"
+
+	"github.com/anywriter/anywriter/cluster/internal/decision"
+)
+
 // This file has what an exchange does for Pgpool-II in its replication modes. The driver seldom knows that
 // it talks to one, so it acts only after an unusual response.
 
@@ -19,5 +25,30 @@ func (x *Exchange) ForgetFailedRead() {
 		b.dropFailedRead(x.Conn)
 	case x.Result.Named && !x.Info.Changes:
 		x.Conn.Stmts.Drop(x.SQL)
+	}
+}
+
+// noOpCommand changes nothing, and Pgpool-II sends it to all servers. COMMIT would leave a warning in their
+// logs, and after an empty query Pgpool-II may report that their row counts differ.
+const noOpCommand = "unlisten anywriter_pgpool"
+
+// EndPgpoolTx ends the transaction in which Pgpool-II, in snapshot mode, has wrapped an autocommit read or
+// its description. Pgpool-II may leave that open, but still commits the next write by itself. If that write
+// then lost its connection, it would count as rolled back. An error closes the connection.
+func (x *Exchange) EndPgpoolTx(ctx context.Context) {
+	conn := x.Conn
+	mayBeProgramsTx := x.Tx.Open() || x.Info.ControlsTx
+	if mayBeProgramsTx || conn.PG.TxStatus() == 'I' || !conn.Node.MayBeReplicatingPgpool() {
+		return
+	}
+	var err error
+	switch conn.state() {
+	case decision.ConnInTx:
+		_, err = conn.execSimple(ctx, noOpCommand)
+	case decision.ConnInFailedTx:
+		_, err = conn.execSimple(ctx, "rollback")
+	}
+	if err != nil {
+		conn.Destroy()
 	}
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
-var modes = map[string]pgtest.PgpoolOptions{"streaming": {}, "native": {Native: true}}
+var modes = map[string]pgtest.PgpoolOptions{"streaming": {}, "native": {Native: true}, "snapshot": snapshot}
 
 // A program that sets no key and retries nothing gets the same results as with pgx.
 func TestOrdinaryProgram(t *testing.T) {

@@ -12,7 +12,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
 // Pgpool-II sends SET to both servers of a session, but a text of several commands only to the primary.
@@ -62,6 +64,67 @@ func TestSessionKeepsItsStateAcrossServers(t *testing.T) {
 			var value string
 			require.NoError(t, conn.QueryRowContext(t.Context(), "select current_setting('work_mem')").Scan(&value))
 			require.Equal(t, "7MB", value)
+		})
+	}
+}
+
+// In snapshot mode, Pgpool-II reports an open transaction after a read on the second server.
+func TestSettingInSnapshotMode(t *testing.T) {
+	parallel(t)
+	r := startRig(t, snapshot)
+	const set = "set search_path = tenant"
+	for name, statements := range map[string][]string{
+		"first":            {set},
+		"after a read":     {"select count(*) from t", set},
+		"in a transaction": {"begin", "select count(*) from t", set, "commit"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			conn, err := open(t, r.Addr()).Conn(t.Context())
+			require.NoError(t, err)
+			defer conn.Close()
+			for _, statement := range statements {
+				_, err = conn.ExecContext(t.Context(), statement)
+				require.NoError(t, err, statement)
+			}
+			var value string
+			require.NoError(t, conn.QueryRowContext(t.Context(), "select current_setting($1)", "search_path").Scan(&value))
+			require.Equal(t, "tenant", value)
+		})
+	}
+	r.requireAttached(t)
+}
+
+// The write commits by itself, although Pgpool-II has reported a transaction after the read.
+func TestLostWriteAfterAReadInSnapshotMode(t *testing.T) {
+	parallel(t)
+	ctx := t.Context()
+	const count = "select count(*) from t"
+	for name, read := range map[string]func(*testing.T, *sql.Conn){
+		"query": func(t *testing.T, conn *sql.Conn) {
+			require.NoError(t, conn.QueryRowContext(ctx, count).Scan(new(int)))
+		},
+		"prepared": func(t *testing.T, conn *sql.Conn) {
+			require.NoError(t, conn.QueryRowContext(ctx, count).Scan(new(int)))
+			stmt, err := conn.PrepareContext(ctx, count+" where id = $1")
+			require.NoError(t, err)
+			require.NoError(t, stmt.Close())
+		},
+		"failed": func(t *testing.T, conn *sql.Conn) {
+			require.NoError(t, conn.QueryRowContext(ctx, count).Scan(new(int)))
+			require.ErrorContains(t, conn.QueryRowContext(ctx, "select 1 / 0").Scan(new(int)), "22012")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			proxy, addr := startProxy(t, startRig(t, snapshot).Addr())
+			conn, err := open(t, addr).Conn(ctx)
+			require.NoError(t, err)
+			defer conn.Close()
+			read(t, conn)
+			atTag := atText("INSERT 0", faultproxy.Cut)
+			atTag.Direction = faultproxy.ToClient
+			proxy.MustAdd(atTag)
+			_, err = conn.ExecContext(ctx, "insert into t values (1)")
+			require.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%v", err)
 		})
 	}
 }
