@@ -474,7 +474,7 @@ const (
 )
 
 // limitDials blocks the pool's dials while the node is cut off, and limits their rate from its
-// return until it is Up.
+// return until it is Up. The return also ends the pool's pause after a refused login.
 func (n *Node) limitDials(old, next *nodestate.State) {
 	limiter := n.pool.limiter
 	switch was, is := old.Cut && !old.Overruled, next.Cut && !next.Overruled; {
@@ -483,6 +483,10 @@ func (n *Node) limitDials(old, next *nodestate.State) {
 		limiter.Block(fmt.Errorf("%w (%v)", errNodeDown, next.Health.Reason))
 	default:
 		limiter.Unblock()
+	}
+	wasAway := old.Health.State == health.Down || old.Health.State == health.Draining || old.Health.Reason == health.ReasonNotReady
+	if wasAway && next.Health.Serving() {
+		limiter.Record(logins.ServerReturned{})
 	}
 	if inSlowStart(next) {
 		limiter.SetRateLimit(recoveringDialRate, recoveringDialBurst)

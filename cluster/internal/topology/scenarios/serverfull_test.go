@@ -1,14 +1,19 @@
 package scenarios_test
 
 import (
+	"context"
 	"database/sql"
+	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
@@ -124,5 +129,37 @@ func TestNoRoomForGood(t *testing.T) {
 		_, err = db.ExecContext(t.Context(), "select 1")
 		require.ErrorContains(t, err, "53300")
 		require.InDelta(t, time.Minute, time.Since(began), float64(5*time.Second))
+	})
+}
+
+// A server that refuses logins during its shutdown counts as full. That must end with its restart.
+func TestRefusalOfAShutdownEndsWithIt(t *testing.T) {
+	drivertest.InVirtualTime(t, nil, func(t *testing.T, sim *simnode.Sim, db *sql.DB) {
+		node := sim.Node(1)
+		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), time.Millisecond, 0)
+		require.NoError(t, err)
+		burst := func() {
+			ctx, cancel := context.WithTimeout(driver.WithNode(t.Context(), node.Addr()), 20*time.Millisecond)
+			defer cancel()
+			var callers sync.WaitGroup
+			for range 8 {
+				callers.Go(func() { _, _ = db.ExecContext(ctx, "select 1") }) // ends with ctx
+			}
+			callers.Wait()
+		}
+		release := drivertest.Hold(t, db, node, 3)
+		drivertest.Hold(t, db, node, 2)() // two idle connections will report the shutdown
+		restart, err := node.Drain(t.Context())
+		require.NoError(t, err)
+		burst()
+		release()
+		virtualtime.Sleep(time.Second)
+		restart()
+		drivertest.WaitState(t, db, 0, health.Up)
+		var log strings.Builder
+		drivertest.ClusterOf(t, db).SetLogger(slog.New(slog.NewTextHandler(&log, nil)))
+		burst()
+		synctest.Wait()
+		require.NotContains(t, log.String(), "node state")
 	})
 }

@@ -71,7 +71,7 @@ func (b *backoff) active(now int64) bool { return now < b.until }
 func (b *backoff) beganAt() int64 { return b.until - int64(b.pause) }
 
 // fullServer is the refusal of a server without room. It lasts until a login of the pool succeeds or
-// finds the server gone. The part is zero exactly if err is nil.
+// finds the server gone, or the server returns. The part is zero exactly if err is nil.
 type fullServer struct {
 	err   error
 	retry backoff

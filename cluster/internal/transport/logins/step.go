@@ -106,6 +106,12 @@ func (e ConnectEnded) apply(s *State, now int64) {
 	}
 }
 
+// ServerReturned says that a server which was starting, stopping or down serves again. Its last refusal
+// is out of date, and would make the node fail again if the pool repeated it.
+type ServerReturned struct{}
+
+func (ServerReturned) apply(s *State, _ int64) { s.full = fullServer{} }
+
 // ConnOffered says that the pool may take the prober's connection if its next login is refused. So
 // the next caller dials a full server at once.
 type ConnOffered struct{}
