@@ -18,6 +18,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
@@ -583,6 +584,25 @@ func TestPlainTransactionsSurviveTheReturnOfTheLockNode(t *testing.T) {
 			assert.NoError(t, err)
 		})
 		assert.Equal(t, "1", w.plain(t.Context(), incrementSQL)())
+	})
+}
+
+// The breaker of a node that is back admits three trials at once. A fourth transaction must wait for them.
+func TestHalfOpenBreakerKeepsWorkOnTheLockNode(t *testing.T) {
+	onWriters(t, nil, func(t *testing.T, w writers) {
+		var open []*sql.Tx
+		for range 8 {
+			tx, _ := w.begin(writeSQL)
+			open = append(open, tx)
+		}
+		restart := w.sim.Node(1).Kill()
+		for _, tx := range open {
+			require.Error(t, tx.Commit())
+		}
+		restart()
+		virtualtime.Sleep(health.RampDuration + 2*time.Second)
+		require.Equal(t, health.BreakerHalfOpen, drivertest.ClusterOf(t, w.db).Stats().Nodes[0].Breaker)
+		inParallel(8, func() { assert.Equal(t, "1", w.plain(t.Context(), "select "+nodeSQL+" from pg_sleep(0.01)")()) })
 	})
 }
 

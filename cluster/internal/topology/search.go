@@ -841,9 +841,10 @@ func (s *search) recordFailure(n *Node, err error) {
 	}
 	s.failed, s.errs, s.anyFailed = s.failed.With(n.index), append(s.errs, nodeError{n, err}), true
 	busyOrSlow := isSaturated(err) || errors.Is(err, logins.ErrStalled) || errors.Is(err, context.DeadlineExceeded)
+	awaitsTrials := errors.Is(err, errBreakerOpen) && n.breaker.State() != health.BreakerOpen // a half-open breaker admits a few at once
 	var broken balancer.Set
 	for _, o := range s.view.nodes {
-		if o != n && s.broken.Has(o.index) || o == n && !busyOrSlow {
+		if o != n && s.broken.Has(o.index) || o == n && !busyOrSlow && !awaitsTrials {
 			broken = broken.With(o.index)
 		}
 	}
