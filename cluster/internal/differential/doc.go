@@ -18,6 +18,10 @@
 // TestDifferentialDistantLoad, in distantloadoracle_test.go, has the steady loads of distantload_test.go,
 // and compares throughput and the mean time of a call.
 //
+// TestDifferentialApps, in apporacle_test.go, runs applications that retry nothing on three simulated
+// writers, where work can conflict. app_test.go and apptask_test.go generate an app, apprun_test.go and
+// appjob_test.go record its history, and applimits_test.go says which of its events have an excuse.
+//
 // excuses_test.go has the table of what these tests excuse, and the ceilings on its use.
 //
 // The other tests each cover one situation, most of them on real servers.

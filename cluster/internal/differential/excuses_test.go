@@ -61,12 +61,30 @@ const (
 	handleForWaiter
 	settingWasReset
 
+	// The excuses of TestDifferentialApps.
+	sessionOnLeavingNode
+	writeOnUntestedConn
+	handleReportsLoss
+	commitOnFailedNode
+	firstUnrepeatedConflict
+	usedConnStays
+	connOnFormerWriter
+	connMovesToWriter
+	readingConnMoves
+	readLeavesLockNode
+	wrappedConnMoves
+	handleKeepsState
+	listenerReconnects
+	notifiedFormerWriter
+	triggerOnOtherNode
+
 	excuseCount
 )
 
 const (
 	comparisonLimits  = "reference/guarantees.md#limits-of-the-comparison-with-pgx"
 	comparisonDetails = "internals/routing.md#the-comparison-with-pgx"
+	oneWriterLimits   = "guides/choosing-nodes.md#work-that-stays-on-one-writer"
 )
 
 // excuses is the table of all excuses.
@@ -75,7 +93,7 @@ var excuses = [excuseCount]struct {
 	// limit is the page below docs, and the anchor of the section that states the limit.
 	limit string
 	// uses is how often the first seeds of its test have used the excuse, as a search with -v logs it. One
-	// use is one round of operations, one phase of load or one seed of callers.
+	// use is one round of operations, one phase of load, one seed of callers or one app.
 	uses, seeds int
 }{
 	forbiddenNode:      {"pgx has used a standby or an old primary", "guides/choosing-nodes.md#what-forbids-a-node", 15, 500},
@@ -115,6 +133,22 @@ var excuses = [excuseCount]struct {
 	lossReportedLate:   {"a handle that sees no checkout reports a loss to its next caller", "guides/operating.md#wrappers", 24, 300},
 	handleForWaiter:    {"database/sql opens a handle without the waiting caller's context", "guides/operating.md#settings-outside-a-hook", 1, 300},
 	settingWasReset:    {"a setting that a wrapper makes before a call ends with its checkout", "guides/operating.md#wrappers", 7, 300},
+
+	sessionOnLeavingNode:    {"a node leaves during work that can't be repeated", "reference/guarantees.md#writes", 129, 1000},
+	writeOnUntestedConn:     {"an autocommit write gets a connection that was just closed", comparisonDetails, 3, 1000},
+	handleReportsLoss:       {"a handle that sees no checkout has lost its connection to the leaving node", "guides/operating.md#wrappers", 23, 1000},
+	commitOnFailedNode:      {"a write conflicts with an undecided commit of a node that is down", "internals/routing.md#gathering", 5, 1000},
+	firstUnrepeatedConflict: {"a write with a large result conflicts before the writes have gathered", oneWriterLimits, 40, 1000},
+	usedConnStays:           {"a used sql.Conn stays on its node where the lock node is a preference", oneWriterLimits, 131, 1000},
+	connOnFormerWriter:      {"a used sql.Conn stays on the former writer", "reference/guarantees.md#sessions", 5, 1000},
+	connMovesToWriter:       {"a sql.Conn without state moves to the lock node or the one writer", "reference/guarantees.md#sessions", 45, 1000},
+	readingConnMoves:        {"a sql.Conn that has only read replaces its dead connection", "reference/guarantees.md#sessions", 0, 1000},
+	readLeavesLockNode:      {"a read on multimaster takes any node while the lock node is down", "guides/deploying.md#reads-on-other-nodes", 2, 1000},
+	wrappedConnMoves:        {"a sql.Conn without state moves behind a wrapper without IsValid", "guides/operating.md#wrappers", 17, 1000},
+	handleKeepsState:        {"session state ties a handle that sees no checkout to its node", "guides/operating.md#wrappers", 23, 1000},
+	listenerReconnects:      {"a notification is sent while the listener reconnects", "guides/migrating.md#listen", 27, 1000},
+	notifiedFormerWriter:    {"a notification goes to the former lock node", "guides/migrating.md#listen", 0, 1000},
+	triggerOnOtherNode:      {"a trigger notifies on another node, and the listener has warned", "guides/migrating.md#listen", 15, 1000},
 }
 
 // sample is how often the first seeds of a test have used each excuse.
@@ -154,7 +188,7 @@ func (s sample) ceiling(e excuse, seeds int) int {
 	return int(1.25*expected+4*math.Sqrt(expected)) + 2
 }
 
-// excuseSet has the excuses that one round, one phase or one seed of callers has needed.
+// excuseSet has the excuses that one round, one phase, one seed of callers or one app has needed.
 type excuseSet [excuseCount]bool
 
 // allowance is how far an excuse raises a bound while it applies.
