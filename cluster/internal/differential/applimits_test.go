@@ -24,7 +24,7 @@ func (o *appOracle) allow(e excuse, applies bool) bool {
 func (o *appOracle) excusesError(e *event) bool {
 	switch {
 	case strings.Contains(e.err.Error(), "hold only within one node"): // the driver's refusals have no type
-		return o.app.cluster.hasLockNode() && o.excusesNode(e)
+		return o.app.cluster.hasLockNode() && o.excusesNode(e) || o.allow(locksOnFailingNode, o.hasLeftFailingLockNode(e))
 	case strings.Contains(e.err.Error(), "all writes must run on one node"):
 		return o.app.cluster.hasOneWriter() && o.excusesNode(e)
 	case pgerr.Code(e.err) == sqlstate.SerializationFailure:
@@ -34,6 +34,17 @@ func (o *appOracle) excusesError(e *event) bool {
 	default:
 		return false
 	}
+}
+
+// demotionTime is how long work first avoids a lock node that has failed it.
+const demotionTime = time.Second
+
+// hasLeftFailingLockNode reports whether the event's transaction may have begun on another node while the
+// leaving node was still the lock node.
+func (o *appOracle) hasLeftFailingLockNode(e *event) bool {
+	sinceLeft := e.began.Sub(o.history.leftAt)
+	justLeft := o.app.leavingNode == 1 && sinceLeft >= 0 && sinceLeft < demotionTime
+	return o.app.cluster == asSynchronous && e.inTx && justLeft
 }
 
 // excusesLoss covers a call that has lost its connection to the leaving node, if the driver may not repeat it.

@@ -67,6 +67,7 @@ const (
 	handleReportsLoss
 	commitOnFailedNode
 	firstUnrepeatedConflict
+	locksOnFailingNode
 	usedConnStays
 	connOnFormerWriter
 	connMovesToWriter
@@ -139,6 +140,7 @@ var excuses = [excuseCount]struct {
 	handleReportsLoss:       {"a handle that sees no checkout has lost its connection to the leaving node", "guides/operating.md#wrappers", 23, 1000},
 	commitOnFailedNode:      {"a write conflicts with an undecided commit of a node that is down", "internals/routing.md#gathering", 5, 1000},
 	firstUnrepeatedConflict: {"a write with a large result conflicts before the writes have gathered", oneWriterLimits, 40, 1000},
+	locksOnFailingNode:      {"a transaction has left a failing lock node, and then needs a lock", oneWriterLimits, 0, 1000},
 	usedConnStays:           {"a used sql.Conn stays on its node where the lock node is a preference", oneWriterLimits, 131, 1000},
 	connOnFormerWriter:      {"a used sql.Conn stays on the former writer", "reference/guarantees.md#sessions", 5, 1000},
 	connMovesToWriter:       {"a sql.Conn without state moves to the lock node or the one writer", "reference/guarantees.md#sessions", 45, 1000},
