@@ -295,6 +295,14 @@ func (e *event) txEnd() *event {
 	return e.next(doCommit, doRollback)
 }
 
+// release returns the event that gives up this one's lock.
+func (e *event) release() *event {
+	if e.verb == doLockSession {
+		return e.next(doUnlock)
+	}
+	return e.txEnd()
+}
+
 // committed reports whether the program was told that the event's transaction is committed.
 func (e *event) committed() bool { return e.txEnd().err == nil && e.txEnd().verb != doRollback }
 

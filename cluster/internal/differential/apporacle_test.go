@@ -253,16 +253,15 @@ func (o *appOracle) checkSession(e *event) {
 
 // checkExclusion checks that no other job gets a lock while the event's job holds it.
 func (o *appOracle) checkExclusion(e *event) {
-	release := e.txEnd()
-	if e.verb == doLockSession {
-		release = e.next(doUnlock)
-	}
+	release := e.release()
 	if !e.verb.showsLock() || release.err != nil {
 		return
 	}
 	for _, rival := range o.events {
 		gotLock := rival.action == e.action && rival.job != e.job && rival.err == nil
-		if !gotLock || rival.ended.Before(e.ended) || !rival.ended.Before(release.began) {
+		// A session that is being ended can get a lock and lose it at the same virtual time.
+		cameFirst := rival.ended.Before(e.ended) || rival.ended.Equal(e.ended) && rival.release().err != nil
+		if !gotLock || cameFirst || !rival.ended.Before(release.began) {
 			continue
 		}
 		if excused := e.verb == doLockRow && (o.excusesRolledBack(e) || o.excusesRolledBack(rival)); !excused {
