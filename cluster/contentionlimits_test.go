@@ -259,7 +259,7 @@ func TestOtherWorkStaysFree(t *testing.T) {
 	})
 }
 
-// sealedID is a Valuer that shows its value only by its method.
+// sealedID is a Valuer without an exported field.
 type sealedID struct{ id *int32 }
 
 func (s sealedID) Value() (sqldriver.Value, error) { return int64(*s.id), nil }

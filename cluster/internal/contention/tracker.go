@@ -374,7 +374,6 @@ func (t *Tracker) waitForLimiters(ctx context.Context) error {
 func (t *Tracker) EndStatement(rowsOpen bool) {
 	t.stmt.Args, t.stmt.Batch, t.inStatement = nil, nil, false
 	if t.tx.open {
-		t.op.DropArgs()
 		return
 	}
 	t.op.Clear() // the caller may reuse the arguments

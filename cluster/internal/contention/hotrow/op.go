@@ -16,49 +16,30 @@ const valueSlots = 8
 // statement. Hashing is deferred, because most statements never meet a conflict. An Op is not
 // safe for concurrent use.
 type Op struct {
-	sql string
-	// args is nil once values is final.
-	args []any
-	// values has the hashes of the arguments once hashed is set.
-	values [valueSlots]uint32
-	hashed bool
+	sql    string
+	args   []any
+	values [valueSlots]uint32 // values has the hashes of the arguments once args is nil.
 	tx     bool
 }
 
-// Set stores a statement. The arguments must stay unchanged until DropArgs or Clear. Those of a
-// transaction are hashed at once, because its conflict may come at COMMIT.
+// Set stores a statement. The arguments of a transaction are hashed at once, because its
+// conflict may come at COMMIT. Other arguments must stay unchanged until Clear.
 func (o *Op) Set(tx bool, sql string, args []any) {
-	o.sql, o.args, o.hashed, o.tx = sql, args, false, tx
+	o.sql, o.args, o.values, o.tx = sql, args, [valueSlots]uint32{}, tx
 	if tx {
-		o.hashArgs(valueHasher{})
+		o.hashArgs()
 	}
 }
-
-// DropArgs leaves the arguments of a transaction's statement to their owner.
-func (o *Op) DropArgs() { o.args = nil }
 
 // Clear forgets the statement.
 func (o *Op) Clear() { o.sql, o.args = "", nil }
 
-func (o *Op) hashArgs(hasher valueHasher) {
-	o.values, o.hashed = [valueSlots]uint32{}, true
+func (o *Op) hashArgs() {
 	for i, a := range o.args {
 		v := &o.values[min(i, valueSlots-1)]
-		*v = uint32(mix(uint64(*v), hasher.hash(a)) >> 32)
+		*v = uint32(mix(uint64(*v), hashValue(a)) >> 32)
 	}
-	if hasher.opaqueParts == 0 || hasher.callValuers {
-		o.args = nil
-	}
-}
-
-// refine returns the features f of o with the values of opaque Valuers, if o still has them. That
-// runs code of the application, so it is only for a statement whose shape has had a conflict.
-func (o *Op) refine(f features) features {
-	if o.args == nil {
-		return f
-	}
-	o.hashArgs(valueHasher{callValuers: true})
-	return o.features()
+	o.args = nil
 }
 
 // Only these many bytes of a value and of a statement are hashed, which bounds the cost.
@@ -87,9 +68,7 @@ type features struct {
 }
 
 func (o *Op) features() (f features) {
-	if !o.hashed {
-		o.hashArgs(valueHasher{})
-	}
+	o.hashArgs()
 	copy(f.values[:], o.values[:])
 	if o.tx {
 		f.shape = 1 // a statement in a transaction differs from the same statement in autocommit

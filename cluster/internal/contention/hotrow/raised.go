@@ -10,7 +10,7 @@ func (r *Registry) RecordUnconfirmed(op *Op, t *Ticket, previous *Conflict, seri
 	if r == nil || op.sql == "" {
 		return nil
 	}
-	f, now := op.refine(op.features()), time.Now()
+	f, now := op.features(), time.Now()
 	recorded := &Conflict{count: 1, workStart: now, at: now, shape: f.shape, unconfirmed: &f}
 	if t != nil {
 		recorded.workStart, recorded.permits = t.workStart, t.permits

@@ -67,7 +67,6 @@ func (r *Registry) NewTicket(op *Op, previous *Conflict) *Ticket {
 	if previous == nil && !r.mayContain(f.shape, now) {
 		return nil
 	}
-	f = op.refine(f)
 	own, row, shared := r.recordRun(&f, now)
 	workStart := now
 	if previous != nil {
@@ -94,7 +93,6 @@ func (r *Registry) IsContended(op *Op) bool {
 	if !r.mayContain(f.shape, now) {
 		return false
 	}
-	f = op.refine(f)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	exact, shape := r.findLocked(f.exact, now), r.findLocked(f.shape, now)
@@ -219,7 +217,7 @@ func (r *Registry) RecordConflict(op *Op, t *Ticket, previous *Conflict, report 
 	if r == nil || op.sql == "" {
 		return nil
 	}
-	f, now := op.refine(op.features()), time.Now()
+	f, now := op.features(), time.Now()
 	recorded := &Conflict{count: 1, workStart: now, shape: f.shape, row: Row(report.Detail)}
 	var own, shared *keyqueue.Permit
 	if t != nil && !t.conflicted {

@@ -12,19 +12,9 @@ import (
 // bounds the cost, and ends the descent into a cyclic value.
 const maxValueParts = 128
 
-// valueHasher hashes arguments by their contents. It allocates nothing and calls no code of the
-// application, unless callValuers is set.
-type valueHasher struct {
-	// callValuers lets a Value method stand for contents that are opaque.
-	callValuers bool
-	// opaqueParts counts the parts that were left out, mostly because another goroutine may be
-	// changing them.
-	opaqueParts int
-	partsLeft   int
-}
-
-// hash hashes one argument.
-func (s *valueHasher) hash(a any) (h uint64) {
+// hashValue hashes an argument by its contents. It never calls a Valuer, whose Value may work only once.
+// It leaves out the parts that other goroutines may be changing, so those count as equal.
+func hashValue(a any) uint64 {
 	switch a := a.(type) {
 	case int64:
 		return uint64(a)
@@ -35,20 +25,45 @@ func (s *valueHasher) hash(a any) (h uint64) {
 	case time.Time:
 		return uint64(a.UnixNano())
 	case pgx.NamedArgs:
-		return s.hashNamed(a)
+		return hashNamed(a)
 	case pgx.StrictNamedArgs:
-		return s.hashNamed(a)
+		return hashNamed(a)
 	}
-	s.partsLeft = maxValueParts
-	return s.hashPart(reflect.ValueOf(a))
+	v := reflect.ValueOf(a)
+	if v.Kind() == reflect.Map {
+		return hashMap(v)
+	}
+	return hashComposite(v)
 }
 
-func (s *valueHasher) hashNamed(args map[string]any) (h uint64) {
+func hashNamed(args map[string]any) (h uint64) {
 	for name, a := range args {
-		s.partsLeft = maxValueParts
-		h += mix(hashText(name), s.hashPart(reflect.ValueOf(a))) // the sum doesn't depend on the order
+		h += mix(hashText(name), hashComposite(reflect.ValueOf(a))) // the sum doesn't depend on the order
 	}
 	return h
+}
+
+// maxMapEntries bounds the allocations for a map. A larger one has no first entries to stand for it.
+const maxMapEntries = 16
+
+func hashMap(m reflect.Value) uint64 {
+	h := uint64(m.Len())
+	for entry := m.MapRange(); m.Len() <= maxMapEntries && entry.Next(); {
+		h += mix(hashComposite(entry.Key()), hashComposite(entry.Value()))
+	}
+	return h
+}
+
+func hashComposite(v reflect.Value) uint64 {
+	s := valueHasher{partsLeft: maxValueParts}
+	return s.hashPart(v)
+}
+
+// valueHasher walks one value, without an allocation.
+type valueHasher struct {
+	partsLeft int
+	// structDepth counts the structs around the present part.
+	structDepth int
 }
 
 func (s *valueHasher) hashPart(v reflect.Value) uint64 {
@@ -56,22 +71,7 @@ func (s *valueHasher) hashPart(v reflect.Value) uint64 {
 		return 0
 	}
 	s.partsLeft--
-	before := s.opaqueParts
-	h := s.hashContents(v)
-	if s.callValuers && s.opaqueParts > before {
-		if value, ok := callValuer(v); ok {
-			s.opaqueParts = before
-			return new(valueHasher).hash(value)
-		}
-	}
-	return h
-}
-
-func (s *valueHasher) hashContents(v reflect.Value) (h uint64) {
-	// An unexported field is read only in a copy, which has no address, and is never followed.
-	switch kind, exported := v.Kind(), v.CanInterface(); {
-	case !exported && v.CanAddr():
-		s.opaqueParts++
+	switch kind := v.Kind(); {
 	case v.CanInt():
 		return uint64(v.Int())
 	case v.CanUint():
@@ -80,20 +80,25 @@ func (s *valueHasher) hashContents(v reflect.Value) (h uint64) {
 		return uint64(int64(v.Float() * 1e6))
 	case kind == reflect.String:
 		return hashText(v.String())
-	case kind == reflect.Bool:
-		if v.Bool() {
-			return 1
-		}
+	case kind == reflect.Bool && v.Bool():
+		return 1
 	case kind == reflect.Struct:
 		return s.hashStruct(v)
-	case kind == reflect.Array, kind == reflect.Slice && exported:
+	case kind == reflect.Array, kind == reflect.Slice:
 		return s.hashElements(v)
-	case (kind == reflect.Pointer || kind == reflect.Interface) && exported:
+	case kind == reflect.Interface, kind == reflect.Pointer && !s.mayBeShared(v.Type().Elem()):
 		return s.hashPart(v.Elem())
 	default:
-		s.opaqueParts++
+		return 0
 	}
-	return 0
+}
+
+// mayBeShared reports whether a pointer to a type may lead out of the value, for example to its parent.
+func (s *valueHasher) mayBeShared(target reflect.Type) bool {
+	if s.structDepth == 0 || target.Kind() != reflect.Struct {
+		return false
+	}
+	return target != reflect.TypeFor[big.Int]() && target != reflect.TypeFor[time.Time]()
 }
 
 func (s *valueHasher) hashElements(v reflect.Value) uint64 {
@@ -115,47 +120,30 @@ func (s *valueHasher) hashStruct(v reflect.Value) (h uint64) {
 		if t, ok := reflect.TypeAssert[time.Time](v); ok {
 			return uint64(t.UnixNano())
 		}
-		if n, ok := reflect.TypeAssert[big.Int](v); ok { // of a pgtype.Numeric
-			return uint64(n.Int64())
-		}
 	}
-	if hasLock(v) {
-		s.opaqueParts++
+	if isSynchronized(v) {
 		return 0
 	}
-	for i := range v.NumField() {
-		h = mix(h, s.hashPart(v.Field(i)))
+	s.structDepth++
+	for i := range min(v.NumField(), s.partsLeft) {
+		if v.Type().Field(i).Tag.Get("json") != "-" {
+			h = mix(h, s.hashPart(v.Field(i)))
+		}
 	}
+	s.structDepth--
 	return h
 }
 
-// hasLock reports whether a struct has a field of package sync, which may guard the others.
-func hasLock(v reflect.Value) bool {
+// isSynchronized reports whether a struct has a lock or an atomic field, and so is meant for concurrent use.
+func isSynchronized(v reflect.Value) bool {
 	for i := range v.NumField() {
 		t := v.Field(i).Type()
 		if t.Kind() == reflect.Pointer {
 			t = t.Elem()
 		}
-		if t.Kind() == reflect.Struct && t.PkgPath() == "sync" {
+		if path := t.PkgPath(); path == "sync" || path == "sync/atomic" {
 			return true
 		}
 	}
 	return false
-}
-
-// callValuer returns the result of v's method Value, if v is a driver.Valuer. Only package driver
-// may import that type.
-func callValuer(v reflect.Value) (value any, ok bool) {
-	if !v.CanInterface() {
-		return nil, false
-	}
-	if v.Kind() == reflect.Struct && v.CanAddr() {
-		v = v.Addr()
-	}
-	m := v.MethodByName("Value")
-	if !m.IsValid() || m.Type().NumIn() != 0 || m.Type().NumOut() != 2 {
-		return nil, false
-	}
-	defer func() { _ = recover() }() // encoding the argument reports a panic or an error
-	return m.Call(nil)[0].Interface(), true
 }

@@ -32,6 +32,10 @@ func compositesOf(n int64) []any {
 		pgtype.Timestamptz{Time: at},
 		sql.Null[int64]{V: n},
 		struct{ id int64 }{n},
+		&struct{ id int64 }{n},
+		struct{ id *int64 }{&n},
+		struct{ ids any }{[]int64{n}},
+		struct{ decimal *big.Int }{big.NewInt(n)},
 		netip.AddrFrom4([4]byte{3: byte(n)}),
 		pgx.NamedArgs{"id": n, "other": 7},
 	}
@@ -61,20 +65,29 @@ func (g *guardedID) Value() (driver.Value, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.Calls++
-	return 100 / g.ID, nil
+	return g.ID, nil
 }
 
-func TestValuerIsCalledOnlyAfterAConflict(t *testing.T) {
+func TestValuerIsNeverCalled(t *testing.T) {
 	m, id := newTestRegistry(), &guardedID{ID: 1}
-	m.conflict(opOf("delete"), "")
-	assert.Nil(t, m.NewTicket(opOf("update", id), nil))
-	returned := opOf("insert", id)
-	returned.DropArgs()
-	m.conflict(returned, "")
-	assert.Zero(t, id.Calls)
-
 	m.conflict(opOf("update", id), "")
 	assert.True(t, m.IsContended(opOf("update", id)))
-	assert.False(t, m.IsContended(opOf("update", &guardedID{ID: 2})))
-	assert.False(t, m.IsContended(opOf("update", &guardedID{ID: 0})), "its Value panics")
+	assert.NotNil(t, m.NewTicket(opOf("update", id), nil))
+	assert.Zero(t, id.Calls)
+}
+
+func TestSharedPartsAreNotRead(t *testing.T) {
+	type parent struct{ Visits int64 }
+	type child struct {
+		Parent *parent
+		Cache  []int64 `json:"-"`
+	}
+	assert.Equal(t, hashValue(child{&parent{1}, []int64{1}}), hashValue(child{&parent{2}, []int64{2}}))
+	assert.Equal(t, hashValue(&guardedID{ID: 1}), hashValue(&guardedID{ID: 2}))
+}
+
+func TestMapsAreToldApart(t *testing.T) {
+	document := func(id int) any { return map[string]any{"id": id, "name": "a", "tags": []string{"b"}} }
+	assert.Equal(t, hashValue(document(1)), hashValue(document(1)))
+	assert.NotEqual(t, hashValue(document(1)), hashValue(document(2)))
 }
