@@ -96,11 +96,11 @@ func (s *Session) yieldConn(extra *extraConns) (moved bool) {
 	f.Conn.Contended = l.Contended()
 	switch verdict := sessionstate.Next(&f); verdict {
 	case sessionstate.Move, sessionstate.MoveWithinNode:
-		node, last, choice := s.Node(), s.last, s.route.choice
+		node, last, old := s.Node(), s.last, s.route
 		s.Release()
-		s.last, s.route.choice = last, choice // Explain may still need them
+		s.last, s.route.choice = last, old.choice // Explain may still need them
 		if verdict == sessionstate.MoveWithinNode {
-			s.route.node = node
+			s.route.node, s.route.placed = node, old.placed
 			return true
 		}
 	case sessionstate.StayBeyondLimit:

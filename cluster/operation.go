@@ -66,7 +66,7 @@ func (o *operation) anyCommandWrites() bool {
 		return info.Class == stmtclass.Write
 	}
 	for command := range stmtclass.Commands(o.SQL) {
-		if stmtclass.Classify(command).Class == stmtclass.Write {
+		if o.Version.Classify(command).Class == stmtclass.Write {
 			return true
 		}
 	}

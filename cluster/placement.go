@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
+	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 )
 
 // Placement says which work the driver keeps on one writer, because spreading it could change its
@@ -46,8 +47,8 @@ func (s *Session) placeWork(ctx context.Context, o *operation, h *hints) error {
 	justChosen := !s.use.Used() || s.use.Inherited // so another search would end alike
 	overridden := justChosen && s.route.choice.Overrides(target.Scope)
 	if s.server.lease.Node.Misses(target) && !overridden {
-		f.Node = sessionstate.Node{OffTarget: true, OnlyForReads: target.Required && s.route.placed == placedForReads}
-		f.Work = sessionstate.Work{Writes: work.mayChangeData(), MovesUpTo: target.MovesUpTo}
+		f.Node = sessionstate.Node{OffTarget: true, OnlyForReads: target.Scope == nodestate.LockNode && s.route.placed == placedForReads}
+		f.Work = sessionstate.Work{NeedsTarget: target.Required && work.mayChangeData(), MovesUpTo: target.MovesUpTo}
 	}
 	switch verdict := sessionstate.Next(&f); {
 	case verdict == sessionstate.Move:
@@ -56,7 +57,7 @@ func (s *Session) placeWork(ctx context.Context, o *operation, h *hints) error {
 			return err
 		}
 		facts, target = s.server.beginWork(work)
-	case f.Node.OnlyForReads:
+	case f.Node.OnlyForReads && target.Required:
 		s.server.lease.EndWrite() // so the next statement of a transaction is checked too
 		return s.carryOut(ctx, verdict, o, h)
 	}

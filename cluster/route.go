@@ -87,7 +87,9 @@ func (s *Session) acquire(ctx context.Context, work *workload, r *topology.Reque
 	if err == nil {
 		s.server.conn = exchange.Checkout(s.server.lease.Conn)
 		s.route.wasOnLockNode = false
-		s.route.placed = notPlaced
+		if s.route.node == "" {
+			s.route.placed = notPlaced
+		}
 	}
 	return err
 }
@@ -123,8 +125,7 @@ func (s *Session) dropDeadLease(ctx context.Context) error {
 // undo, binds the session to its connection.
 func (s *Session) markUsed(o *operation) {
 	read := o.ReadOnly || o.Info.Class == stmtclass.Read || o.Info.Class == stmtclass.Empty
-	setsLocally := o.Info.Class == stmtclass.Session && s.tx.readOnly() // unless it dirties the session
-	if !read && !setsLocally || o.Info.Dirties(s.cluster.settings.ResetsStrictly()) {
+	if !read || o.Info.Dirties(s.cluster.settings.ResetsStrictly()) {
 		s.use.RecordWrite()
 	} else {
 		s.use.RecordRead()
@@ -162,7 +163,7 @@ type route struct {
 	choice topology.Choice
 }
 
-// placedFor says which work placeWork has left on the current connection. Each value includes those before it.
+// placedFor says which work placeWork has left on the current node. Each value includes those before it.
 type placedFor uint8
 
 const (

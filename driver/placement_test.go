@@ -419,7 +419,10 @@ func TestSessionMovesToTheOnlyWriter(t *testing.T) {
 func TestReadOnlyTransactionDoesNotSplitTheWritesOfAMesh(t *testing.T) {
 	onWriters(t, []string{"engine=mesh", "read_from=any"}, func(t *testing.T, w writers) {
 		ctx := t.Context()
-		for setting, ties := range map[string]bool{"set work_mem = '8MB'": true, "set local work_mem = '8MB'": false} {
+		for setting, ties := range map[string]bool{
+			"set work_mem = '8MB'": true, "set local work_mem = '8MB'": false,
+			"select set_config('app.tenant', 'a', true)": false, "savepoint a": false, "select 1; select 2": false,
+		} {
 			assert.Equal(t, allNodes, nodesUsed(func() string {
 				conn, err := w.db.Conn(ctx)
 				require.NoError(t, err)

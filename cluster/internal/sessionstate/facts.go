@@ -55,8 +55,8 @@ type Node struct {
 	OffRoute bool
 	// OffTarget is set if the work gathers on another writer; see nodestate.Place.
 	OffTarget bool
-	// OnlyForReads is set, only with OffTarget, if a write here could damage data, and the session has got
-	// the node for a read. A session that has written here may go on, as it would with pgx.
+	// OnlyForReads is set, only with OffTarget, if all writes belong on one node, and the session has got
+	// this one for reads. A session that has written here may go on, as it would with pgx.
 	OnlyForReads bool
 }
 
@@ -70,6 +70,8 @@ type Work struct {
 	// PrefersCoordinator is set if an unused session would go to the coordinator. WrongOnWorker is set if a
 	// worker would apply the statement to its own server only.
 	PrefersCoordinator, WrongOnWorker bool
+	// NeedsTarget is set if the work may change data, and could damage it on another node than its target.
+	NeedsTarget bool
 	// MovesUpTo is the highest level at which a session follows the work to its target.
 	MovesUpTo Level
 }

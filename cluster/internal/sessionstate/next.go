@@ -56,9 +56,9 @@ func beforeStatement(f *Facts) Verdict {
 		return Move
 	case node.Subscriber && work.Writes:
 		return RefuseOnSubscriber
-	case node.OnlyForReads && work.Writes && f.Use.Inherited:
+	case node.OnlyForReads && work.NeedsTarget && f.Use.Inherited:
 		return FailOffTarget
-	case node.OnlyForReads && work.Writes:
+	case node.OnlyForReads && work.NeedsTarget:
 		return RefuseOffTarget
 	case node.Worker && work.WrongOnWorker:
 		return RefuseOnWorker
@@ -75,6 +75,8 @@ func leavesNode(f *Facts) bool {
 		return f.level() != HasState
 	case node.OffLockNode && work.Locks != NoLocks:
 		return f.level() <= HasWritten // every node has the session's commits
+	case node.OnlyForReads:
+		return f.level() <= HasWritten // a read-only transaction has left no commit here
 	case node.ReadOnly && work.NeedsWriter, node.Worker && work.PrefersCoordinator:
 		return f.level() <= HasRead
 	default:

@@ -54,8 +54,8 @@ func TestNext(t *testing.T) {
 		{"a mesh's one writer", Facts{Node: offTarget, Work: Work{MovesUpTo: HasRead}}, movesIfRead},
 		{"the same after a yield", Facts{Yielded: true, Node: offTarget, Work: Work{MovesUpTo: HasRead}}, stays},
 		{"multimaster's writer", Facts{Yielded: true, Node: offTarget, Work: Work{MovesUpTo: HasWritten}}, movesIfNoState},
-		{"a write after spread reads", Facts{Node: readNode, Work: Work{Writes: true, MovesUpTo: HasRead}}, movesIfReadOr(RefuseOffTarget)},
-		{"a setting after spread reads", Facts{Node: readNode, Work: Work{NeedsWriter: true, MovesUpTo: HasRead}}, movesIfRead},
+		{"a write after spread reads", Facts{Node: readNode, Work: Work{NeedsTarget: true}}, bySession{Move, Move, Move, RefuseOffTarget, RefuseOffTarget}},
+		{"a setting after spread reads", Facts{Node: readNode}, movesIfNoState},
 
 		{"a late lock", Facts{Event: BeforeSend, Node: offLockNode, Work: Work{Locks: MayLock}}, bySession{3: FailOffLockNode, 4: AbortTx}},
 		{"a late setting", Facts{Event: BeforeSend, Node: offLockNode, Work: Work{Locks: PrefersLockNode}}, stays},
@@ -65,7 +65,7 @@ func TestNext(t *testing.T) {
 		{"an inherited session on a suitable node", Facts{Use: inherited, Work: write}, stays},
 		{"on another node", Facts{Use: inherited, Node: Node{OffRoute: true}}, movesIfNoState},
 		{"when a gathering has just begun", Facts{Use: inherited, Node: offTarget}, movesIfNoState},
-		{"after spread reads", Facts{Use: inherited, Node: readNode, Work: write}, bySession{Move, Move, Move, FailOffTarget, FailOffTarget}},
+		{"after spread reads", Facts{Use: inherited, Node: readNode, Work: Work{NeedsTarget: true}}, bySession{Move, Move, Move, FailOffTarget, FailOffTarget}},
 
 		{"idle in a quiet pool", Facts{Event: CheckoutMayEnd}, stays},
 		{"idle in a busy pool", Facts{Event: CheckoutMayEnd, Conn: Conn{Contended: true}}, bySession{Move, Move, MoveWithinNode, StayBeyondLimit, StayBeyondLimit}},
