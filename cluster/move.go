@@ -34,7 +34,7 @@ func (s *Session) keepOrReplaceLease(ctx context.Context, o *operation, h *hints
 	if countsAsUnused {
 		var r topology.Request
 		s.fillRequest(&r, work)
-		offRoute = !node.Reuse(&r, &s.route.choice)
+		offRoute = !node.TryReuse(&r, &s.route.choice)
 	}
 	f.Node, f.Work = work.factsOn(node)
 	f.Node.OffRoute = offRoute

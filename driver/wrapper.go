@@ -137,10 +137,16 @@ func (w *wrapperState) beforeCall(query string) error {
 	if w.hidesReturns() && !w.forwarded.resetSession.Load() {
 		internals.ReleaseIfBroken(w.session)
 		w.lookForMissedCheckout()
-		inherited = w.forwarded.missed.Load() && w.openRows == 0
+		inherited = w.forwarded.missed.Load() && w.openRows == 0 && !continuesCheckout(query)
 	}
 	internals.SetInherited(w.session, inherited)
 	return nil
+}
+
+// continuesCheckout reports whether a statement makes sense only after an earlier one of the same user.
+func continuesCheckout(query string) bool {
+	info := stmtclass.Classify(query)
+	return info.UsesSequenceState && info.DML
 }
 
 // lookForMissedCheckout is called before each call, until one of the two methods has been forwarded. A

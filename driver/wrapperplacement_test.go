@@ -116,6 +116,21 @@ func TestConnKeepsItsSessionOnASuitableNodeBehindWrappers(t *testing.T) {
 	})
 }
 
+func TestConnKeepsItsSessionForItsKeyAndForLastvalBehindWrappers(t *testing.T) {
+	const insertSQL = "insert into log (v) values (0) returning id"
+	onWrappedWriters(t, nil, func(t *testing.T, w writers) {
+		require.NoError(t, w.db.Ping())
+		for key := range 6 {
+			conn, keyed := w.conn(), driver.WithKey(t.Context(), strconv.Itoa(key))
+			id := w.node(keyed, conn, insertSQL)
+			w.node(keyed, conn, "select 1")
+			w.plain(t.Context(), writeSQL)()
+			assert.Equal(t, id, w.node(t.Context(), conn, "select lastval()"))
+			require.NoError(t, conn.Close())
+		}
+	})
+}
+
 // A setting outlasts its checkout if a wrapper hides the end of that.
 func TestRefusedWriteDoesNotOutlastItsUserBehindWrappers(t *testing.T) {
 	onWrappedWriters(t, []string{"engine=mesh", "read_from=any"}, func(t *testing.T, w writers) {

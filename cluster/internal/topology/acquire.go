@@ -121,12 +121,9 @@ func (t *Topology) acquire(ctx context.Context, r *Request, choice *Choice) (Lea
 	if choice != nil {
 		choice.view = nil
 	}
-	var s search // filled in place: a literal would be built aside and then copied
-	s.Request, s.topology = *r, t
-	s.named = r.Node
+	var s search              // filled in place: a literal would be built aside and then copied
 	s.seq = t.sequence.Add(1) // before awaitStartup; see awaitUnused
-	s.calledAt = t.clock.Nanos()
-	s.beganAt = s.calledAt
+	s.init(t, r)
 	if t.idle.asleep() || t.view.Load().started != nil || t.Closing() {
 		if err := t.awaitStartup(ctx); err != nil {
 			return Lease{}, err
@@ -137,9 +134,6 @@ func (t *Topology) acquire(ctx context.Context, r *Request, choice *Choice) (Lea
 		return Lease{}, errNoSuchNode(s.Node)
 	}
 	s.draw.Seq, s.draw.Seed = t.picker.Draw(s.seq, r.Avoid.Empty() && r.Renew.Node == nil)
-	if r.Key != "" {
-		s.draw.Key, s.draw.Keyed = balancer.KeyOf(r.Key), true
-	}
 	if choice != nil {
 		s.draw.Trace = &choice.trace
 	}
@@ -168,21 +162,24 @@ func (t *Topology) acquire(ctx context.Context, r *Request, choice *Choice) (Lea
 	return s.lease, err
 }
 
-// Reuse reports whether a connection to the node can serve a request in place of Acquire. If so, it
-// replaces the earlier request in the connection's choice. Only Acquire finds the node of a key, which
-// is worth another connection only where spreading can change a result.
-func (n *Node) Reuse(r *Request, choice *Choice) bool {
+// TryReuse reports whether a connection to the node can serve a request in place of Acquire. If so, it
+// replaces the earlier request in the connection's choice. A key is worth another connection only where
+// spreading can change a result.
+func (n *Node) TryReuse(r *Request, choice *Choice) bool {
 	t := n.topology
 	var s search
-	s.Request, s.topology, s.beganAt = *r, t, t.clock.Nanos()
+	s.init(t, r)
 	s.beginRound(s.beganAt)
+	suitable := s.route.has(n) && s.wants(n)
 	nodeMatters := s.view.gathering != nodestate.NoGathering || s.view.divided != nil
-	keyDecides := r.OwnKey && r.Node == "" && s.route.onlyNode() == nil
-	if keyDecides && nodeMatters || !s.route.has(n) || !s.wants(n) {
-		return false
+	if suitable && r.OwnKey && nodeMatters {
+		i := s.pick()
+		suitable = i == balancer.None || s.group.nodes[i] == n
 	}
-	choice.hint, choice.keyed, choice.confinement = r.Node, r.OwnKey, s.confinement
-	return true
+	if suitable {
+		choice.hint, choice.keyed, choice.confinement = s.Node, r.OwnKey, s.confinement
+	}
+	return suitable
 }
 
 // begunOperations returns the number of the newest operation. That includes the one for which the

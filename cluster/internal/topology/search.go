@@ -69,6 +69,16 @@ type nodeError struct {
 	err  error
 }
 
+// init prepares an empty search for a request.
+func (s *search) init(t *Topology, r *Request) {
+	s.Request, s.topology, s.named = *r, t, r.Node
+	s.calledAt = t.clock.Nanos()
+	s.beganAt = s.calledAt
+	if r.Key != "" {
+		s.draw.Key, s.draw.Keyed = balancer.KeyOf(r.Key), true
+	}
+}
+
 // run returns the index in s.group of the node that gave a connection, or None.
 func (s *search) run(ctx context.Context) (int, error) {
 	t := s.topology
