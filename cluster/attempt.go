@@ -250,7 +250,7 @@ func (s *Session) endAttempt(ctx context.Context, o *operation) {
 		o.EndGuard(cleanup)
 		cancel()
 	}
-	o.EndPgpoolTx(ctx)
+	o.EndPgpoolTx(ctx, rollbackTimeout)
 	defer s.contention.EndRows() // after a conflict has been recorded
 	result := &topology.Result{Started: o.Result.Started, Described: o.Result.Described, Answered: o.Result.Answered, Ended: endedAt(o, s.cluster.clock)}
 	if o.Result.Err != nil {

@@ -77,7 +77,7 @@ func (k statementCheck) attempt(ctx context.Context) error {
 		o.Info.Dirt = 0 // it hasn't run
 		return s.failAttempt(ctx, o, err)
 	}
-	o.EndPgpoolTx(ctx)
+	o.EndPgpoolTx(ctx, rollbackTimeout)
 	conn.MarkAnswered(o.Result.Started)
 	s.server.lease.Answered()
 	s.cluster.attempted(ctx, o.began, conn.Node, o.event())

@@ -2,8 +2,10 @@ package exchange
 
 import (
 	"context"
+	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/decision"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 )
 
 // This file has what an exchange does for Pgpool-II in its replication modes. The driver seldom knows that
@@ -34,13 +36,16 @@ const noOpCommand = "unlisten anywriter_pgpool"
 
 // EndPgpoolTx ends the transaction in which Pgpool-II, in snapshot mode, has wrapped an autocommit read or
 // its description. Pgpool-II may leave that open, but still commits the next write by itself. If that write
-// then lost its connection, it would count as rolled back. An error closes the connection.
-func (x *Exchange) EndPgpoolTx(ctx context.Context) {
+// then lost its connection, it would count as rolled back. It outlasts ctx, by timeout and a few round
+// trips. An error closes the connection, which the next statement finds.
+func (x *Exchange) EndPgpoolTx(ctx context.Context, timeout time.Duration) {
 	conn := x.Conn
 	mayBeProgramsTx := x.Tx.Open() || x.Info.ControlsTx
 	if mayBeProgramsTx || conn.PG.TxStatus() == 'I' || !conn.Node.MayBeReplicatingPgpool() {
 		return
 	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout+conn.Node.RoundTrips(topology.QueryRoundTrips))
+	defer cancel()
 	var err error
 	switch conn.state() {
 	case decision.ConnInTx:
