@@ -3,6 +3,7 @@ package topology
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -83,7 +84,11 @@ func (t *Topology) AcquireListenerConn(ctx context.Context, addr string) (*Liste
 func (c *ListenerConn) Exec(ctx context.Context, sql string) ([]*pgconn.Result, error) {
 	c.watcher.Watch(ctx)
 	defer c.watcher.Unwatch()
-	return c.PG.Exec(context.Background(), sql).ReadAll()
+	results, err := c.PG.Exec(context.Background(), sql).ReadAll()
+	if err != nil && ctx.Err() != nil {
+		err = fmt.Errorf("%w: %w", ctx.Err(), err)
+	}
+	return results, err
 }
 
 // WaitForNotification is that of pgx.Conn. It sends nothing when ctx ends.
@@ -168,8 +173,7 @@ func (c *ListenerConn) MissesWriters() bool {
 		return false
 	}
 	v := t.view.Load()
-	scope := nodestate.Place(v.gathering, nodestate.Work{Writes: true}, false).Scope
-	return len(v.routes[scope][nodestate.Write].groups[0].nodes) > 1
+	return len(v.usualWriteRoute().groups[0].nodes) > 1
 }
 
 // notifyRoute returns the route that a search for listenWork takes.
