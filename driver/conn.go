@@ -91,10 +91,11 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// recoverPanic converts a panic in application code, such as a context's methods, to an error.
+// finishCall gives a call's error its final form, so it must be deferred directly, and first.
+//
+// It also converts a panic in application code, such as a context's methods, to an error.
 // Otherwise database/sql would lose the handle, or block forever in the transaction's Rollback.
-// It must be deferred directly, and first, because it also gives any other error its final form.
-func (c *conn) recoverPanic(while string, err *error) {
+func (c *conn) finishCall(while string, err *error) {
 	if v := recover(); v != nil {
 		*err = &cluster.PanicError{While: while, Value: v}
 		internals.DiscardConn(c.session, *err)
@@ -121,7 +122,7 @@ func (c *conn) argValues(named []driver.NamedValue) []any {
 
 // ExecContext runs a statement.
 func (c *conn) ExecContext(ctx context.Context, query string, named []driver.NamedValue) (_ driver.Result, err error) {
-	defer c.recoverPanic("executing a statement", &err)
+	defer c.finishCall("executing a statement", &err)
 	if c.wrapper != nil {
 		if err := c.wrapper.beforeCall(query); err != nil {
 			return nil, err
@@ -146,7 +147,7 @@ func (c *conn) ExecContext(ctx context.Context, query string, named []driver.Nam
 
 // QueryContext runs a statement that returns rows.
 func (c *conn) QueryContext(ctx context.Context, query string, named []driver.NamedValue) (_ driver.Rows, err error) {
-	defer c.recoverPanic("executing a query", &err)
+	defer c.finishCall("executing a query", &err)
 	if c.wrapper != nil {
 		if err := c.wrapper.beforeCall(query); err != nil {
 			return nil, err
@@ -186,7 +187,7 @@ func (c *conn) PrepareContext(ctx context.Context, query string) (_ driver.Stmt,
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	defer c.recoverPanic("preparing a statement", &err)
+	defer c.finishCall("preparing a statement", &err)
 	if c.wrapper != nil {
 		if err := c.wrapper.beforeCall(""); err != nil { // "": the first execution checks the query
 			return nil, err
@@ -208,7 +209,7 @@ func (c *conn) Begin() (driver.Tx, error) {
 // statement, so the snapshot starts there, and a transaction without
 // statements costs nothing. See logInEarly for the exception.
 func (c *conn) BeginTx(ctx context.Context, opts driver.TxOptions) (_ driver.Tx, err error) {
-	defer c.recoverPanic("beginning a transaction", &err)
+	defer c.finishCall("beginning a transaction", &err)
 	if c.runConnFunc(ctx) {
 		return nil, errConnFuncCalled
 	}
@@ -235,7 +236,7 @@ func (c *conn) BeginTx(ctx context.Context, opts driver.TxOptions) (_ driver.Tx,
 // Ping returns nil if a node that takes writes responds. If the checkout already holds a server
 // connection, Ping checks that connection.
 func (c *conn) Ping(ctx context.Context) (err error) {
-	defer c.recoverPanic("pinging", &err)
+	defer c.finishCall("pinging", &err)
 	if c.runConnFunc(ctx) {
 		return nil
 	}

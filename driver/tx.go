@@ -41,7 +41,7 @@ func isolation(level sql.IsolationLevel) (pgx.TxIsoLevel, error) {
 // Commit ends the transaction. A nil error means that the server confirmed the
 // commit, or that nothing had been sent.
 func (t *tx) Commit() (err error) {
-	defer t.conn.recoverPanic("committing", &err)
+	defer t.conn.finishCall("committing", &err)
 	if t.conn.wrapper != nil {
 		defer t.conn.wrapper.yieldConn()
 	}

@@ -30,6 +30,14 @@ const (
 	RefuseOnWorker
 )
 
+// String names the verdict.
+func (v Verdict) String() string {
+	return [...]string{
+		"Stay", "StayBeyondLimit", "Move", "MoveWithinNode", "FailDeadConn", "FailOffLockNode", "FailOffTarget", "AbortTx",
+		"RefuseOnSubscriber", "RefuseOffTarget", "RefuseOnWorker",
+	}[v]
+}
+
 // Next says what becomes of a session that holds a connection. A session with state or a transaction
 // never moves.
 func Next(f *Facts) Verdict {
