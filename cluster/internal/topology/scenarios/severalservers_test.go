@@ -347,25 +347,29 @@ func TestNameOfCopies(t *testing.T) {
 
 // TestNameBesideItsServer lists a name and one of its servers: neither is the other.
 func TestNameBesideItsServer(t *testing.T) {
-	servers := map[string]*drivertest.Canned{
-		"10.0.0.1:1": {ClusterID: "blue", NodeID: "1"}, "10.0.0.2:1": {ClusterID: "blue", NodeID: "2"},
-	}
-	db := drivertest.OpenWith(t, "postgres://u@bank.example:1,10.0.0.1:1/db?sslmode=disable", func(c *driver.Config) {
-		list := &addressList{addrs: []string{"10.0.0.1", "10.0.0.2"}}
-		c.Nodes[0].Conn.LookupFunc = list.lookup
-		for _, n := range c.Nodes {
-			n.Conn.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
-				return servers[addr].Dial(ctx, network, addr)
+	virtualtime.Test(t, func(t *testing.T) {
+		servers := map[string]*drivertest.Canned{
+			"10.0.0.1:1": {ClusterID: "blue", NodeID: "1"}, "10.0.0.2:1": {ClusterID: "blue", NodeID: "2"},
+		}
+		db := drivertest.OpenWith(t, "postgres://u@bank.example:1,10.0.0.1:1/db?sslmode=disable", func(c *driver.Config) {
+			list := &addressList{addrs: []string{"10.0.0.1", "10.0.0.2"}}
+			c.Nodes[0].Conn.LookupFunc = list.lookup
+			for _, n := range c.Nodes {
+				n.Conn.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+					return servers[addr].Dial(ctx, network, addr)
+				}
 			}
+		})
+		for calls, bothUsed := 0, false; !bothUsed; calls++ {
+			require.Less(t, calls, 1000)
+			_, err := db.Exec("insert a")
+			require.NoError(t, err)
+			nodes := drivertest.ClusterOf(t, db).Stats().Nodes
+			require.Empty(t, nodes[0].Note+nodes[1].Note)
+			bothUsed = nodes[0].Picks > 0 && nodes[1].Picks > 0
+			virtualtime.Sleep(time.Millisecond)
 		}
 	})
-	require.Eventually(t, func() bool {
-		_, err := db.Exec("insert a")
-		require.NoError(t, err)
-		nodes := drivertest.ClusterOf(t, db).Stats().Nodes
-		require.Empty(t, nodes[0].Note+nodes[1].Note)
-		return nodes[0].Picks > 0 && nodes[1].Picks > 0
-	}, 10*time.Second, time.Millisecond)
 }
 
 // TestNameIsVerified has servers whose certificate is for their common name.
