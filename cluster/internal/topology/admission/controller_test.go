@@ -57,6 +57,16 @@ func received(w *Waiter) int {
 	}
 }
 
+func TestSlotOnItsWayToAWaiterIsInUse(t *testing.T) {
+	g := open(New(2, 1, nanos))
+	require.True(t, g.TryAcquire(0, reads))
+	w := g.Enqueue(reads, 0, nanos())
+	g.nodes[0].inUse.Add(-1) // a Release that waits for the mutex
+	assert.Equal(t, 0, g.InUseAfterGrants(1), "the waiter doesn't want this node")
+	assert.Equal(t, 1, g.InUseAfterGrants(0))
+	assert.Equal(t, 0, received(w))
+}
+
 func TestSetCapacity(t *testing.T) {
 	g := open(New(1, 1, nanos))
 	require.True(t, g.TryAcquire(0, reads))
