@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -141,14 +142,15 @@ func pgxCalls(ctx context.Context, db pgxAPI) map[string]func(string) error {
 }
 
 // collectRefusals returns the error of each refusal in each way to run it. The second round
-// finds the statement in the connection's cache.
+// finds the statement in the connection's cache. So does the batch "no table" with its other
+// statement, because it follows a constraint violation.
 func collectRefusals(ctx context.Context, db *sql.DB, native pgxAPI) map[string]error {
 	errs := map[string]error{}
 	collect := func(api string, calls map[string]func(string) error) {
-		for way, call := range calls {
-			for name, query := range refusals {
+		for _, way := range slices.Sorted(maps.Keys(calls)) {
+			for _, name := range slices.Sorted(maps.Keys(refusals)) {
 				for round := range 2 {
-					errs[fmt.Sprint(api, "/", way, "/", name, "/", round)] = call(query)
+					errs[fmt.Sprint(api, "/", way, "/", name, "/", round)] = calls[way](refusals[name])
 				}
 			}
 		}

@@ -292,7 +292,11 @@ func (b *Batch) describe(ctx context.Context, x *Exchange) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return pgerr.DescribingBatch.Wrap(x.describeItems(ctx, missing))
+	err := x.describeItems(ctx, missing)
+	if err != nil {
+		x.Result.Cached = false // no cached description has been used yet
+	}
+	return pgerr.DescribingBatch.Wrap(err)
 }
 
 // encode encodes the arguments of all statements, before anything is sent.
