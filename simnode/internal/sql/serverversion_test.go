@@ -101,7 +101,7 @@ func TestLaterClausesAreFollowedOrRefused(t *testing.T) {
 		alter table t alter a set statistics 5; alter table t alter a set statistics default, set access method default`)
 	assert.Equal(t, "(e,-1,f)", simbed.Value(t, conn, `select (attstorage, attstattarget, has_table_privilege('r2', 't', 'select'))
 		from pg_attribute where attrelid = 't'::regclass and attnum = 1`))
-	for _, c := range []struct{ sql, code, hint string }{
+	for _, c := range []struct{ sql, code, advice string }{
 		{"set transaction_timeout = '1s'", "42704", "17.*--postgres"},
 		{"set debug_parallel_query = on", "42704", "--server-version 16"},
 		{"set createrole_self_grant = 'set,inherit'", "42704", "16.*--postgres"},
@@ -128,7 +128,9 @@ func TestLaterClausesAreFollowedOrRefused(t *testing.T) {
 		{"create event trigger e on login execute function f()", "42601", "17.*--postgres"},
 		{"select a collate pg_c_utf8 from t", "42704", "17.*--postgres"},
 	} {
-		assert.Regexp(t, c.hint, simbed.Fails(t, conn, c.code, c.sql).Hint, c.sql)
+		e := simbed.Fails(t, conn, c.code, c.sql)
+		_, advice, _ := strings.Cut(e.Message, ". ")
+		assert.Regexp(t, c.advice, advice+e.Hint, c.sql)
 	}
 }
 

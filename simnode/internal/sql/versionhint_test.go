@@ -124,7 +124,7 @@ func TestHintsNameTheVersion(t *testing.T) {
 				assert.Contains(t, e.Hint, fmt.Sprint("needs PostgreSQL ", c.since), c.sql)
 			}
 			text := e.Message + e.Hint
-			assert.Contains(t, text, flag, c.sql)
+			assert.Regexp(t, fmt.Sprint("PostgreSQL ", c.since, ".*", flag), e.Message, c.sql)
 			assert.NotContains(t, strings.Replace(text, flag, "", 1), "--postgres", c.sql)
 		}
 		assert.Equal(t, "1", simbed.Value(t, conn, "select json('1')::text"))

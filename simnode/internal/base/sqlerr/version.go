@@ -8,23 +8,26 @@ import (
 // newestSimulated is the latest version of PostgreSQL that the simulator can report.
 const newestSimulated = 16
 
-// Since returns e with a hint that a feature came with a later major version of PostgreSQL, and
-// that only a real server has it.
+// Since returns e, saying that a feature came with a later major version of PostgreSQL, and that
+// only a real server has it.
 func (e *Error) Since(version int, feature string) *Error {
-	advice := "; " + RealServerAdvice
-	if strings.HasSuffix(e.Message, advice) {
-		advice = ""
-	}
 	if version <= newestSimulated { // the client may already have that version
-		return e.WithHint("%s came with PostgreSQL %d and isn't simulated%s.", feature, version, advice)
+		return e.withVersion(feature, fmt.Sprintf("came with PostgreSQL %d and isn't simulated", version), RealServerAdvice)
 	}
-	return e.WithHint("%s needs PostgreSQL %d%s.", feature, version, advice)
+	return e.withVersion(feature, fmt.Sprintf("needs PostgreSQL %d", version), RealServerAdvice)
 }
 
-// SimulatedSince is Since for a feature that the simulator has if it reports that version. That
-// advice also replaces RealServerAdvice in the message.
+// SimulatedSince is Since for a feature that the simulator has if it reports that version.
 func (e *Error) SimulatedSince(version int, feature string) *Error {
-	advice := fmt.Sprintf("give anywriter the flag --server-version %d, or set ServerVersion in simnode.Config", version)
-	e.Message = strings.Replace(e.Message, RealServerAdvice, advice, 1)
-	return e.WithHint("%s needs PostgreSQL %d; %s.", feature, version, advice)
+	advice := fmt.Sprintf("give anywriter the flag --server-version %d, use simtest.ServerVersion(%[1]d), "+
+		"or set ServerVersion in simnode.Config", version)
+	return e.withVersion(feature, fmt.Sprintf("needs PostgreSQL %d", version), advice)
+}
+
+// withVersion ends the message with a feature's requirement and the advice, because drivers print
+// only the message. The hint has the requirement too.
+func (e *Error) withVersion(feature, requirement, advice string) *Error {
+	problem := strings.TrimSuffix(e.Message, "; "+RealServerAdvice)
+	e.Message = fmt.Sprintf("%s. %s %s; %s", problem, feature, requirement, advice)
+	return e.WithHint("%s %s.", feature, requirement)
 }

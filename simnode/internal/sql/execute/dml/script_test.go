@@ -64,8 +64,8 @@ func TestScriptsOnPostgreSQL(t *testing.T) {
 	runScriptsOnPostgreSQL(t, "testdata", pgtest.Referee(t).AmericanEnglish(t))
 }
 
-// versionHint finds a hint about a later version, which no real server can give.
-var versionHint = regexp.MustCompile(`HINT: (.* needs PostgreSQL \d+; .*)`)
+// versionHint finds the end of a message about a later version, which no real server can give.
+var versionHint = regexp.MustCompile(`\. (.* needs PostgreSQL \d+); .*(OnPostgres|simnode\.Config)`)
 
 func runScriptsOnPostgreSQL(t *testing.T, dir string, server *pgtest.Server) {
 	datadriven.Walk(t, dir, func(t *testing.T, path string) {
@@ -82,7 +82,8 @@ func runScriptsOnPostgreSQL(t *testing.T, dir string, server *pgtest.Server) {
 				*notices = nil
 				res, err := onPostgreSQL(t.Context(), conn, sql, params)
 				if e, own := (*sqlerr.Error)(nil), versionHint.FindStringSubmatch(d.Expected); own != nil && errors.As(err, &e) {
-					e.Hint = own[1]
+					e.Message += own[0]
+					e.Hint = own[1] + "."
 				}
 				return res, *notices, err
 			})
