@@ -162,11 +162,13 @@ type Kept struct {
 
 // Expression is what there is to know of an expression that a catalog keeps.
 type Expression struct {
-	SQL     string // as PostgreSQL writes it
-	Name    string // what a column of it is called, "" for nothing that fits
-	Type    types.OID
-	TypMod  int32
-	Columns []int // positions of the columns that it reads
+	// SyntaxCall marks the call of a function in the words that SQL has for it, such as AT TIME ZONE.
+	SyntaxCall bool
+	SQL        string // as PostgreSQL writes it
+	Name       string // what a column of it is called, "" for nothing that fits
+	Type       types.OID
+	TypMod     int32
+	Columns    []int // positions of the columns that it reads
 	// Targets describes each target of a stored query. Only a plain column has Columns.
 	Targets []Expression
 }

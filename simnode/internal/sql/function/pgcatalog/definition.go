@@ -89,8 +89,8 @@ func (s *Source) IndexKey(t *catalog.Table, ix *catalog.Index, i int, pretty boo
 			nth++
 		}
 	}
-	sql, err := s.write(core.Kept{SQL: ix.Exprs[nth], Table: t.OID, Pretty: pretty})
-	return asKey(sql), err
+	key, err := s.describe(core.Kept{SQL: ix.Exprs[nth], Table: t.OID, Pretty: pretty})
+	return asKey(key), err
 }
 
 // IndexColumn writes column i of an index: "" if it has no such column, and NULL if there is no such index.
@@ -116,11 +116,11 @@ func (s *Source) IndexColumn(oid uint32, i int, pretty bool) (types.Datum, error
 }
 
 // asKey adds the parentheses that an expression needs in a list of keys.
-func asKey(sql string) string {
-	if isCall(sql) {
-		return sql
+func asKey(e core.Expression) string {
+	if e.SyntaxCall || isCall(e.SQL) {
+		return e.SQL
 	}
-	return "(" + sql + ")"
+	return "(" + e.SQL + ")"
 }
 
 // isCall reports whether an expression is nothing but the call of a function.

@@ -80,11 +80,11 @@ func (s *Source) PartitionKey(oid uint32, pretty bool) (string, error) {
 			}
 			continue
 		}
-		sql, err := s.write(core.Kept{SQL: key, Table: oid, Pretty: pretty})
+		e, err := s.describe(core.Kept{SQL: key, Table: oid, Pretty: pretty})
 		if err != nil {
 			return "", err
 		}
-		keys[i] = asKey(sql)
+		keys[i] = asKey(e)
 	}
 	return strings.ToUpper(r.Table.Partition.Strategy) + " (" + strings.Join(keys, ", ") + ")", nil
 }

@@ -11,8 +11,9 @@ import (
 
 // statisticsKeys are the keys of extended statistics, in PostgreSQL's order.
 type statisticsKeys struct {
-	numbers        []int16 // of the columns
-	columns, exprs []string
+	numbers []int16 // of the columns
+	exprs   []string
+	listed  []string // the columns and then the expressions, as CREATE STATISTICS has them
 }
 
 // keysOfStatistics returns no keys if there are no such statistics.
@@ -27,13 +28,16 @@ func (s *Source) keysOfStatistics(oid uint32, pretty bool) (keys statisticsKeys,
 	}
 	t := catalog.Tables(s.Reader, e.OIDs)[0] // describe has found it
 	slices.SortStableFunc(list.Targets, func(a, b core.Expression) int { return slices.Compare(a.Columns, b.Columns) })
+	var listedExprs []string
 	for _, key := range list.Targets {
 		if key.Columns == nil {
 			keys.exprs = append(keys.exprs, key.SQL)
+			listedExprs = append(listedExprs, asKey(key))
 		} else {
-			keys.numbers, keys.columns = append(keys.numbers, t.Number(key.Columns[0])), append(keys.columns, key.SQL)
+			keys.numbers, keys.listed = append(keys.numbers, t.Number(key.Columns[0])), append(keys.listed, key.SQL)
 		}
 	}
+	keys.listed = append(keys.listed, listedExprs...)
 	return keys, nil
 }
 
@@ -60,11 +64,7 @@ func (s *Source) statistics(to *rows) error {
 // StatisticsKeys writes the keys of extended statistics, "" if there are no such statistics.
 func (s *Source) StatisticsKeys(oid uint32, _ bool) (string, error) {
 	keys, err := s.keysOfStatistics(oid, true)
-	all := keys.columns
-	for _, sql := range keys.exprs {
-		all = append(all, asKey(sql))
-	}
-	return strings.Join(all, ", "), err
+	return strings.Join(keys.listed, ", "), err
 }
 
 // StatisticsExpressions returns an array of the keys that aren't columns, NULL for none.

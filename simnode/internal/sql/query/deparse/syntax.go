@@ -39,10 +39,29 @@ func (w *writer) syntax(e *tree.Call) bool {
 		w.words("OVERLAY(", a[0], " PLACING ", a[1], " FROM ", a[2], ")")
 	case e.Fn.Name == "overlay" && len(a) == 4:
 		w.words("OVERLAY(", a[0], " PLACING ", a[1], " FROM ", a[2], " FOR ", a[3], ")")
+	case e.Fn.Name == "overlaps":
+		w.words("((", a[0], ", ", a[1], ") OVERLAPS (", a[2], ", ", a[3], "))")
+	case e.Fn.Name == "is_normalized":
+		w.put("(")
+		w.operand(a[0], false, e)
+		w.put(" IS", normalForm(" ", e), " NORMALIZED)")
+	case e.Fn.Name == "normalize":
+		w.words("NORMALIZE(", a[0], normalForm(", ", e), ")")
+	case e.Fn.Name == "pg_collation_for":
+		w.words("COLLATION FOR (", a[0], ")")
 	default:
 		return w.trim(e)
 	}
 	return true
+}
+
+// normalForm returns the Unicode normal form that a call names, after a separator; "" if it names none.
+func normalForm(separator string, e *tree.Call) string {
+	form, ok := e.Args[1].(*tree.Const)
+	if !ok || len(e.Written) == 1 {
+		return ""
+	}
+	return separator + types.FormatText(types.Text, form.Value, nil)
 }
 
 func (w *writer) trim(e *tree.Call) bool {

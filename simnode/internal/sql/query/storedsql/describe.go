@@ -37,7 +37,7 @@ func Describe(meaning analyze.Context, namer deparse.Namer, k core.Kept) (core.E
 	if err != nil {
 		return core.Expression{}, err
 	}
-	out := core.Expression{Name: analyze.ColumnName(written), Type: x.Type(), TypMod: tree.TypmodOf(x)}
+	out := core.Expression{Name: analyze.ColumnName(written), Type: x.Type(), TypMod: tree.TypmodOf(x), SyntaxCall: isSyntaxCall(x)}
 	options := deparse.Options{Namer: namer, Query: q, Pretty: k.Pretty, Columns: []string{}}
 	for _, c := range t.Columns {
 		options.Columns = append(options.Columns, namer.Quote(c.Name))
@@ -56,6 +56,11 @@ func Describe(meaning analyze.Context, namer deparse.Namer, k core.Kept) (core.E
 	})
 	out.SQL, err = deparse.Expr(x, options)
 	return out, err
+}
+
+func isSyntaxCall(x tree.Expr) bool {
+	call, ok := x.(*tree.Call)
+	return ok && call.Syntax
 }
 
 // keptColumns gives a table of the columns that an expression can name.
@@ -87,6 +92,7 @@ func describeTargets(c analyze.Context, namer deparse.Namer, k core.Kept) (core.
 			break
 		}
 		targets[i].SQL = texts[i]
+		targets[i].SyntaxCall = isSyntaxCall(x)
 		if column, ok := x.(*tree.Column); ok && column.Attr >= 0 {
 			targets[i].Columns = []int{column.Attr}
 		}
