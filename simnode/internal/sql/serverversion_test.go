@@ -205,3 +205,14 @@ func TestDumpOf18(t *testing.T) {
 		assert.Equal(t, want, run("", "pg_dump", "--no-comments", byRestore), "pg_restore, version %d", version)
 	}
 }
+
+func TestOldAndNewNeedTheRightToRead(t *testing.T) {
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1)
+	simbed.Exec(t, conn, `create table t as select generate_series(1, 2) id, 'a' secret;
+		create role clerk; grant update, select (id) on t to clerk; alter table t enable row level security;
+		create policy writes on t for update using (true); create policy reads on t for select using (id = 2); set role clerk`)
+	for _, hidden := range []string{"old.secret", "new.*", "old"} {
+		simbed.Fails(t, conn, "42501", "update t set secret = 'b' returning "+hidden)
+	}
+	assert.Equal(t, "2", simbed.Value(t, conn, "with u as (update t set secret = 'b' returning old.id) select sum(id) from u"))
+}

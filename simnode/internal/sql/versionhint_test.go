@@ -72,9 +72,6 @@ var laterSQL = []struct {
 	{18, false, "42883", "select jsonb_strip_nulls('{}', true)"},
 	{18, false, "42883", "select regexp_like(string => 'a', pattern => 'a')"},
 	{18, false, "0A000", "select uuidv4()"},
-	{18, false, "42P01", "update t set id = 1 returning old.id"},
-	{18, false, "42P01", "insert into t values (1) returning new.*"},
-	{18, false, "42703", "delete from t returning old"},
 	{18, false, "42601", "delete from t returning with (old as o) o.id"},
 	{18, false, "42601", "create table u (a int, b int generated always as ((a + 1) * 2) virtual)"},
 	{18, false, "42601", "create table u (a int, b int generated always as (a))"},
@@ -173,6 +170,9 @@ func TestDSQLHasNothingAfterVersion16(t *testing.T) {
 		assert.Equal(t, "42883", e.Code, sql)
 		assert.Contains(t, e.Hint, "needs PostgreSQL 18", sql)
 	}
+	simbed.Fails(t, conn, "42P01", "update t set id = 1 returning old.id")
+	simbed.Fails(t, conn, "42P01", "insert into t values (1) returning new.*")
+	simbed.Fails(t, conn, "42703", "delete from t returning old")
 	simbed.Fails(t, conn, "42601", "alter table t alter j set statistics default")
 	simbed.Fails(t, conn, "0A000", "alter table t set access method default")
 	simbed.Fails(t, conn, "0A000", "merge into t using t u on true when not matched by target then do nothing")

@@ -22,7 +22,7 @@ func (t *translator) insert(s *pgquery.InsertStmt) *ast.Insert {
 	t.carry(s, "relation", "cols", "select_stmt", "on_conflict_clause", "returning_list", "with_clause", "override")
 	out := &ast.Insert{
 		With: t.with(s.WithClause), Override: override(s.Override),
-		Returning: t.targets(s.ReturningList), Conflict: t.onConflict(s.OnConflictClause),
+		Returning: t.returning(s.ReturningList), Conflict: t.onConflict(s.OnConflictClause),
 	}
 	out.Table, out.Alias = t.rangeVar(s.Relation)
 	for _, n := range s.Cols {
@@ -126,7 +126,7 @@ func (t *translator) update(s *pgquery.UpdateStmt) *ast.Update {
 		Set:       t.assignments(s.TargetList),
 		From:      t.from(s.FromClause),
 		Where:     t.optional(s.WhereClause),
-		Returning: t.targets(s.ReturningList),
+		Returning: t.returning(s.ReturningList),
 	}
 	out.Table, out.Alias = t.rangeVar(s.Relation)
 	return out
@@ -136,7 +136,7 @@ func (t *translator) deleteStmt(s *pgquery.DeleteStmt) *ast.Delete {
 	t.carry(s, "relation", "using_clause", "where_clause", "returning_list", "with_clause")
 	out := &ast.Delete{
 		With: t.with(s.WithClause), Only: !s.Relation.GetInh(), Using: t.from(s.UsingClause),
-		Where: t.optional(s.WhereClause), Returning: t.targets(s.ReturningList),
+		Where: t.optional(s.WhereClause), Returning: t.returning(s.ReturningList),
 	}
 	out.Table, out.Alias = t.rangeVar(s.Relation)
 	return out
@@ -176,6 +176,14 @@ func (t *translator) merge(s *pgquery.MergeStmt) *ast.Merge {
 			when.Action = ast.MergeNothing
 		}
 		out.Whens = append(out.Whens, when)
+	}
+	return out
+}
+
+func (t *translator) returning(list []*pgquery.Node) []ast.Target {
+	out := t.targets(list)
+	for i := range out {
+		out[i].NoBackports = t.noBackports
 	}
 	return out
 }

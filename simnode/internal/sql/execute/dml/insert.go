@@ -151,7 +151,7 @@ func (in *insertion) one(row types.Row) (bool, error) {
 		if err != nil || !done {
 			return false, err
 		}
-		return true, give(in.Frame, in.returning, row, in.emit)
+		return true, give(in.Frame, in.returning, nil, row, in.emit)
 	}
 	if in.table.HasRules() {
 		row = slices.Clone(row) // its source may keep it, and generated columns are set
@@ -183,7 +183,7 @@ func (in *insertion) one(row types.Row) (bool, error) {
 			if err = in.inserts.after(nil, row); err != nil {
 				return false, err
 			}
-			return true, give(in.Frame, in.returning, row, in.emit)
+			return true, give(in.Frame, in.returning, nil, row, in.emit)
 		}
 		v := (*mvcc.UniqueViolation)(nil)
 		if !errors.As(err, &v) || !in.conflict.covers(v.Index.OID) {
@@ -278,7 +278,7 @@ func (in *insertion) resolve(v *mvcc.UniqueViolation, row types.Row) (done, agai
 		return false, false, err
 	}
 	in.Ended = true
-	return true, false, give(in.Frame, in.returning, next, in.emit)
+	return true, false, give(in.Frame, in.returning, existing, next, in.emit)
 }
 
 func errTwice() error {

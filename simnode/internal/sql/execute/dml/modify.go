@@ -108,12 +108,12 @@ func (r *run) update(t *catalog.Table, key txlog.Key, next types.Row) error {
 	return r.violation(r.replace(t, key, next))
 }
 
-// give emits a RETURNING list over the table's row.
-func give(f *eval.Frame, list []eval.Eval, row types.Row, emit func(types.Row) error) error {
+// give emits a RETURNING list over a changed row. old is nil for an inserted row, and next for a deleted one.
+func give(f *eval.Frame, list []eval.Eval, old, next types.Row, emit func(types.Row) error) error {
 	if list == nil {
 		return nil
 	}
-	f.Rows[0] = row
+	f.ShowChange(old, next)
 	out, err := eval.EvalRow(list, f)
 	if err != nil {
 		return err
@@ -222,7 +222,7 @@ func (c *updateCommand) run(r *run, around *eval.Frame, emit func(types.Row) err
 			if err != nil || !done {
 				return false, err
 			}
-			return true, give(f, c.returning, next, emit)
+			return true, give(f, c.returning, f.Rows[0], next, emit)
 		}
 		next, keep, err := c.before(f, g, next)
 		if err != nil || !keep {
@@ -240,7 +240,7 @@ func (c *updateCommand) run(r *run, around *eval.Frame, emit func(types.Row) err
 		if err := g.after(f.Rows[0], next); err != nil {
 			return false, err
 		}
-		return true, give(f, c.returning, next, emit)
+		return true, give(f, c.returning, f.Rows[0], next, emit)
 	})
 	if n == 1 {
 		return "UPDATE 1", err // without an allocation
@@ -266,7 +266,7 @@ func (c *deleteCommand) run(r *run, around *eval.Frame, emit func(types.Row) err
 			if _, done, err := g.instead(f.Rows[0], nil); err != nil || !done {
 				return false, err
 			}
-			return true, give(f, c.returning, f.Rows[0], emit)
+			return true, give(f, c.returning, f.Rows[0], nil, emit)
 		}
 		if _, keep, err := c.before(f, g, nil); err != nil || !keep {
 			return false, err
@@ -278,7 +278,7 @@ func (c *deleteCommand) run(r *run, around *eval.Frame, emit func(types.Row) err
 			return false, err
 		}
 		f.Ended = true
-		return true, give(f, c.returning, f.Rows[0], emit)
+		return true, give(f, c.returning, f.Rows[0], nil, emit)
 	})
 	return "DELETE " + strconv.Itoa(n), err
 }

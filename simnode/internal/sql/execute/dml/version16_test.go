@@ -33,3 +33,15 @@ func TestVersion16ScriptsOnPostgreSQL(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	runScriptsOnPostgreSQL(t, scriptsOf16, pgtest.StartFrom(t, "ANYWRITER_PG16_BIN", pgtest.Options{}))
 }
+
+// scriptsOf18 has the clauses of PostgreSQL 18 that work with every version.
+const scriptsOf18 = "../../testdata/sql18"
+
+func TestVersion18Scripts(t *testing.T) {
+	runScripts(t, scriptsOf18, func(t *testing.T) *engine { return newEngine(t).withPeer() })
+}
+
+func TestVersion18ScriptsOnPostgreSQL(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	runScriptsOnPostgreSQL(t, scriptsOf18, pgtest.StartFrom(t, "ANYWRITER_PG18_BIN", pgtest.Options{}))
+}

@@ -125,6 +125,14 @@ func constant(d types.Datum) Eval {
 
 func column(e *tree.Column) Eval {
 	rel, attr, up := e.Rel, e.Attr, e.Up
+	if e.Version != tree.CurrentRow {
+		return func(f *Frame) (types.Datum, error) {
+			if row := f.up(up).row(rel, e.Version); row != nil {
+				return row[attr], nil
+			}
+			return nil, nil
+		}
+	}
 	if up > 0 {
 		return func(f *Frame) (types.Datum, error) { return f.up(up).value(rel, attr), nil }
 	}

@@ -30,7 +30,7 @@ func (c *Compiler) compound(e tree.Expr) Eval {
 			fields = e.Present
 		}
 		return func(f *Frame) (types.Datum, error) {
-			row := f.up(up).Rows[rel]
+			row := f.up(up).row(rel, e.Version)
 			if row == nil {
 				return nil, nil
 			}

@@ -83,6 +83,9 @@ type Frame struct {
 	// Ended says that the transaction is the xmax of the row of relation 0: DELETE has removed
 	// it, or ON CONFLICT DO UPDATE has locked the one whose place it took.
 	Ended bool
+	// deleted says that RETURNING has no new version of the row of relation 0, and old is its old one.
+	deleted bool
+	old     types.Row
 	// positioned asks that Keys belong to each row of the result when it comes out.
 	positioned bool
 	ctes       map[*tree.CTE]*cteRows
@@ -117,6 +120,28 @@ func (f *Frame) up(levels int) *Frame {
 		f = f.outer
 	}
 	return f
+}
+
+// ShowChange sets the frame to a changed row of relation 0, for RETURNING. old is nil for an inserted
+// row, and next for a deleted one.
+func (f *Frame) ShowChange(old, next types.Row) {
+	f.old = old
+	f.deleted = next == nil
+	f.Rows[0] = next
+	if f.deleted {
+		f.Rows[0] = old
+	}
+}
+
+// row returns a version of a relation's current row, nil if there is none.
+func (f *Frame) row(rel int, version tree.RowVersion) types.Row {
+	switch {
+	case version == tree.OldRow:
+		return f.old
+	case version == tree.NewRow && f.deleted:
+		return nil
+	}
+	return f.Rows[rel]
 }
 
 // State is what a frame shows at one moment, for steps that keep rows.
@@ -197,7 +222,7 @@ func (c *Compiler) systemColumn(e *tree.Column) Eval {
 	return func(f *Frame) (types.Datum, error) {
 		f = f.up(up)
 		switch {
-		case f.Rows[rel] == nil:
+		case f.row(rel, e.Version) == nil:
 			return nil, nil
 		case attr == tree.CTID:
 			return sysid.ID{OID: types.TID, Number: mvcc.Address(f.Keys[rel])}, nil

@@ -180,7 +180,9 @@ func (a *analyzer) findTable(n ast.TableName) (*catalog.Table, error) {
 
 // former has the names by which a statement knows the table that it writes to.
 type former struct {
-	table *catalog.Table
+	// parent is the table that the statement names, if table is one of its heirs.
+	parent *catalog.Table
+	table  *catalog.Table
 	// schema and name are "" unless the table has been renamed or moved.
 	schema, name string
 	// columns are by their present names, and lack those added since. Nil: no name has changed.
@@ -190,7 +192,7 @@ type former struct {
 func (a *analyzer) formerly(n ast.TableName, t *catalog.Table) former {
 	if n.Parent != nil { // inherited columns have the names of the parent's
 		if parent, err := a.findTable(*n.Parent); err == nil {
-			return former{table: t, columns: a.formerly(*n.Parent, parent).columns}
+			return former{table: t, parent: parent, columns: a.formerly(*n.Parent, parent).columns}
 		}
 	}
 	out, known := former{table: t}, a.frozenTable(n)

@@ -95,32 +95,6 @@ func plainValues(q *ast.Select) bool {
 	return q.Values != nil && q.With == nil && q.OrderBy == nil && q.Limit == nil && q.Offset == nil
 }
 
-// returning analyses RETURNING over the new row of the table, which is relation 0 of a
-// query of its own.
-func (s *scope) returning(t *catalog.Table, alias string, ts []ast.Target) ([]tree.Expr, []tree.OutputColumn, error) {
-	if len(ts) == 0 {
-		return nil, nil, nil
-	}
-	level := &scope{analyzer: s.analyzer, parent: s.parent, query: &tree.Query{}, ctes: s.ctes}
-	it, err := level.targetItem(t, alias)
-	if err != nil {
-		return nil, nil, err
-	}
-	return level.returningList([]*item{s.former.item(it)}, ts)
-}
-
-func (s *scope) returningList(items []*item, ts []ast.Target) ([]tree.Expr, []tree.OutputColumn, error) {
-	if len(ts) == 0 {
-		return nil, nil, nil
-	}
-	inner := s.with("RETURNING", items)
-	exprs, columns, places, err := inner.targets(ts)
-	if err != nil {
-		return nil, nil, err
-	}
-	return exprs, columns, s.settleTargets(exprs, columns, places)
-}
-
 // targetItem adds the table that a statement writes to.
 func (s *scope) targetItem(t *catalog.Table, alias string) (*item, error) {
 	r, err := s.relOf(t)

@@ -49,16 +49,23 @@ type item struct {
 	inJoin bool
 	// scalar marks a function that gives one value, which the name alone means.
 	scalar bool
-	// opened is the view whose table this is, if a statement writes through one.
+	// opened is the view whose table this is, if a statement writes through one. For OLD and NEW
+	// of an heir it is the parent. A whole row has its type.
 	opened *catalog.Table
 	read   *privilege.Need // SELECT on the table; nil if the user needs none
+	// version is set for OLD and NEW in RETURNING.
+	version tree.RowVersion
+	// shadowed reports whether a variable hides the name; it may be nil. It is asked only for a name
+	// that the statement uses, because the variable then becomes a parameter.
+	shadowed func() bool
 }
 
 type itemColumn struct {
 	tree.OutputColumn
-	value  tree.Expr
-	hidden bool   // a star doesn't give it
-	use    func() // notes that it needs SELECT; may be nil
+	value   tree.Expr
+	hidden  bool            // a star doesn't give it
+	use     func()          // notes that it needs SELECT; may be nil
+	version tree.RowVersion // of its item
 }
 
 // with is s with other names and a clause in which only plain expressions stand.
@@ -143,9 +150,10 @@ func (c *itemColumn) at(position int32, up int) tree.Expr {
 	if plain, ok := c.value.(*tree.Column); ok {
 		out := *plain
 		out.Up, out.At = out.Up+up, position
+		out.Version = c.version
 		return &out
 	}
-	return rewrite.Shift(c.value, up, 0)
+	return inVersion(rewrite.Shift(c.value, up, 0), up, c.version)
 }
 
 // find looks for a column at one level.
@@ -169,7 +177,8 @@ func (s *scope) find(c *ast.ColumnRef) (*itemColumn, error) {
 }
 
 func (it *item) answersTo(schema, table string) bool {
-	return it.named && it.name == table && (schema == "" || schema == it.schema)
+	matches := it.named && it.name == table && (schema == "" || schema == it.schema)
+	return matches && (it.shadowed == nil || !it.shadowed())
 }
 
 // named finds what a qualifier means, at this level or around it.
@@ -209,7 +218,7 @@ func (s *scope) wholeRow(schema, table string, position int32) tree.Expr {
 			}
 		}
 	}
-	return row
+	return inVersion(row, up, it.version)
 }
 
 func (s *scope) noColumn(c *ast.ColumnRef) error {
@@ -232,7 +241,8 @@ func (s *scope) systemColumn(c *ast.ColumnRef) (tree.Expr, error) {
 	for level := s; level != nil; level = level.parent {
 		var found tree.Expr
 		for _, it := range level.items {
-			if c.Table == "" && it.inJoin || c.Table != "" && !it.answersTo(c.Schema, c.Table) || it.rel < 0 || it.oid == 0 {
+			needsName := it.inJoin || it.version != tree.CurrentRow
+			if c.Table == "" && needsName || c.Table != "" && !it.answersTo(c.Schema, c.Table) || it.rel < 0 || it.oid == 0 {
 				continue
 			}
 			if v := level.query.Rels[it.rel].View; v != nil && v.View != nil {
@@ -260,7 +270,10 @@ func (s *scope) systemColumn(c *ast.ColumnRef) (tree.Expr, error) {
 					return nil, err
 				}
 				found = tableOID(it.oid, row, parts)
+			} else if it.version == tree.OldRow {
+				return nil, sqlerr.Unsupported("system column " + c.Name + " of OLD").At(c.Position())
 			}
+			found = inVersion(found, up, it.version)
 		}
 		switch {
 		case found == nil:

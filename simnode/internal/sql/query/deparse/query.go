@@ -1,6 +1,7 @@
 package deparse
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -333,7 +334,9 @@ func (w *writer) queryColumn(c *tree.Column) {
 		w.fail("a column here")
 		return
 	}
-	if name := w.levels[len(w.levels)-1-c.Up].names[c.Rel]; name != "" && !w.bareColumns() {
+	if c.Version != tree.CurrentRow {
+		w.put(c.Version.String(), ".")
+	} else if name := w.levels[len(w.levels)-1-c.Up].names[c.Rel]; name != "" && !w.bareColumns() {
 		w.name(name)
 		w.put(".")
 	}
@@ -351,7 +354,7 @@ func (w *writer) wholeRow(e *tree.WholeRow) {
 		w.fail("a whole row")
 		return
 	}
-	w.name(w.levels[len(w.levels)-1-e.Up].names[e.Rel])
+	w.name(cmp.Or(e.Version.String(), w.levels[len(w.levels)-1-e.Up].names[e.Rel]))
 	w.put(".*")
 }
 

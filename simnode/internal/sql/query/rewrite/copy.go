@@ -89,6 +89,23 @@ func Substitute(e tree.Expr, by []tree.Expr) tree.Expr {
 	}).expr(e, 0)
 }
 
+// InVersion copies e so that it reads a version of the changed row, which is up levels above.
+func InVersion(e tree.Expr, up int, version tree.RowVersion) tree.Expr {
+	return newCopier(func(e tree.Expr, depth int) tree.Expr {
+		if c, ok := e.(*tree.Column); ok && c.Up == depth+up {
+			out := *c
+			out.Version = version
+			return &out
+		}
+		if w, ok := e.(*tree.WholeRow); ok && w.Up == depth+up {
+			out := *w
+			out.Version = version
+			return &out
+		}
+		return e
+	}).expr(e, 0)
+}
+
 func mapped[T any](list []T, f func(T) T) []T {
 	out := slices.Clone(list)
 	for i := range out {

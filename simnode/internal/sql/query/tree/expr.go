@@ -37,7 +37,21 @@ type Column struct {
 	Up        int
 	At        int32 // where it was written
 	Collation collation.Collation
+	Version   RowVersion
 }
+
+// RowVersion says which state of a changed row RETURNING reads.
+type RowVersion uint8
+
+// The versions. An inserted row has no old one, and a deleted row no new one.
+const (
+	CurrentRow RowVersion = iota // what the relation's own name means
+	OldRow
+	NewRow
+)
+
+// String returns the name that RETURNING has for the version, "" for CurrentRow.
+func (v RowVersion) String() string { return [...]string{"", "old", "new"}[v] }
 
 // WholeRow is a relation's row as one value.
 type WholeRow struct {
@@ -49,6 +63,7 @@ type WholeRow struct {
 	// value has the present ones.
 	Present []types.Field
 	At      int32
+	Version RowVersion
 }
 
 // Call is a call of a function or an operator.

@@ -43,9 +43,9 @@ func (p *printer) expr(e Expr) {
 	case *Param:
 		fmt.Fprintf(p, "$%d", e.N)
 	case *Column:
-		fmt.Fprintf(p, "col%d.%d.%d", e.Up, e.Rel, e.Attr)
+		fmt.Fprintf(p, "col%d.%d.%d%s", e.Up, e.Rel, e.Attr, e.Version)
 	case *WholeRow:
-		fmt.Fprintf(p, "row%d.%d", e.Up, e.Rel)
+		fmt.Fprintf(p, "row%d.%d%s", e.Up, e.Rel, e.Version)
 	case *Call:
 		fmt.Fprintf(p, "call%d:%d", e.Fn.OID, e.T)
 		if e.Fn.OID == 0 { // the analyzer's own functions have only names
