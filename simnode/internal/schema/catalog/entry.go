@@ -3,7 +3,6 @@ package catalog
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
@@ -116,15 +115,6 @@ func Option(list []string, name string) string {
 func IsOn(list []string, name string) bool {
 	d, _ := types.ParseText(types.Bool, types.NoTypmod, Option(list, name))
 	return d == true
-}
-
-// CountedRows is pg_class.reltuples: -1 unless ANALYZE or VACUUM has counted the table's rows.
-func CountedRows(r Reader, table uint32) float32 {
-	n, err := strconv.Atoi(Option(FindEntry(r, ClassRowCount, "", table).Options, "rows"))
-	if err != nil {
-		return -1
-	}
-	return float32(n)
 }
 
 // EventTriggers returns the event triggers in the order in which they fire, that of their names.

@@ -144,6 +144,8 @@ type Table struct {
 	RowSecurity   bool   `json:",omitempty"`
 	ForceSecurity bool   `json:",omitempty"`
 	Comment       string `json:",omitempty"`
+	// Counted is what the build of an index has counted. CountedRows may know a later count.
+	Counted RowCount `json:",omitzero"`
 
 	columnTypes []types.OID
 	derived     *derived       // nil unless an index or a row needs it

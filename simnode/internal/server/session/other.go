@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
@@ -55,14 +56,14 @@ func carried(stmt *ast.Statement) *ast.Statement {
 	return nil
 }
 
-// countRows lets ANALYZE and VACUUM set pg_class.reltuples. As in PostgreSQL, ROLLBACK doesn't undo
-// that. The counts are estimates, so they are given up after a conflict.
+// countRows lets ANALYZE, VACUUM, REINDEX and CLUSTER set pg_class.reltuples. As in PostgreSQL, ROLLBACK
+// doesn't undo that. The counts are estimates, so they are given up after a conflict.
 func (s *Session) countRows(ctx context.Context, node *ast.Maintenance) error {
-	if node.Command != "ANALYZE" && node.Command != "VACUUM" || s.cfg.readOnly() {
+	if !slices.Contains([]string{"ANALYZE", "VACUUM", "REINDEX", "CLUSTER"}, node.Command) || s.cfg.readOnly() {
 		return nil
 	}
 	s.env.refresh(ctx)
-	counts, err := define.CountRows(ctx, &s.env.Env, s.tx.txn(), node.Tables)
+	counts, err := define.CountRows(ctx, &s.env.Env, s.tx.txn(), node)
 	if len(counts) > 0 && s.tx.modes().oneSnapshot() && !s.tx.modes().readOnly && !s.policy.optimistic() { // it must see what it has written
 		return define.StoreCounts(ctx, &s.env.Env, s.tx.txn(), counts)
 	}

@@ -2,16 +2,12 @@ package define
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define/relation"
-	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 )
 
@@ -191,59 +187,4 @@ func (c *command) publication(n *ast.Publication) error {
 		c.Env.Warn(sqlerr.New("55000", "wal_level is insufficient to publish logical changes").WithHint("Set wal_level to \"logical\" before creating subscriptions."))
 	}
 	return c.storeEntry(e)
-}
-
-// RowCount is the number of rows that a table has.
-type RowCount struct {
-	Table uint32
-	Rows  int
-}
-
-// CountRows counts the rows of the named tables and their partitions, or of all tables.
-func CountRows(ctx context.Context, env *dml.Env, tx *mvcc.Txn, names []ast.MaintainedTable) (out []RowCount, _ error) {
-	c := relation.Command{Ctx: ctx, Env: env, Tx: tx}
-	defer env.Enter(ctx, tx)()
-	var all []*catalog.Relation
-	if len(names) == 0 {
-		all = tx.Relations()
-	}
-	for _, name := range names {
-		rel, ok := env.Path.Lookup(tx, name.Schema, name.Name)
-		if !ok {
-			continue
-		}
-		if all = append(all, rel); rel.Kind == catalog.KindPartitioned {
-			for _, part := range rel.Table.AllParts(tx) {
-				all = append(all, part.Relation())
-			}
-		}
-	}
-	for _, rel := range all {
-		if !rel.HasRows() || rel.Table.System() {
-			continue
-		}
-		n, err := c.Count(rel.Table)
-		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
-			return nil, err
-		}
-		out = append(out, RowCount{rel.OID, n})
-	}
-	return out, nil
-}
-
-// StoreCounts writes counts for pg_class. They have descriptors of their own, since a change of
-// the table's would conflict with its writers.
-func StoreCounts(ctx context.Context, env *dml.Env, tx *mvcc.Txn, counts []RowCount) error {
-	c := &command{Command: relation.Command{Ctx: ctx, Env: env, Tx: tx}}
-	for _, n := range counts {
-		if catalog.CountedRows(tx, n.Table) == float32(n.Rows) {
-			continue
-		}
-		e := catalog.FindEntry(tx, catalog.ClassRowCount, "", n.Table)
-		e.OIDs, e.Options = []uint32{n.Table}, []string{"rows=" + strconv.Itoa(n.Rows)}
-		if err := c.storeEntry(e); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -16,12 +16,6 @@ const (
 )
 
 func (s *Source) classes(to *rows) error {
-	parents := map[uint32]bool{}
-	for _, t := range s.tables() {
-		for _, p := range t.Parents {
-			parents[p] = true
-		}
-	}
 	for _, r := range s.relations(catalog.KindTable, catalog.KindView, catalog.KindMaterialized, catalog.KindPartitioned,
 		catalog.KindIndex, catalog.KindSequence, catalog.KindType) {
 		class := []any{"oid", r.OID, "relname", r.Name, "relnamespace", s.schema(r.Schema), "relispopulated", true, "relreplident", "n"}
@@ -36,7 +30,10 @@ func (s *Source) classes(to *rows) error {
 				kind = "I"
 			}
 			class = append(class, "relowner", s.owner(t.Owner), "relkind", kind, "relam", method(ix), "relfilenode", r.OID,
-				"relnatts", int16(len(ix.Columns)+len(ix.Include)), "relpersistence", persistence(t), "relispartition", ix.Parent != 0, "relhassubclass", kind == "I" && parents[t.OID], "reloptions", texts(ix.With))
+				"relnatts", int16(len(ix.Columns)+len(ix.Include)), "relpersistence", persistence(t), "relispartition", ix.Parent != 0, "relhassubclass", kind == "I" && s.isParent(t), "reloptions", texts(ix.With))
+			if kind == "i" && ix.Where == "" {
+				class = append(class, "reltuples", float32(max(catalog.CountedRows(s.Reader, t).Rows, 0)))
+			}
 		case catalog.KindSequence:
 			class = append(class, "relowner", s.owner(r.Sequence.Owner), "relkind", "S", "relacl", s.acl(r.Sequence.ACL, r.Sequence.Owner), "relnatts", int16(3),
 				"relfilenode", r.OID, "relpersistence", persistence(&catalog.Table{Schema: r.Schema, Unlogged: r.Sequence.Unlogged}), "relpages", int32(1), "reltuples", float32(1))
@@ -47,11 +44,23 @@ func (s *Source) classes(to *rows) error {
 			class = append(class, "relowner", s.owner(r.Type.Owner), "relkind", "c", "relnatts", int16(len(r.Type.Fields)),
 				"reltype", r.OID, "relpersistence", "p", "reltuples", float32(-1))
 		default:
-			class = append(class, s.tableClass(s.shown(r.Table), parents[r.OID])...)
+			class = append(class, s.tableClass(s.shown(r.Table), s.isParent(r.Table))...)
 		}
 		to.add(class...)
 	}
 	return nil
+}
+
+// isParent reports whether a table has an heir or a partition.
+func (s *Source) isParent(t *catalog.Table) bool {
+	children := t.Children
+	if t.Partition != nil {
+		children = t.Partition.Parts
+	}
+	return slices.ContainsFunc(children, func(oid uint32) bool {
+		child, ok := s.Reader.RelationByOID(oid)
+		return ok && slices.Contains(child.Table.Parents, t.OID)
+	})
 }
 
 func persistence(t *catalog.Table) string {
@@ -68,7 +77,7 @@ func (s *Source) tableClass(t *catalog.Table, isParent bool) []any {
 	kind := t.Kind()
 	out := []any{
 		"relowner", s.owner(t.Owner), "relkind", string(rune(kind)), "reltype", rowType(t), "relpersistence", persistence(t),
-		"relnatts", lastNumber(t), "relchecks", int16(len(t.Checks)), "relhasindex", len(t.Indexes) > 0, "reltuples", catalog.CountedRows(s.Reader, t.OID),
+		"relnatts", lastNumber(t), "relchecks", int16(len(t.Checks)), "relhasindex", len(t.Indexes) > 0, "reltuples", float32(catalog.CountedRows(s.Reader, t).Rows),
 		"relhassubclass", isParent, "relhastriggers", len(t.Triggers)+len(t.ForeignKeys) > 0 || s.referenced(t),
 		"relhasrules", t.View != nil, "relrowsecurity", t.RowSecurity, "relforcerowsecurity", t.ForceSecurity,
 		"relacl", s.acl(t.ACL, t.Owner), "reloptions", texts(t.With),

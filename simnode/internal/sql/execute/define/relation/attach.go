@@ -83,7 +83,7 @@ func (d *draft) attach(n *ast.AlterCommand) error {
 			return e
 		}
 	}
-	if err := d.passIndexes(d.Indexes, part.OID); err != nil {
+	if err := d.passIndexes(d.Indexes, (*draft).copyIndexes, part.OID); err != nil {
 		return err
 	}
 	return d.fillPart(top.OID, part.OID, rows)

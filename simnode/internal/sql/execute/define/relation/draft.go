@@ -127,6 +127,9 @@ func (d *draft) store() error {
 			}
 		}
 	}
+	if err := d.countIndexed(); err != nil {
+		return err
+	}
 	if d.moved {
 		oid, err := d.NextOID()
 		if err != nil {
@@ -160,6 +163,27 @@ func (d *draft) store() error {
 		return err
 	}
 	return d.rows()
+}
+
+// countIndexed counts the rows for pg_class.reltuples, if the change builds an index.
+func (d *draft) countIndexed() error {
+	if d.Kind() == catalog.KindPartitioned || !slices.ContainsFunc(d.Indexes, d.builds) {
+		return nil
+	}
+	rows, err := d.Count(d.old)
+	if err != nil {
+		return err
+	}
+	if last := catalog.CountedRows(d.Tx, d.old); last.ReplacedByBuild(rows) {
+		d.Counted = catalog.RowCount{Rows: rows, Build: last.Build + 1}
+	}
+	return nil
+}
+
+// builds reports whether the change builds an index: a new one, or any if a column gets another type.
+func (d *draft) builds(ix catalog.Index) bool {
+	retyped := slices.ContainsFunc(d.fills, func(f fill) bool { return f.cast })
+	return !ix.Unready && (retyped || d.old.Index(ix.OID) == nil)
 }
 
 // ownSequences drops the sequences of dropped columns, and tells the others where their

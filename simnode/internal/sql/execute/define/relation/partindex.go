@@ -22,17 +22,18 @@ func (c *Command) passNewIndexes(old *catalog.Table, only bool) error {
 	}
 	rel, _ := c.Tx.RelationByOID(old.OID)
 	gained := slices.DeleteFunc(slices.Clone(rel.Table.Indexes), func(ix catalog.Index) bool { return old.Index(ix.OID) != nil })
-	return c.passIndexes(gained, old.Partition.Parts...)
+	return c.passIndexes(gained, (*draft).buildIndexes, old.Partition.Parts...)
 }
 
 // passIndexes gives partitions, and theirs in turn, an index for each of some of their parent's.
-func (c *Command) passIndexes(indexes []catalog.Index, parts ...uint32) error {
+// add does that for one of parts.
+func (c *Command) passIndexes(indexes []catalog.Index, add func(*draft, []catalog.Index) error, parts ...uint32) error {
 	indexes = slices.DeleteFunc(slices.Clone(indexes), func(ix catalog.Index) bool { return ix.Part != 0 })
 	if len(indexes) == 0 {
 		return nil
 	}
 	for _, t := range catalog.Tables(c.Tx, parts) {
-		if err := c.changePart(t, func(part *draft) error { return part.copyIndexes(indexes) }); err != nil {
+		if err := c.changePart(t, func(part *draft) error { return add(part, indexes) }); err != nil {
 			return err
 		}
 		if err := c.passNewIndexes(t, false); err != nil {
@@ -121,6 +122,14 @@ func (d *draft) copyIndexes(indexes []catalog.Index) error {
 		d.Indexes = slices.Insert(d.Indexes, at, ix)
 	}
 	return nil
+}
+
+// buildIndexes is copyIndexes for a partition whose rows are in place, which it counts.
+func (d *draft) buildIndexes(indexes []catalog.Index) error {
+	if err := d.copyIndexes(indexes); err != nil {
+		return err
+	}
+	return d.countIndexed()
 }
 
 // keyNames returns the names of an index's columns, which its own name is made of.

@@ -62,7 +62,7 @@ func (c *Command) CreateTable(n *ast.CreateTable) error {
 	if err := d.checkDefaultPart(parent.Table, d.Table); err != nil {
 		return err
 	}
-	if err := d.passIndexes(parent.Table.Indexes, d.OID); err != nil {
+	if err := d.passIndexes(parent.Table.Indexes, (*draft).copyIndexes, d.OID); err != nil {
 		return err
 	}
 	return d.noteParts(d.Parents[0], func(parts []uint32) []uint32 { return append(parts, d.OID) })

@@ -1,0 +1,35 @@
+package catalog
+
+import "strconv"
+
+// RowCount is the result of counting a table's rows. The build of an index keeps it in the table's
+// descriptor, which it writes anyway. ANALYZE must not conflict with the table's writers, and keeps
+// it in an entry.
+type RowCount struct {
+	Rows int
+	// Build rises with each count that goes into the descriptor. An entry has the Build that it follows.
+	Build int
+}
+
+// CountedRows returns the latest count of a table. Its Rows is pg_class.reltuples, -1 if there is none.
+func CountedRows(r Reader, t *Table) RowCount {
+	options := FindEntry(r, ClassRowCount, "", t.OID).Options
+	build, _ := strconv.Atoi(Option(options, "build"))
+	if build < t.Counted.Build {
+		return t.Counted
+	}
+	rows, err := strconv.Atoi(Option(options, "rows"))
+	if err != nil {
+		rows = -1
+	}
+	return RowCount{rows, build}
+}
+
+// Options returns the count as an entry of ClassRowCount has it.
+func (n RowCount) Options() []string {
+	return []string{"rows=" + strconv.Itoa(n.Rows), "build=" + strconv.Itoa(n.Build)}
+}
+
+// ReplacedByBuild reports whether the build of an index that finds so many rows replaces the count.
+// As in PostgreSQL, an empty table that has never been counted stays so.
+func (n RowCount) ReplacedByBuild(rows int) bool { return rows != max(n.Rows, 0) }
