@@ -51,3 +51,13 @@ func TestAbsentIsNamed(t *testing.T) {
 		assert.Equal(t, want, got, "%s: PostgreSQL says %v, the simulator %v", call, refusal, err)
 	}
 }
+
+func TestChangesOfBuiltinFunctionsAreRefused(t *testing.T) {
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1)
+	for _, sql := range []string{
+		"alter function pg_sleep(float8) cost 5", "alter function pg_sleep rename to nap", "alter routine pg_sleep owner to postgres",
+		"alter function pg_catalog.pg_sleep set schema public", "comment on function lower(text) is 'a'", "comment on aggregate sum(int) is 'a'",
+	} {
+		assert.Contains(t, simbed.Fails(t, conn, "0A000", sql).Message, "built-in function")
+	}
+}

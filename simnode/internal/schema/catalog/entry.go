@@ -23,6 +23,9 @@ const (
 	ClassRowCount    Class = "row count"          // OIDs has the table, Options the rows that ANALYZE has counted
 	ClassDefaultACL  Class = "default privileges" // OIDs has the role and the schema, 0 for all; Options the kind
 
+	// ClassBuiltinACL has in OIDs a built-in function, and in ACL what GRANT and REVOKE have made of its privileges.
+	ClassBuiltinACL Class = "privileges on function"
+
 	ClassConfiguration Class = "text search configuration" // Mappings has its dictionaries, in their order
 	ClassCollation     Class = "collation"                 // of ICU; Options has locale and deterministic
 	ClassDictionary    Class = "text search dictionary"    // Options has the template, then name=value

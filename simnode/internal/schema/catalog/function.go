@@ -126,6 +126,9 @@ func functionsIn(r Reader, schema, name string) []*Function {
 	}
 }
 
+// IsBuiltin reports whether the function stands for one that PostgreSQL brings along, and has no descriptor.
+func (f *Function) IsBuiltin() bool { return f.OID < FirstUserOID && pgdata.ProcByOID(f.OID) != nil }
+
 // ConstructsRange reports whether the function came with a range type, and goes with it.
 func (f *Function) ConstructsRange() bool { return strings.Contains(f.Source, "range_constructor") }
 

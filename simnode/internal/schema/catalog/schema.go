@@ -112,6 +112,9 @@ func (p Path) Describe(r Reader, rel *Relation) string {
 		if c, oids := (Classes{Reader: r, Path: p}), rel.Entry.OIDs; rel.Entry.Class == ClassCast {
 			return "cast from " + c.TypeName(oids[0], types.NoTypmod) + " to " + c.TypeName(oids[1], types.NoTypmod)
 		}
+		if rel.Entry.Class == ClassBuiltinACL {
+			return "function " + Classes{Reader: r, Path: p}.ObjectName(types.RegprocedureOID, rel.Entry.OIDs[0])
+		}
 		if rel.Entry.Class == ClassOperator {
 			return "operator " + Classes{Reader: r, Path: p}.operatorSignature(rel.Entry)
 		}

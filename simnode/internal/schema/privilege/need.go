@@ -3,17 +3,19 @@ package privilege
 import (
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
 
 // Need is a privilege that a statement needs. It is checked at each run, since memberships change
-// while a prepared statement stays valid. One of Table, Function, Sequence and Schema is set.
+// while a prepared statement stays valid. One of Table, Function, Builtin, Sequence and Schema is set.
 type Need struct {
 	User     string // under a view, its owner
 	Rights   string // any of them will do
 	Table    *catalog.Table
 	Function *catalog.Function
+	Builtin  *pgdata.Proc
 	Sequence uint32
 	Schema   string
 	// Columns are those of Table that the statement uses. With IfUsed, nothing is needed if there are none.
@@ -63,6 +65,8 @@ func (n *Need) Check(r catalog.Reader) error {
 		return u.RequireColumns(n.Table, n.Rights, n.Columns)
 	case n.Function != nil:
 		return u.Require(OnFunction(n.Function), n.Rights)
+	case n.Builtin != nil:
+		return u.Require(OnBuiltin(r, n.Builtin), n.Rights)
 	case n.Schema != "":
 		return u.RequireSchema(n.Schema, n.Rights)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
@@ -60,6 +61,11 @@ var secret = []string{"pg_authid", "pg_shadow", "pg_statistic", "pg_statistic_ex
 func OnFunction(f *catalog.Function) Object {
 	word := cmp.Or(map[byte]string{'p': "procedure", 'a': "aggregate"}[f.Kind], "function")
 	return Object{Kind: 'f', What: word + " " + f.Name, Owner: f.Owner, ACL: f.ACL}
+}
+
+// OnBuiltin describes a built-in function or aggregate.
+func OnBuiltin(r catalog.Reader, p *pgdata.Proc) Object {
+	return OnFunction(&catalog.Function{Proc: *p, ACL: catalog.BuiltinACL(r, p.OID).ACL})
 }
 
 // OnDatabase describes a database. Nil is one that was dropped, in which only superusers have rights.

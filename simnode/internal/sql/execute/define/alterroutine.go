@@ -1,6 +1,7 @@
 package define
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -81,7 +82,8 @@ func positive(text, name string, to *float32) error {
 	return nil
 }
 
-// findRoutine finds the function that a command names; nil if there is none.
+// findRoutine finds the function that a command names; nil if there is none. A user's function goes
+// before a built-in one.
 func (c *command) findRoutine(kind string, n ast.RoutineName) (*catalog.Function, error) {
 	args, err := c.argTypes(n.Args)
 	if err != nil {
@@ -93,12 +95,18 @@ func (c *command) findRoutine(kind string, n ast.RoutineName) (*catalog.Function
 			return nil, err
 		}
 	}
-	var found []*catalog.Function
-	for _, f := range catalog.FindFunctions(c.Tx, c.Env.Path, n.Schema, n.Name) {
-		switch {
-		case !n.HasArgs && kindFits(kind, f), slices.Equal(f.Args, args), f.Kind == 'p' && len(all) > 0 && slices.Equal(f.AllArgs, all):
-			found = append(found, f)
+	matching := func(candidates []*catalog.Function) (found []*catalog.Function) {
+		for _, f := range candidates {
+			switch {
+			case !n.HasArgs && kindFits(kind, f), slices.Equal(f.Args, args), f.Kind == 'p' && len(all) > 0 && slices.Equal(f.AllArgs, all):
+				found = append(found, f)
+			}
 		}
+		return found
+	}
+	found := matching(catalog.FindFunctions(c.Tx, c.Env.Path, n.Schema, n.Name))
+	if found == nil {
+		found = matching(c.builtinRoutines(n))
 	}
 	if !n.HasArgs && len(found) > 1 {
 		word := strings.ToLower(kind)
@@ -113,6 +121,32 @@ func (c *command) findRoutine(kind string, n ast.RoutineName) (*catalog.Function
 		return nil, sqlerr.New("42809", "%s is not %s", c.routineText(f), map[string]string{
 			"FUNCTION": "a function", "PROCEDURE": "a procedure", "AGGREGATE": "an aggregate",
 		}[kind])
+	}
+	return f, nil
+}
+
+// builtinRoutines returns the built-in functions that a name can mean.
+func (c *command) builtinRoutines(n ast.RoutineName) (out []*catalog.Function) {
+	schema := catalog.BuiltinSchema(n.Name)
+	if cmp.Or(n.Schema, catalog.SchemaCatalog) != schema {
+		return nil
+	}
+	for _, p := range catalog.ServerVersion(c.Tx).ProcsNamed(n.Name) {
+		out = append(out, &catalog.Function{Proc: *p, Schema: schema})
+	}
+	return out
+}
+
+// ownRoutine is findRoutine for a command that needs a function which a user has made.
+func (c *command) ownRoutine(kind string, n ast.RoutineName) (*catalog.Function, error) {
+	f, err := c.findRoutine(kind, n)
+	switch {
+	case err != nil:
+		return nil, err
+	case f == nil:
+		return nil, sqlerr.New("42883", "%s", c.missingRoutine(kind, n))
+	case f.IsBuiltin():
+		return nil, sqlerr.Unsupported("this command for the built-in function " + c.routineText(f))
 	}
 	return f, nil
 }
@@ -163,12 +197,9 @@ func (c *command) missingRoutine(kind string, n ast.RoutineName) string {
 }
 
 func (c *command) alterRoutine(n *ast.AlterRoutine) error {
-	f, err := c.findRoutine(n.Kind, n.Name)
+	f, err := c.ownRoutine(n.Kind, n.Name)
 	if err != nil {
 		return err
-	}
-	if f == nil {
-		return sqlerr.New("42883", "%s", c.missingRoutine(n.Kind, n.Name))
 	}
 	changed := *f
 	if err := c.routineOptions(&changed, &n.RoutineOptions); err != nil {
@@ -216,6 +247,9 @@ func (c *command) dropRoutine(n *ast.DropRoutine) error {
 			}
 			c.Env.Tell(sqlerr.New("00000", "%s, skipping", skipped(n.Kind, name)))
 			continue
+		}
+		if f.IsBuiltin() {
+			return sqlerr.New("2BP01", "cannot drop function %s because it is required by the database system", c.routineText(f))
 		}
 		if x := c.extensionOf(f.OID); x != nil {
 			return required(c.routineObject(f).what, "extension "+x.Name)

@@ -66,14 +66,9 @@ func routineName(o *ast.Object) (kind string, name ast.RoutineName) {
 	return strings.ToUpper(string(o.Kind)), ast.RoutineName{At: o.At, Schema: o.Schema, Name: o.Name, Args: o.Args, HasArgs: o.HasArgs}
 }
 
-// routine finds a function that a command names.
+// routine finds a user's function that a command names.
 func (c *command) routine(o *ast.Object) (*catalog.Function, error) {
-	kind, name := routineName(o)
-	f, err := c.findRoutine(kind, name)
-	if err == nil && f == nil {
-		err = sqlerr.New("42883", "%s", c.missingRoutine(kind, name))
-	}
-	return f, err
+	return c.ownRoutine(routineName(o))
 }
 
 func (c *command) comment(n *ast.Comment) error {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/schema/privilege"
@@ -15,7 +16,16 @@ import (
 func (c *command) granted(o *ast.Object) (uint32, error) {
 	switch {
 	case isRoutine(o.Kind):
-		f, err := c.routine(o)
+		kind, name := routineName(o)
+		if kind == "FUNCTION" { // GRANT has no word for aggregates
+			if f, _ := c.findRoutine("AGGREGATE", name); f != nil {
+				return f.OID, nil
+			}
+		}
+		f, err := c.findRoutine(kind, name)
+		if err == nil && f == nil {
+			err = sqlerr.New("42883", "%s", c.missingRoutine(kind, name))
+		}
 		if err != nil {
 			return 0, err
 		}
@@ -102,7 +112,43 @@ func (c *command) grant(n *ast.Grant) error {
 		}
 		return nil
 	}
+	for _, p := range grantedBuiltins(n, objects) {
+		if err := c.grantBuiltin(p, n, roles); err != nil {
+			return err
+		}
+	}
 	return c.grantObjects(n, objects, roles)
+}
+
+// grantedBuiltins returns the built-in functions among the objects and in the schemas that a command names.
+func grantedBuiltins(n *ast.Grant, objects []uint32) (out []*pgdata.Proc) {
+	if n.Kind != ast.ObjectFunction && n.Kind != ast.ObjectRoutine {
+		return nil
+	}
+	for _, oid := range objects {
+		if p := pgdata.ProcByOID(oid); p != nil && oid < catalog.FirstUserOID {
+			out = append(out, p)
+		}
+	}
+	for _, schema := range n.Schemas {
+		for _, p := range pgdata.Procs() {
+			if catalog.BuiltinSchema(p.Name) == schema {
+				out = append(out, p)
+			}
+		}
+	}
+	return out
+}
+
+func (c *command) grantBuiltin(p *pgdata.Proc, n *ast.Grant, roles []uint32) error {
+	if may, err := c.mayGrant(privilege.OnBuiltin(c.Tx, p), n); !may {
+		return err
+	}
+	e := catalog.BuiltinACL(c.Tx, p.OID)
+	if err := c.grantOn(held{kind: 'f', owner: &e.Owner, acl: &e.ACL}, n, roles); err != nil {
+		return err
+	}
+	return c.storeEntry(e)
 }
 
 func (c *command) grantDatabase(name string, n *ast.Grant, roles []uint32) error {

@@ -35,6 +35,21 @@ func (s *Source) acl(acl catalog.ACL, owner string) types.Datum {
 	return types.NewArray(types.ACLItem, items)
 }
 
+// builtinACLs puts what GRANT and REVOKE have changed into the built-in rows of pg_proc.
+func (s *Source) builtinACLs(to *rows) {
+	changed := map[types.Datum]catalog.ACL{}
+	for _, e := range s.entries(catalog.ClassBuiltinACL) {
+		changed[e.OIDs[0]] = e.ACL
+	}
+	to.all = slices.Clone(to.all)
+	for i, row := range to.all {
+		if acl, ok := changed[row[0]]; ok {
+			to.all[i] = slices.Clone(row)
+			to.all[i][to.at["proacl"]] = s.acl(acl, catalog.Bootstrap)
+		}
+	}
+}
+
 func (s *Source) roleName(oid uint32) (string, bool) {
 	if rel, ok := s.Reader.RelationByOID(oid); ok && rel.Role != nil {
 		return rel.Name, true

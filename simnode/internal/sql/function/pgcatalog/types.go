@@ -188,6 +188,7 @@ func languageOf(name string) uint32 {
 }
 
 func (s *Source) functions(to *rows) error {
+	s.builtinACLs(to)
 	for _, f := range catalog.AuroraFunctions(s.Reader) {
 		s.function(to, f)
 	}

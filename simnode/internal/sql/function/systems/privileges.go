@@ -96,6 +96,9 @@ func objectsAsked(s *pgcatalog.Source, of string, args []types.Datum) (_ []privi
 			return nil, err
 		}
 	}
+	if p := pgdata.ProcByOID(oid); p != nil && of == "function" && oid < catalog.FirstUserOID {
+		return []privilege.Object{privilege.OnBuiltin(s.Reader, p)}, nil
+	}
 	if rel, ok := s.Reader.RelationByOID(oid); ok && rel.Kind != catalog.KindArrayType {
 		return []privilege.Object{privilege.On(s.Reader, rel)}, nil
 	} else if ok || oid < catalog.FirstUserOID { // all may use what PostgreSQL brings along

@@ -80,6 +80,9 @@ func Analyze(c Context, stmt ast.Statement, params []types.OID) (*tree.Statement
 	for _, f := range a.used {
 		a.need(privilege.Need{Function: f, Rights: "X"})
 	}
+	for _, p := range a.builtins {
+		a.need(privilege.Need{Builtin: p, Rights: "X"})
+	}
 	return &tree.Statement{
 		Command: command, Params: a.Params, Tables: a.tables, Classes: a.Classes, Functions: a.used,
 		Needs: a.needs, Choices: a.choices, Slots: a.slots,
@@ -94,6 +97,8 @@ type analyzer struct {
 	// functions are those of users that calls may mean, and used the chosen ones.
 	functions map[*pgdata.Proc]*catalog.Function
 	used      []*catalog.Function
+	// builtins are the built-in functions that the statement calls by name.
+	builtins []*pgdata.Proc
 	// inlining are the functions whose bodies are looked at.
 	inlining []*catalog.Function
 	slots    int

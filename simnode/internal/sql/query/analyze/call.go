@@ -54,6 +54,9 @@ func (s *scope) call(e *ast.Func) (tree.Expr, error) {
 	} else if s.Found != nil && pgdata.BackportedProcsNamed(e.Name) != nil { // a user's function of that name would hide it
 		s.Found(e.Position(), catalog.SchemaCatalog, c.Proc.OID)
 	}
+	if s.functions[c.Proc] == nil && !slices.Contains(s.builtins, c.Proc) {
+		s.builtins = append(s.builtins, c.Proc)
+	}
 	switch {
 	case c.Proc.Kind == 'p':
 		return nil, sqlerr.New("42809", "%s is a procedure", s.CallText(name, inputs, w)).
