@@ -35,6 +35,14 @@ var ddlSteps = []struct{ name, sql string }{
 	{"comment", "comment on table t# is 'a table'"},
 	{"grant", "grant select on t# to public"},
 	{"add-column", "alter table t# add column c int default 0"},
+	{"add-missing-column", `do $$ begin
+		if not exists (select from information_schema.columns where table_name = 't#' and column_name = 'm') then
+			alter table t# add column m int;
+		end if; end $$`},
+	{"add-missing-check", `do $$ begin
+		if not exists (select from pg_constraint where conname = 'm#') then
+			alter table t# add constraint m# check (m > 0);
+		end if; end $$`},
 	{"add-check", "alter table t# add check (c < 9)"},
 	{"add-unique", "alter table t# add constraint u# unique (c)"},
 	{"add-foreign-key", "alter table t# add constraint fk foreign key (c) references tenant"},

@@ -1,10 +1,14 @@
 package sql_test
 
 import (
+	"cmp"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
@@ -24,6 +28,33 @@ func TestKeptCatalogsFollowChanges(t *testing.T) {
 			require.Equal(t, "0", simbed.Value(t, reader, "select count(*) from "+rows), change)
 			simbed.Exec(t, writer, change)
 			require.Equal(t, "1", simbed.Value(t, reader, "select count(*) from "+rows), change)
+		}
+	})
+}
+
+// A search by a key, which looks at only some descriptors, finds the rows that the whole catalog has.
+func TestCatalogSearchesFindAllRows(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	virtualtime.Test(t, func(t *testing.T) {
+		conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true}), 1)
+		simbed.Exec(t, conn, strings.Join(toolLines(t, "schema.sql"), "\n"))
+		simbed.Exec(t, conn, "begin; create table uncommitted (id serial primary key)") // the session now keeps no search
+		for key := range strings.FieldsSeq(`pg_class.oid pg_class.relname pg_attribute.attrelid pg_attrdef.adrelid
+			pg_index.indexrelid pg_index.indrelid pg_constraint.oid pg_constraint.conrelid pg_constraint.contypid
+			pg_constraint.conname pg_trigger.oid pg_trigger.tgrelid pg_trigger.tgname pg_policy.polrelid pg_policy.polname
+			pg_type.oid pg_type.typname pg_enum.enumtypid pg_proc.proname pg_sequence.seqrelid pg_rewrite.ev_class
+			pg_inherits.inhrelid pg_description.objoid pg_depend.objid pg_depend.refobjid`) {
+			table, column, _ := strings.Cut(key, ".")
+			condition := cmp.Or(map[string]string{
+				"objid": "classid = 1259", "refobjid": "refclassid = 1259", // their indexes begin with the class
+				"proname": "(prolang > 13 or proname like 'di%')", // of the thousands in C, a few will do
+			}[column], "true")
+			simbed.Exec(t, conn, fmt.Sprintf(`do $$ declare r record; begin
+				for r in select %[2]s as key, array_agg(c::text) as want from %[1]s c where %[3]s group by 1 loop
+					assert r.want = array(select c::text from %[1]s c where %[3]s and %[2]s = r.key), r.want;
+				end loop;
+				assert found;
+			end $$`, table, column, condition))
 		}
 	})
 }

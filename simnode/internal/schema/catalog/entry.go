@@ -125,11 +125,7 @@ func EventTriggers(r Reader) (out []*Entry) {
 	if FindEntry(r, ClassEventsUsed, "").OID == 0 {
 		return nil
 	}
-	for _, rel := range r.Relations() {
-		if rel.Entry != nil && rel.Entry.Class == ClassEventTrigger {
-			out = append(out, rel.Entry)
-		}
-	}
+	out = Entries(r, ClassEventTrigger)
 	slices.SortFunc(out, func(a, b *Entry) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }

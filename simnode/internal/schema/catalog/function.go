@@ -84,10 +84,7 @@ func FunctionByOID(r Reader, oid uint32) (*Function, bool) {
 	if rel, ok := r.RelationByOID(oid + 1); ok && rel.Functions != nil && rel.Functions.All[0].OID == oid {
 		return rel.Functions.All[0], true
 	}
-	for _, rel := range r.Relations() {
-		if rel.Kind != KindFunctions {
-			continue
-		}
+	for _, rel := range OfKind(r, KindFunctions) {
 		for _, f := range rel.Functions.All {
 			if f.OID == oid {
 				return f, true

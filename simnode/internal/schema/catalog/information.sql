@@ -53,7 +53,7 @@ FROM pg_attribute a
      LEFT JOIN pg_namespace bn ON bn.oid = b.typnamespace
      LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
      LEFT JOIN pg_collation l ON l.oid = a.attcollation AND l.collname <> 'default'
-     LEFT JOIN pg_depend o ON a.attidentity <> '' AND o.deptype = 'i' AND o.refclassid = 1259 AND o.refobjid = a.attrelid AND o.refobjsubid = a.attnum AND o.classid = 1259
+     LEFT JOIN pg_depend o ON o.refobjid = CASE WHEN a.attidentity <> '' THEN a.attrelid END AND o.deptype = 'i' AND o.refclassid = 1259 AND o.refobjsubid = a.attnum AND o.classid = 1259
      LEFT JOIN pg_sequence s ON s.seqrelid = o.objid
      CROSS JOIN LATERAL (SELECT CASE WHEN t.typtype = 'd' THEN t.typbasetype ELSE a.atttypid END AS id,
                                 CASE WHEN t.typtype = 'd' THEN t.typtypmod ELSE a.atttypmod END AS mod) y

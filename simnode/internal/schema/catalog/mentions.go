@@ -11,8 +11,10 @@ import (
 // only there: a new field that refers to an object must be added here.
 //
 // References that lead back, such as Table.Referencing and Table.Children, are left out.
+//
+// The result also has the descriptor's search keys, which are no OIDs of descriptors.
 func (r *Relation) Mentions() []uint32 {
-	var m mentions
+	m := mentions(r.searchKeys())
 	switch {
 	case r.Table != nil:
 		m.addTable(r.Table)

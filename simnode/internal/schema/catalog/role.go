@@ -34,10 +34,8 @@ func (r *Role) Relation() *Relation {
 func AllRoles(first []Role, r Reader) []Role {
 	out := slices.Clone(first)
 	if r != nil {
-		for _, rel := range r.Relations() {
-			if rel.Role != nil {
-				out = append(out, *rel.Role)
-			}
+		for _, rel := range OfKind(r, KindRole) {
+			out = append(out, *rel.Role)
 		}
 	}
 	return out

@@ -50,6 +50,56 @@ func TestWorkOfCatalogQueries(t *testing.T) {
 	}
 }
 
+// beforeDDL has what migrations look at before they change a table.
+const beforeDDL = aboutOneTable + `
+select from information_schema.tables where table_name = 't0'
+select from information_schema.table_constraints where table_name = 't0' and constraint_name = 't0_pkey'
+select from information_schema.schemata where schema_name = 'public'
+select from information_schema.views where table_name = 'v0'
+select from information_schema.sequences where sequence_name = 't0_id_seq'
+select from pg_tables where schemaname = 'public' and tablename = 't0'
+select from pg_indexes where indexname = 't0_pkey'
+select from pg_class where relname = 't0' and pg_table_is_visible(oid)
+select from pg_constraint where conname = 't0_n_check'
+select from pg_type t join pg_enum on enumtypid = t.oid where typname = 'e0' and enumlabel = 'a'
+select from pg_trigger where tgname = 'g0'
+select from pg_policies where tablename = 't0' and policyname = 'p'
+select from pg_proc where proname = 'f0'
+select from pg_roles where rolname = 'clerk'
+select from pg_extension where extname = 'citext'
+select pg_get_serial_sequence('t0', 'id'), col_description('t0'::regclass, 1)`
+
+// After DDL, a lookup doesn't make the rows of the other tables again.
+func TestWorkOfLookupsBetweenDDL(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	c := newEngine(t).client()
+	create := func(i int) {
+		c.must(t, strings.NewReplacer("\n", ";", "#", strconv.Itoa(i)).Replace(makeTable))
+	}
+	allocated := func() map[string]int {
+		bytes := map[string]int{}
+		for sql := range strings.Lines(beforeDDL) {
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			c.must(t, "do $$ declare r record; begin "+sql+" into r; alter table t0 alter n set default 1; perform exists ("+sql+"); end $$")
+			runtime.ReadMemStats(&after)
+			bytes[sql] = int(after.TotalAlloc - before.TotalAlloc)
+		}
+		return bytes
+	}
+	create(0)
+	allocated() // loads what the first statement of a kind needs
+	alone := allocated()
+	const others, bytesForEach = 300, 400
+	for i := range others {
+		create(i + 1)
+	}
+	allocated() // the DDL has pushed the system views out of the parser's cache
+	for sql, bytes := range allocated() {
+		assert.Less(t, bytes, alone[sql]+others*bytesForEach, sql)
+	}
+}
+
 // makeTable and changeTable are DDL for the table whose number stands in place of #.
 const (
 	makeTable = `create type e# as enum ('a', 'b')

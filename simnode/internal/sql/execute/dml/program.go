@@ -98,6 +98,7 @@ func (c *compiler) program(env *Env, tx *mvcc.Txn, s *tree.Statement) (*Program,
 	c.Planner.Ctx, c.Planner.Functions = env.Ctx, s.Functions
 	c.Values = env.values(nil)
 	p.objects = slices.ContainsFunc(s.Params, c.Values.HoldsObjects)
+	c.MayRunDDL = mayRunDDL(s)
 	p.command = c.command(s.Command)
 	if c.Err != nil {
 		return nil, c.Err
@@ -130,6 +131,13 @@ func columnsOf(c tree.Command) []Column {
 		return []Column{} // a query of no columns still returns rows
 	}
 	return tree.ColumnsOf(c)
+}
+
+// mayRunDDL reports whether a statement may call a volatile function of a user. A write may do so by
+// a trigger or a check.
+func mayRunDDL(s *tree.Statement) bool {
+	q, ok := s.Command.(*tree.Query)
+	return !ok || !readsOnly(q) || slices.ContainsFunc(s.Functions, func(f *catalog.Function) bool { return f.Volatility == 'v' })
 }
 
 // readsOnly reports whether a query neither writes nor locks rows.

@@ -14,20 +14,17 @@ func (c *Compiler) catalogRows(t *catalog.Table, keys []plan.CatalogKey) produce
 	for i, k := range keys {
 		values[i] = c.Expr(k.Value)
 	}
+	whole := c.MayRunDDL || t.Kind() != catalog.KindTable
 	return func(f *Frame, yield func(types.Row) (bool, error)) error {
-		contents, err := f.catalog(t, t.Kind() == catalog.KindTable)
+		wanted := make([]pgcatalog.Key, 0, len(keys))
+		for i, k := range keys {
+			if value, err := values[i](f); err == nil { // the filter raises an error if a row gets that far
+				wanted = append(wanted, pgcatalog.Key{Column: k.Column, Value: value})
+			}
+		}
+		rows, err := f.searchCatalog(t, wanted, whole)
 		if err != nil {
 			return err
-		}
-		rows := contents.Rows
-		for i, k := range keys {
-			value, err := values[i](f)
-			if err != nil {
-				continue // the filter raises it if a row gets that far
-			}
-			if found := contents.With(k.Column, value); len(found) < len(rows) {
-				rows = found
-			}
 		}
 		for _, row := range rows {
 			if more, err := yield(row); err != nil || !more {
@@ -36,6 +33,20 @@ func (c *Compiler) catalogRows(t *catalog.Table, keys []plan.CatalogKey) produce
 		}
 		return nil
 	}
+}
+
+// searchCatalog returns at least the rows that have all keys. With whole it first makes all rows, so
+// that DDL during the run doesn't show.
+func (r *Run) searchCatalog(t *catalog.Table, keys []pgcatalog.Key, whole bool) ([]types.Row, error) {
+	if !whole && r.catalogs[t] == nil {
+		source := pgcatalog.Source{Classes: r.Session.Classes(r.Tx), Session: r.Session}
+		return source.Search(t, keys, &r.searches)
+	}
+	contents, err := r.catalog(t, t.Kind() == catalog.KindTable)
+	if err != nil {
+		return nil, err
+	}
+	return contents.Search(keys), nil
 }
 
 // catalog reads a system catalog. With keep, the rest of the run sees the same rows.

@@ -16,8 +16,10 @@ type Compiler struct {
 	Planner plan.Planner
 	Values  types.Env // knows the types of columns
 	// Command compiles INSERT, UPDATE and DELETE in WITH.
-	Command    func(tree.Command) Command
-	Err        error // the first one
+	Command func(tree.Command) Command
+	Err     error // the first one
+	// MayRunDDL says that the statement may change the system catalogs while it reads them.
+	MayRunDDL  bool
 	subqueries map[*tree.Subquery]*Subquery
 }
 

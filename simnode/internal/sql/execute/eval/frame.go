@@ -36,6 +36,8 @@ type Run struct {
 	seen    int // rows that loops have handled
 	// catalogs has system catalogs as they were when a cursor was opened, or when the run first read them.
 	catalogs map[*catalog.Table]*pgcatalog.Contents
+	// searches has what the run has found in the other catalogs.
+	searches pgcatalog.Searches
 	// held counts kept, lookups and whatever else may stay until the run ends.
 	held  memory.Hold
 	first smallFrame // most statements need no other

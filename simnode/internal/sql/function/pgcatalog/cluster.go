@@ -22,14 +22,14 @@ func (s *Source) namespaces(to *rows) error {
 		}
 	}
 	to.all = kept
-	for _, r := range s.relations(catalog.KindSchema) {
+	for _, r := range catalog.OfKind(s.Reader, catalog.KindSchema) {
 		to.add("oid", r.OID, "nspname", r.Name, "nspowner", s.owner(r.Namespace.Owner), "nspacl", s.acl(r.Namespace.ACL, r.Namespace.Owner))
 	}
 	return nil
 }
 
 func (s *Source) extensions(to *rows) error {
-	for _, r := range s.relations(catalog.KindExtension) {
+	for _, r := range catalog.OfKind(s.Reader, catalog.KindExtension) {
 		to.add("oid", r.OID, "extname", r.Name, "extowner", s.owner(r.Owner()), "extnamespace", s.schema(r.Extension.Schema),
 			"extrelocatable", true, "extversion", r.Extension.Version)
 	}

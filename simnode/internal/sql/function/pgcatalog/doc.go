@@ -6,5 +6,6 @@
 // the server. All other views are queries over these tables; package catalog has them. It
 // stores nothing; a session keeps the rows of the tables until a descriptor changes.
 //
-// Open source.go first, then form.go (how a row is put together).
+// Open source.go first, then form.go (how a row is put together). search.go makes only the
+// rows that a key asks for.
 package pgcatalog

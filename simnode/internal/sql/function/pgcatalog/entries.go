@@ -16,13 +16,7 @@ var entryClasses = map[catalog.Class]uint32{
 }
 
 func (s *Source) entries(class catalog.Class) []*catalog.Entry {
-	var out []*catalog.Entry
-	for _, r := range s.relations(catalog.KindEntry) {
-		if r.Entry.Class == class {
-			out = append(out, r.Entry)
-		}
-	}
-	return out
+	return catalog.Entries(s.Reader, class)
 }
 
 func (s *Source) collations(to *rows) error {

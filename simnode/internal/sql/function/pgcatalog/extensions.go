@@ -38,7 +38,7 @@ func (s *Source) extensionRows(t *catalog.Table, to *rows) {
 // amend changes the owner and privileges in the row of an extension's type or function. prefix
 // begins the names of the catalog's columns.
 func (s *Source) amend(to *rows, prefix string, oid uint32, owner string, acl catalog.ACL) {
-	for _, row := range to.all[len(to.fixed):] {
+	for _, row := range to.all[to.builtin:] {
 		if row[0] == oid {
 			row[to.at[prefix+"owner"]], row[to.at[prefix+"acl"]] = s.owner(owner), s.acl(acl, owner)
 		}

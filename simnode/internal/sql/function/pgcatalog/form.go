@@ -10,9 +10,19 @@ import (
 
 // form is what is the same for all rows of a catalog.
 type form struct {
-	at    map[string]int // positions of the columns, or laterColumn
-	zero  types.Row      // what columns hold of which nothing is said
-	fixed []types.Row
+	at      map[string]int // positions of the columns, or laterColumn
+	zero    types.Row      // what columns hold of which nothing is said
+	fixed   []types.Row
+	indexes sync.Map // of fixed: a rowIndex by the position of its column
+}
+
+// fixedWith returns the built-in rows that have a key.
+func (f *form) fixedWith(k Key) []types.Row {
+	index, ok := f.indexes.Load(k.Column)
+	if !ok {
+		index, _ = f.indexes.LoadOrStore(k.Column, indexRows(f.fixed, k.Column))
+	}
+	return index.(rowIndex)[k.Value]
 }
 
 // laterColumn is the position of a column that only a later version has.
@@ -122,7 +132,8 @@ func proc(name string) types.Object {
 // rows are the rows of a catalog that is asked for.
 type rows struct {
 	*form
-	all []types.Row
+	all     []types.Row
+	builtin int // so many of all, at its beginning, are shared with form.fixed
 }
 
 // add appends a row of names of columns, each followed by its value. It skips the columns of a

@@ -16,6 +16,8 @@ import (
 type Source struct {
 	catalog.Classes
 	Session *core.Context
+	// only limits the descriptors that a producer looks at, unless it is nil.
+	only []*catalog.Relation
 }
 
 // producer adds what users made to the rows of a catalog.
@@ -90,26 +92,34 @@ var empty = []string{
 // shared and must not be changed. 0A000 for a catalog of which the cluster knows nothing.
 func (s *Source) Rows(t *catalog.Table) ([]types.Row, error) {
 	f := formOf(t)
-	produce := producers[t.Name]
 	switch {
-	case produce != nil || pgdata.Extends(t.Name):
-		to := &rows{form: f, all: slices.Clip(f.fixed)}
-		var err error
-		if s.extensionRows(t, to); produce != nil {
-			err = produce(s, to)
-		}
-		return to.all, err
+	case producers[t.Name] != nil || pgdata.Extends(t.Name):
+		return s.produce(t, f.fixed)
 	case len(f.fixed) > 0 || slices.Contains(empty, t.Name):
 		return f.fixed, nil
 	}
 	return nil, sqlerr.Unsupported("system catalog " + t.Name)
 }
 
+// produce returns some built-in rows of a catalog, followed by those that the descriptors give.
+func (s *Source) produce(t *catalog.Table, builtin []types.Row) (_ []types.Row, err error) {
+	to := &rows{form: formOf(t), all: slices.Clip(builtin), builtin: len(builtin)}
+	s.extensionRows(t, to)
+	if add := producers[t.Name]; add != nil {
+		err = add(s, to)
+	}
+	return to.all, err
+}
+
 // relations gives what the database holds, of the kinds wanted, in the order of the OIDs.
 func (s *Source) relations(kinds ...catalog.Kind) []*catalog.Relation {
-	all := slices.DeleteFunc(slices.Clone(s.Reader.Relations()), func(r *catalog.Relation) bool { return !slices.Contains(kinds, r.Kind) })
+	all := s.only
+	if all == nil {
+		all = s.Reader.Relations()
+	}
+	all = slices.DeleteFunc(slices.Clone(all), func(r *catalog.Relation) bool { return !slices.Contains(kinds, r.Kind) })
 	slices.SortFunc(all, func(a, b *catalog.Relation) int { return cmp.Compare(a.OID, b.OID) })
-	return all
+	return slices.CompactFunc(all, func(a, b *catalog.Relation) bool { return a.OID == b.OID })
 }
 
 // tables gives the relations that have columns and a descriptor of a table.

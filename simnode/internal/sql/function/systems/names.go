@@ -131,7 +131,7 @@ func serialSequence(s *pgcatalog.Source, args []types.Datum) (types.Datum, error
 
 // ownedSequence names the sequence that a column owns, NULL for none.
 func ownedSequence(s *pgcatalog.Source, t *catalog.Table, column int) types.Datum {
-	for _, r := range s.Reader.Relations() {
+	for _, r := range catalog.Mentioning(s.Reader, t.OID) {
 		if r.Kind == catalog.KindSequence && r.Sequence.OwnedByTable == t.OID && r.Sequence.OwnedByColumn == column {
 			return s.Quote(r.Schema) + "." + s.Quote(r.Name)
 		}

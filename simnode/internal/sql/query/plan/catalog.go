@@ -62,6 +62,16 @@ func (p *search) searchCatalog(n *RelScan, quals []qual) {
 			n.Keys, n.Rows, n.Cost = append(n.Keys, keys...), min(n.Rows, rows), min(n.Cost, rows)
 		}
 	}
+	// No index of PostgreSQL begins with these names, but migrations look for them. Many tables may
+	// share one, so a search by the table is better.
+	const rowsOfName = catalogRows / 10
+	for _, name := range []string{"tgname", "polname"} {
+		if value := values[name]; n.Keys == nil && value != nil && sameDatum(types.Name, value.Type()) {
+			i, _ := t.Column(name)
+			n.Keys = []CatalogKey{{i, value}}
+			n.Cost = min(n.Cost, rowsOfName)
+		}
+	}
 }
 
 // searchesByRow reports whether a node finds a few rows of a system catalog by a value of another row.
