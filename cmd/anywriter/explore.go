@@ -52,7 +52,7 @@ func runExplore(ctx context.Context, args []string, stdout, stderr, rawStderr io
 	case ctx.Err() != nil: // a report says how far the search has come
 		o.reason = errInterrupted.Error()
 	case err != nil:
-		o = outcome{reason: strings.TrimPrefix(textOf(err), "explore: ")}
+		o.reason = strings.TrimPrefix(textOf(err), "explore: ")
 	}
 	if page != nil {
 		if err := errors.Join(o.writePage(page, f.shownCommand()), page.Close()); err != nil {

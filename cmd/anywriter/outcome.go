@@ -16,7 +16,7 @@ import (
 )
 
 // outcome is how an exploration has ended: with a report, or with the reason why it has no
-// verdict. It has both if it was interrupted, or if the page couldn't be written.
+// verdict. It has both if it was interrupted, if most routes were refused, or if the page couldn't be written.
 type outcome struct {
 	report *report.Report
 	reason string

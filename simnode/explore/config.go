@@ -15,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/internal/migrationwatch"
 	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/explore/internal/dedup"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
@@ -343,4 +344,9 @@ func (c Config) option(field, flag string) string {
 		return flag
 	}
 	return field
+}
+
+// hasBaselineBefore reports whether a part of the baseline was written before a report.BaselineVersion.
+func (c Config) hasBaselineBefore(version int) bool {
+	return dedup.VersionOf(c.Baseline, c.BaselineReports) < version
 }

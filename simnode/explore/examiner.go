@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/dedup"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/search"
@@ -23,6 +24,8 @@ type examiner struct {
 	// reported has the anomalies that are no longer new.
 	reported *findingSet
 	doubts   doubts
+	// seeksDamage makes a run count as new only if it worsens a reported race.
+	seeksDamage bool
 	// sawCrash is set if a run has repeated a crash that is already reported.
 	sawCrash bool
 	// flakyRuns counts the suspects that didn't come again.
@@ -38,8 +41,30 @@ type suspect struct {
 	run *record.Run
 }
 
-// examine judges a run of the search, and reports its first new anomaly, or all with KeepGoing.
+// examine judges a run of the search. With KeepGoing, an order of a reported race may add to its damage.
 func (x *examiner) examine(run *record.Run) error {
+	err := x.reportAnomalies(run)
+	mayWorsenRace := run.IsInterleaved() && len(run.Struck()) == 0 && slices.ContainsFunc(x.reported.effects, dedup.Effect.IsRace)
+	if err != nil || !x.canContinue() || !mayWorsenRace {
+		return err
+	}
+	x.seeksDamage = true
+	defer func() { x.seeksDamage = false }()
+	s, err := x.judge(run)
+	if err != nil || !x.isFinding(s) {
+		return err
+	}
+	x.claimRunner()
+	runs, began := x.executor.runs, time.Now()
+	if s, err = x.confirm(s); err == nil && x.isFinding(s) {
+		x.addOrder(s)
+		x.executor.budget.refund(x.executor.runs-runs, time.Since(began))
+	}
+	return err
+}
+
+// reportAnomalies reports the first new anomaly of a run, or all with KeepGoing.
+func (x *examiner) reportAnomalies(run *record.Run) error {
 	for {
 		s, err := x.judge(run)
 		if err != nil || !x.isNew(s) {
@@ -129,6 +154,13 @@ func (x *examiner) judge(run *record.Run) (suspect, error) {
 }
 
 func (x *examiner) verdict(run *record.Run) (_ oracle.Verdict, needed *record.Plan) {
+	if x.seeksDamage {
+		v, needed := x.reference.oracle.Judge(run)
+		if x.reported.raceWorsenedBy(suspect{v, run}) == nil {
+			v = oracle.Verdict{}
+		}
+		return v, needed
+	}
 	v, needed := x.reference.oracle.JudgeExcept(run, func(v oracle.Verdict) bool {
 		isKnown := x.reported.contains(suspect{v, run})
 		x.sawCrash = x.sawCrash || isKnown && v.Kind == report.Crash
@@ -175,7 +207,7 @@ func confirmationsOf(kind report.Kind) int {
 // the last repetition, whose Kind is "" unless each has had an anomaly. A false alarm is worse than a miss.
 // If another trial has confirmed the same cause, one repetition is enough.
 func (x *examiner) confirm(s suspect) (_ suspect, err error) {
-	isRepeat := x.reported.hasConfirmedCause(s)
+	isRepeat := x.reported.hasConfirmedCause(s) && !x.seeksDamage
 	var fresh string        // the plan of a reference that has just been repeated
 	if s.Reference != nil { // the oldest reference shows what has changed with time
 		clean := record.Clean(len(x.cfg.Programs))
@@ -184,7 +216,7 @@ func (x *examiner) confirm(s suspect) (_ suspect, err error) {
 		}
 		fresh = clean.String()
 	}
-	if !isSelfEvident(s.Kind) && !isRepeat { // after the others the service is restarted anyway
+	if !isSelfEvident(s.Kind) && !isRepeat && !x.seeksDamage { // the others restart the service anyway, or have shown on a new one
 		if err := x.executor.refreshService(); err != nil {
 			return s, err
 		}

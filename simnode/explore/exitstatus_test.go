@@ -352,3 +352,34 @@ func TestAnOlderBaselineOnlyShowsWhatNewRulesFind(t *testing.T) {
 		})
 	}
 }
+
+func TestNoVerdictIfTheClientFailsAndMostRoutesAreRefused(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	config := func(clientErr error, requests ...string) explore.Config {
+		cfg := routedConfig(func(s routedService) {
+			s.HandleFunc("POST /lists", s.addList)
+			s.HandleFunc("GET /", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
+		}, func(c *apiClient) { send(requests...)(c); c.err = clientErr })
+		cfg.Budget.Runs = 12
+		return cfg
+	}
+	failure := errors.New("a test has failed")
+	lockedOut := config(failure, "POST /lists", "GET /a", "GET /b")
+	refused, err := explore.Run(t.Context(), lockedOut)
+	require.ErrorContains(t, err, "the client has failed, and most routes were only refused: GET /a, GET /b")
+	require.Empty(t, baselineOf(t, refused))
+
+	sweep(t, config(nil, "POST /lists", "GET /a", "GET /b"))
+	oneFailure, _ := sweep(t, config(failure, "POST /lists", "GET /a"))
+	lockedOut.BaselineReports = []*report.Report{oneFailure}
+	_, err = explore.Run(t.Context(), lockedOut)
+	require.ErrorContains(t, err, "most routes were only refused")
+
+	older := *oneFailure
+	older.IDVersion = 3
+	for _, accepting := range []*report.Report{refused, &older} {
+		lockedOut.BaselineReports = []*report.Report{accepting}
+		sweep(t, lockedOut)
+	}
+}

@@ -22,8 +22,9 @@ import (
 // Runs come one after the other, in real time: Run can't be called inside testing/synctest.
 //
 // An error says why there is no verdict: the configuration is wrong, the clean run fails, hangs or
-// isn't repeatable, a program has returned Abort, or ctx has ended. Only in the last case may a report come
+// isn't repeatable, a program has returned Abort, or ctx has ended. In the last case a report may come
 // with the error: that of a sweep so far, or of a search that has findings. Its End is [report.Interrupted].
+// A sweep whose client fails, and most of whose routes were only refused, returns its report with the error too.
 func Run(ctx context.Context, cfg Config) (*report.Report, error) {
 	return simtestAPI{}.RunOnTemplate(ctx, cfg, nil)
 }
@@ -46,7 +47,7 @@ func (simtestAPI) RunOnTemplate(ctx context.Context, cfg Config, template *scrat
 	if err == nil {
 		return r, nil
 	}
-	if r != nil && r.End != report.Interrupted {
+	if r != nil && r.End != report.Interrupted && !errors.Is(err, errMostlyRefused) {
 		r = nil
 	}
 	return r, fmt.Errorf("explore: %w", err)

@@ -17,14 +17,15 @@ import (
 type findingSet struct {
 	set     dedup.Set
 	effects []dedup.Effect
-	// confirmed has, as its keys, the causes of the anomalies of all trials. It is nil outside a sweep.
+	// confirmed has, as its keys, the causes of the anomalies of all trials. It is nil outside a sweep, as is announcer.
 	confirmed *sync.Map
+	announcer *announcer
 }
 
 // forTrial returns an empty set that shares the confirmed causes with the other results of this method.
 func (f *findingSet) forTrial() *findingSet {
 	f.confirmed = cmp.Or(f.confirmed, new(sync.Map))
-	return &findingSet{set: dedup.Set{Logs: f.set.Logs}, confirmed: f.confirmed}
+	return &findingSet{set: dedup.Set{Logs: f.set.Logs}, confirmed: f.confirmed, announcer: f.announcer}
 }
 
 func (f *findingSet) contains(s suspect) bool { return f.set.Contains(s.run, s.Verdict) }
@@ -37,14 +38,16 @@ func (f *findingSet) hasConfirmedCause(s suspect) bool {
 	})
 }
 
-// add returns the new element of effects.
-func (f *findingSet) add(s suspect, finding *report.Finding) *dedup.Effect {
-	a := f.set.Add(s.run, s.Verdict)
-	f.effects = append(f.effects, dedup.Effect{Anomaly: a, Finding: finding})
-	if causes := a.Causes(); causes != nil {
+func (f *findingSet) raceWorsenedBy(s suspect) *dedup.Effect {
+	return dedup.RaceWorsenedBy(f.set.Identify(s.run, s.Verdict), f.effects)
+}
+
+func (f *findingSet) add(e dedup.Effect) {
+	f.effects = append(f.effects, e)
+	if causes := e.Causes(); causes != nil {
 		f.confirmed.Store(causes[0], true)
 	}
-	return &f.effects[len(f.effects)-1]
+	f.announcer.announce(e)
 }
 
 // addIgnored takes an anomaly that a trial doesn't look for. If it needs no retry, the trial of the request
@@ -56,15 +59,28 @@ func (f *findingSet) addIgnored(s suspect) {
 }
 
 func (x *examiner) addFinding(s suspect) {
-	described := s.Verdict
-	if !x.cfg.Once {
-		described = x.suggestWorker(s.run, s.Verdict)
-	}
-	f := explain.Finding(s.run, described, x.reference.ranges)
-	x.executor.observer.noteFinding(x.reported.add(s, f), s.run)
-	f.Replay, f.IgnoreOption = x.cfg.ReplayLine(f.Token), explain.IgnoreOption(f.Ignore, x.cfg.Processes)
-	x.report.Findings = append(x.report.Findings, f)
+	e := x.describe(s, x.reported.set.Add(s.run, s.Verdict))
+	x.reported.add(e)
+	x.report.Findings = append(x.report.Findings, e.Finding)
 	x.report.Finding = x.report.Findings[0]
+}
+
+// addOrder takes a suspect that worsens a reported race.
+func (x *examiner) addOrder(s suspect) {
+	race := x.reported.raceWorsenedBy(s)
+	race.AddOrder(x.describe(s, x.reported.set.Identify(s.run, s.Verdict)))
+	x.reported.announcer.announce(*race)
+}
+
+func (x *examiner) describe(s suspect, a *dedup.Anomaly) dedup.Effect {
+	if !x.cfg.Once {
+		s.Verdict = x.suggestWorker(s.run, s.Verdict)
+	}
+	f := explain.Finding(s.run, s.Verdict, x.reference.ranges)
+	e := dedup.Effect{Anomaly: a, Finding: f}
+	x.executor.observer.noteFinding(&e, s.run)
+	f.Replay, f.IgnoreOption = x.cfg.ReplayLine(f.Token), explain.IgnoreOption(f.Ignore, x.cfg.Processes)
+	return e
 }
 
 // rankFindings puts the worst finding of a search first, once the search has ended.
@@ -76,17 +92,16 @@ func (x *examiner) rankFindings() {
 }
 
 // announcer passes on the heading of each cause's first finding, unless the baseline accepts that. It is safe for
-// concurrent use.
+// concurrent use. A nil announcer does nothing.
 type announcer struct {
 	baseline *dedup.Baseline
-	// found is nil if no schedule receives from it.
-	found chan string
+	found    chan string
 	// causes has, as its keys, those that were announced.
 	causes sync.Map
 }
 
 func (a *announcer) announce(e dedup.Effect) {
-	if a.found == nil || a.baseline.Accepts(e) {
+	if a == nil || a.baseline.Accepts(e) {
 		return
 	}
 	if _, isKnown := a.causes.LoadOrStore(e.Causes()[0], true); !isKnown {
@@ -150,7 +165,6 @@ func (t *trial) noteFinding(e *dedup.Effect, run *record.Run) {
 	e.IsOfNewExperiment = t.isNewExperiment || slices.ContainsFunc(t.requests, func(r *experiment.Request) bool {
 		return r.Response.IsEventStream || r.HasSucceededInPart()
 	})
-	t.announcer.announce(*e)
 }
 
 func (t *trial) noteNewLeakTest() { t.isNewExperiment = true }

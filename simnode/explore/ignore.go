@@ -26,7 +26,7 @@ type ignoreList struct {
 // resolveIgnore checks the names in Config.Ignore.
 func (b *testbed) resolveIgnore(clean *record.Run) (_ *ignoreList, err error) {
 	list := &ignoreList{names: []string{fence.DefaultTable}} // the driver writes there when it resolves a lost commit
-	if len(b.cfg.Ignore) == 0 {
+	if len(b.cfg.Ignore) == 0 && !b.cfg.EachRequest {        // a baseline needs the partitions too
 		return list, nil
 	}
 	known := b.ignorable(clean)

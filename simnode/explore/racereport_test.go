@@ -2,11 +2,13 @@ package explore_test
 
 import (
 	"net/http"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
 func TestARacesTraceShowsTheConflict(t *testing.T) {
@@ -61,4 +63,37 @@ func TestAnEqualNumberOfAnotherTableMakesNoOrphan(t *testing.T) {
 	cfg.Budget.Runs = 30
 	r, findings := sweep(t, cfg)
 	require.Equal(t, []string{"duplicate: DELETE /item"}, findings, r.String())
+}
+
+func TestTheAdviceForAnInsertBesideADeleteRemovesTheRace(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	for name, copies := range map[string][2]stepList{
+		"a row is deleted unseen": {
+			{"select count(*) from jobs", "insert into notes values ('{v} jobs')", "delete from jobs"},
+			{"insert into jobs values (3)"},
+		},
+		"both pass their check": {
+			{"need select count(*) = 0 from members", "delete from sessions"},
+			{"need select count(*) > 0 from sessions", "insert into members (team) values (7)"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			after := func(start ...string) *report.Report {
+				cfg := programs()
+				for _, steps := range copies {
+					cfg.Programs = append(cfg.Programs, slices.Concat(start, steps, stepList{"commit", "say done"}).program(false))
+				}
+				r, _ := sweep(t, cfg)
+				return r
+			}
+			r := after("begin")
+			require.NotNil(t, r.Finding, "one transaction doesn't help")
+			require.Contains(t, r.Finding.Mend, "pg_advisory_xact_lock")
+			require.Nil(t, after("begin", "select pg_advisory_xact_lock(1)").Finding)
+			require.Contains(t, r.Finding.Mend, "SERIALIZABLE")
+			require.Nil(t, after("begin isolation level serializable").Finding)
+		})
+	}
 }

@@ -153,18 +153,17 @@ func (r *reference) refer(plan record.Plan) (*record.Run, error) {
 		return nil, err
 	}
 	before, d := r.addReference(run)
-	what := explain.Difference(d)
-	hide := func(text string) string { return explain.Hide(text, before, run) }
+	var what string
 	switch {
 	case before == nil, d.Size() == 0 && oracle.SameStatuses(before, run):
 		return run, nil
 	case !oracle.SameStatuses(before, run):
 		what = "it succeeds in one run and not in another" + reason(before) + reason(run)
-	case what != "":
-		what = "between two runs " + mask.MoveBack(hide(what), r.masks.Ranges) + "; " + r.cfg.option("Ignore", "--ignore") + " names tables and columns that may differ, as in " + explain.IgnoreOption(d.Names(), r.cfg.Processes)
+	case d.InRows():
+		what = "between two runs " + explain.Difference(d, run, before, r.masks.Ranges) + "; " + r.cfg.option("Ignore", "--ignore") +
+			" names tables and columns that may differ, as in " + explain.IgnoreOption(d.Names(), r.cfg.Processes)
 	default:
-		what = resultsDiffer(before.Copies[d.Results[0]-1].Result, run.Copies[d.Results[0]-1].Result, hide) + r.cfg.option("", "; logs belong on standard error")
-		what = mask.MoveBack(what, r.masks.Ranges)
+		what = "between two runs, " + explain.Difference(d, run, before, r.masks.Ranges) + r.cfg.option("", "; logs belong on standard error")
 	}
 	return nil, fmt.Errorf("%w: %s. Each run must begin afresh, with nothing kept outside the database", errNotRepeatable, what)
 }
@@ -177,19 +176,6 @@ func reason(run *record.Run) string {
 		}
 	}
 	return ""
-}
-
-// resultsDiffer quotes the first lines in which two results differ.
-func resultsDiffer(a, b string, hide func(string) string) string {
-	first, second := strings.Split(strings.TrimSuffix(a, "\n"), "\n"), strings.Split(strings.TrimSuffix(b, "\n"), "\n")
-	if len(first) != len(second) {
-		return fmt.Sprintf("the result has %d lines in one run and %d in another", len(first), len(second))
-	}
-	i := 0
-	for i < len(first)-1 && first[i] == second[i] {
-		i++
-	}
-	return fmt.Sprintf("the result has %.100q in one run and %.100q in another", hide(first[i]), hide(second[i]))
 }
 
 // trendRuns is how many more clean runs a number gets to show that it has grown only by chance.

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -18,7 +20,7 @@ import (
 func TestErrorsOfTheCleanRunHideSecrets(t *testing.T) {
 	const login = "select from accounts, (select 'a' as password) u where password = 'xyzzy-xyzzy'"
 	for want, end := range map[string]func(n int) (string, error){
-		"the result has": func(n int) (string, error) {
+		"in the result": func(n int) (string, error) {
 			return `{"password":"plugh-xyzzy` + strings.Repeat("-", 100) + `"` + strings.Repeat(`,"a":"b"`, n) + "}", nil
 		},
 		"without any fault": func(int) (string, error) { return "", errors.New("no user has xyzzy-xyzzy") },
@@ -72,4 +74,43 @@ func TestRandomCodeIsNotTakenForAnID(t *testing.T) {
 	})
 	require.Nil(t, r.Finding)
 	require.Equal(t, report.Complete, r.End)
+}
+
+func TestRunsThatDifferShowTheirDifference(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("the same words, ", 30)
+	for name, steps := range map[string]string{
+		"a long line":          "say " + long + "%s" + long,
+		"after a random value": "say {code}{code} " + long + "%s" + long,
+		"a field of JSON":      `say {"id": "{code}{code}", "text": "` + long + `", "mark": "%s"}`,
+		"another line":         "say " + long + "\n%s",
+		"a long column":        "insert into notes values ('{code}{code} " + long + "%s" + long + "')",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var runs atomic.Int32
+			_, err := explore.Run(t.Context(), programs(func(ctx context.Context, c explore.Copy) (string, error) {
+				mark := strings.Repeat("<!>", int(runs.Add(1)))
+				if name == "another line" {
+					mark = strings.ReplaceAll(mark, ">", ">\n")
+				}
+				return stepList{"select id from users", fmt.Sprintf(steps, mark)}.program(false)(ctx, c)
+			}))
+			require.ErrorContains(t, err, "isn't repeatable")
+			require.ErrorContains(t, err, "<!>")
+		})
+	}
+}
+
+func TestAReplayShowsHowItDiffersFromTheRecording(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	var isReplay atomic.Bool
+	_, err := explore.Run(t.Context(), routedConfig(func(s routedService) {
+		s.HandleFunc("POST /a", func(w http.ResponseWriter, r *http.Request) {
+			s.addList(w, r)
+			fmt.Fprintf(w, `{"at": %d, "text": %q, "warm": %t}`, time.Now().UnixNano(), strings.Repeat("word ", 200), isReplay.Swap(true))
+		})
+	}, send("POST /a")))
+	require.ErrorContains(t, err, "warm is true instead of false")
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
+	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
@@ -118,9 +119,11 @@ func (t *trial) checkResult(masks *mask.Masks, clean *record.Run) error {
 		return nil
 	}
 	resultOf := func(text string) mask.Outcome { return mask.Outcome{Results: map[int]string{1: text}} }
-	masked, want := masks.Repeats(resultOf(clean.Copies[0].Result), resultOf(recorded.String())).MaskedResults(1)
+	d := masks.Repeats(resultOf(clean.Copies[0].Result), resultOf(recorded.String()))
+	masked, want := d.MaskedResults(1)
 	if !traffic.Resembles(masked, want) && !traffic.Resembles(clean.Copies[0].Result, recorded.String()) {
-		return notAsRecordedError("the response has another body or location")
+		earlier := &record.Run{Copies: []record.Copy{{Result: recorded.String()}}, Secrets: clean.Secrets}
+		return notAsRecordedError(explain.Difference(d, clean, earlier, nil))
 	}
 	return nil
 }

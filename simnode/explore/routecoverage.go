@@ -13,6 +13,24 @@ import (
 // reasonRefused begins the reason of a route whose requests were all refused.
 const reasonRefused = "it was only refused, with status "
 
+func isRefused(route report.Route) bool {
+	return slices.ContainsFunc(route.NotExplored, func(reason string) bool { return strings.HasPrefix(reason, reasonRefused) })
+}
+
+func refusedRoutes(r *report.Report) (names subjects) {
+	for _, route := range r.Routes {
+		if isRefused(route) {
+			names = append(names, route.Route)
+		}
+	}
+	return names
+}
+
+// isMostlyRefused reports whether the client has failed and most routes were only refused, as after a broken login.
+func isMostlyRefused(r *report.Report) bool {
+	return r.Client != clientSucceeds && 2*len(refusedRoutes(r)) > len(r.Routes)
+}
+
 // compareCoverage returns a line for each thing that a baseline's sweep has looked at and the present one
 // can't. uncalled has the baseline's routes that the client no longer calls. hide has been applied to the
 // present routes, and may hide more than the baseline does.
@@ -55,8 +73,7 @@ func successorsOf(earlier report.Route, baseline, present *report.Report) (route
 func losesCoverage(earlier, route report.Route, hasOlderIDs bool) bool {
 	// The first baselines count a route as explored that was only refused.
 	isRefusedAsBefore := hasOlderIDs && route.Points >= earlier.Points
-	isRefused := slices.ContainsFunc(route.NotExplored, func(reason string) bool { return strings.HasPrefix(reason, reasonRefused) })
-	isUnreached := slices.Contains(route.Left, "alone") && !isRefused
+	isUnreached := slices.Contains(route.Left, "alone") && !isRefused(route)
 	lacksFaults := route.Explored == 0 && !isUnreached && !isRefusedAsBefore
 	lacksRaces := earlier.Orders > 0 && route.Orders == 0 && !slices.Contains(route.Left, "twice") && !slices.Contains(route.Left, "pair")
 	return lacksFaults || lacksRaces

@@ -22,12 +22,11 @@ type sweep struct {
 	cfg       Config
 	recording *recording
 	// reported is empty. The sets of the trials come from it.
-	reported  findingSet
-	trials    []*trial
-	damage    damage
-	baseline  *dedup.Baseline
-	announcer announcer
-	budget    *budget
+	reported findingSet
+	trials   []*trial
+	damage   damage
+	baseline *dedup.Baseline
+	budget   *budget
 	// stopReason says why the sweep has ended before its budget did, or is "".
 	stopReason string
 	report     report.Report
@@ -51,7 +50,7 @@ func exploreEachRequest(b *testbed) (*report.Report, error) {
 	if s.cfg.Replay != "" {
 		return &s.report, s.replayExperiment(b)
 	}
-	s.announcer.found = make(chan string)
+	s.reported.announcer = &announcer{baseline: s.baseline, found: make(chan string)}
 	for _, x := range experiment.Choose(rec.requests, s.cfg.Retry) {
 		s.addTrial(x, b.profile)
 	}
@@ -71,7 +70,7 @@ func exploreEachRequest(b *testbed) (*report.Report, error) {
 func newSweep(cfg Config, rec *recording) *sweep {
 	s := &sweep{cfg: cfg, recording: rec, budget: newBudget(cfg.Budget, nil)}
 	s.report = report.Report{
-		Version: report.Version, IDVersion: report.IDVersion, Orders: 1,
+		Version: report.Version, IDVersion: report.BaselineVersion, Orders: 1,
 		Client: rec.client, ClientOutput: rec.clientOutput, Notes: slices.Clone(rec.notes),
 	}
 	rec.lastUse, s.reported.set.Logs = experiment.TimesOfLastUse(rec.requests), experiment.Logs(rec.requests)
@@ -80,7 +79,9 @@ func newSweep(cfg Config, rec *recording) *sweep {
 		statements[route] = experiment.StatementsOf(requests)
 	}
 	s.baseline = dedup.NewBaseline(cfg.Baseline, cfg.BaselineReports, dedup.Recording{Hide: rec.hide, Statements: statements})
-	s.announcer.baseline = s.baseline
+	if cfg.hasBaselineBefore(4) {
+		s.addNote("The baseline is from an earlier version, and accepts its races whatever they damage. Writing it again makes it stricter.")
+	}
 	return s
 }
 
@@ -96,7 +97,7 @@ func (s *sweep) runTrials(first *testbed, began time.Time) (err error) {
 		job.ignored = first.ignored
 		jobs = append(jobs, job)
 	}
-	passes := newSchedule(s.cfg, jobs, s.trials, s.budget, s.announcer.found)
+	passes := newSchedule(s.cfg, jobs, s.trials, s.budget, s.reported.announcer.found)
 	if err := passes.makePasses(); err != nil {
 		return err
 	}
@@ -116,7 +117,7 @@ func (s *sweep) runTrials(first *testbed, began time.Time) (err error) {
 
 func (s *sweep) addTrial(x experiment.Experiment, known *profile.Profile) *trial {
 	t := &trial{
-		Experiment: x, recording: s.recording, damage: &s.damage, announcer: &s.announcer, clientsRetry: s.cfg.Retry,
+		Experiment: x, recording: s.recording, damage: &s.damage, clientsRetry: s.cfg.Retry,
 		requests: x.Instances[0], profile: known.ForOtherRequests(), reported: s.reported.forTrial(),
 	}
 	if x.Kind != experiment.Pair {
@@ -207,7 +208,7 @@ func (s *sweep) checkVerdict() error {
 	case lost != nil:
 		return s.noVerdict("the baseline has explored more. Fix the cause, or write the baseline again:\n" + strings.Join(lost, ".\n"))
 	case slices.ContainsFunc(s.trials, (*trial).hasVerdict):
-		return nil
+		return s.checkRefusals()
 	case !slices.ContainsFunc(rec.requests, (*experiment.Request).HasWritten):
 		return s.noVerdict("no recorded request has written, and the others have no finding. Check that the client can log in, " +
 			"and that its fixtures aren't in a transaction that is rolled back: see " + inProcessGuide)
@@ -216,6 +217,18 @@ func (s *sweep) checkVerdict() error {
 	default:
 		return s.noVerdict("no request that writes could be explored")
 	}
+}
+
+// errMostlyRefused comes with its report, which accepts the refusals if it becomes the baseline.
+var errMostlyRefused = errors.New("the client has failed, and most routes were only refused")
+
+// checkRefusals returns errMostlyRefused, unless a baseline is such a report too, or is older than this rule.
+func (s *sweep) checkRefusals() error {
+	if !isMostlyRefused(&s.report) || s.cfg.hasBaselineBefore(4) || slices.ContainsFunc(s.cfg.BaselineReports, isMostlyRefused) {
+		return nil
+	}
+	return fmt.Errorf("%w: %s. Check the client's login and fixtures. If the refusals are intended, pass this report in %s.\nThe client has ended with %s",
+		errMostlyRefused, refusedRoutes(&s.report), s.cfg.option("BaselineReports", "--baseline"), s.report.Client)
 }
 
 // routes returns what the trials have covered of each route, ordered by path.

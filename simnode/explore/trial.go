@@ -26,7 +26,6 @@ type trial struct {
 	experiment.Experiment
 	recording *recording
 	damage    *damage
-	announcer *announcer
 	// clientsRetry is Config.Retry.
 	clientsRetry bool
 	state        trialState

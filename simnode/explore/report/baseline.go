@@ -28,23 +28,28 @@ func Parse(text []byte) (*Report, error) {
 	return &r.Report, nil
 }
 
-// ParseBaseline returns the IDs of all findings and effects in the JSON of a Report, accepted or not. A report
-// that HasOlderIDs and no finding gives one ID that accepts nothing, and only tells its age.
+// ParseBaseline returns the [Report.IDs] of the JSON of a Report.
 func ParseBaseline(text []byte) (ids []string, err error) {
 	r, err := Parse(text)
 	if err != nil {
 		return nil, err
 	}
+	return r.IDs(), nil
+}
+
+// IDs returns the IDs of all findings and effects, accepted or not. A report of an earlier BaselineVersion
+// without a finding gives one ID that accepts nothing, and only tells its age.
+func (r *Report) IDs() (ids []string) {
 	for _, e := range r.Effects() {
 		ids = append(ids, e.ID)
 	}
-	if ids == nil && r.HasOlderIDs() {
-		ids = []string{"v2 no finding"}
+	if ids == nil && len(r.Routes) > 0 && r.IDVersion < BaselineVersion {
+		return []string{fmt.Sprintf("v%d no finding", max(r.IDVersion, 2))}
 	}
-	return ids, nil
+	return ids
 }
 
-// HasOlderIDs reports whether a version with other rules has explored the report's routes.
+// HasOlderIDs reports whether version 1 or 2 has explored the report's routes.
 func (r *Report) HasOlderIDs() bool { return len(r.Routes) > 0 && r.IDVersion < IDVersion }
 
 // Effects returns the effects of all findings, accepted or not. A finding whose ID is none of its effects'

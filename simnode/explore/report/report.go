@@ -3,13 +3,17 @@ package report
 // Version is the version of a Report's JSON form. Fields may be added within a version.
 const Version = 1
 
-// IDVersion is the version of the IDs for a baseline. It also changes with the rules that make findings.
+// BaselineVersion is the version of the IDs for a baseline. It also changes with the rules that make findings.
+// From version 4 on, the ID of a race has the tables and columns that it damages.
+const BaselineVersion = 4
+
+// IDVersion is the first BaselineVersion that a report states.
 const IDVersion = 3
 
 // Report is the result of an exploration.
 type Report struct {
 	Version int `json:"version"`
-	// IDVersion is set if each request of an API is explored. It is 0 in a report with IDs of version 1 or 2.
+	// IDVersion is the BaselineVersion, if each request of an API is explored. It is 0 for versions 1 and 2.
 	IDVersion int `json:"id_version,omitempty"`
 	// Finding is nil if nothing was found.
 	Finding *Finding `json:"finding"`
@@ -131,6 +135,8 @@ type Finding struct {
 	Rows []Row `json:"rows,omitempty"`
 	// Columns lists, as table.column, the columns that differ in rows that both runs have.
 	Columns []string `json:"columns,omitempty"`
+	// OtherDamage lists the tables and columns that a race damages only in other orders than this one.
+	OtherDamage []string `json:"other_damage,omitempty"`
 	// Mend describes the usual fix.
 	Mend string `json:"mend"`
 	// Hint suggests an option that may change the verdict, or is "".

@@ -97,6 +97,9 @@ func (f *Finding) body(steps, runes int) string {
 	f.writeSteps(&b, steps, runes)
 	f.writeOutput(&b)
 	f.writeRows(&b)
+	if len(f.OtherDamage) > 0 {
+		paragraph(&b, "In other orders, this race also damages: "+strings.Join(f.OtherDamage, ", "))
+	}
 	paragraph(&b, "Usual fix: "+f.Mend)
 	if f.Hint != "" {
 		paragraph(&b, "Hint: "+f.Hint)

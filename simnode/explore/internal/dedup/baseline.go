@@ -10,11 +10,26 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
-// The prefixes of IDs. An ID of version 1 has none, and version 2 has another table in the ID of a race.
-var idPrefix, idPrefixV2 = fmt.Sprintf("v%d ", report.IDVersion), "v2 "
+// damageMark separates the name of a race from its tables and columns.
+const damageMark = "; damages "
 
-// id names an anomaly in a baseline, as in "v3 race: PUT /users/{id}: users".
-func (a *Anomaly) id() string { return idPrefix + a.nameAt(a.blame.place) }
+func idOf(name string, damage []string) string {
+	return strings.TrimSuffix(fmt.Sprintf("v%d %s%s%s", report.BaselineVersion, name, damageMark, strings.Join(damage, ", ")), damageMark)
+}
+
+// splitID returns an ID without its damage, and the words of that.
+func splitID(id string) (name string, damage []string) {
+	name, list, _ := strings.Cut(id, damageMark)
+	return name, strings.Fields(strings.ReplaceAll(list, ",", ""))
+}
+
+// id names an effect in a baseline, as in "v4 race: PUT /users/{id}; damages users.name".
+func (e Effect) id() string {
+	if e.IsRace() { // its place depends on the order
+		return idOf(e.nameAt(""), e.allDamage())
+	}
+	return idOf(e.nameAt(e.blame.place), nil)
+}
 
 func (a *Anomaly) nameAt(place string) string {
 	if !a.BelongsToRoute() {
@@ -25,18 +40,19 @@ func (a *Anomaly) nameAt(place string) string {
 
 // Baseline has the findings that are accepted. It is safe for concurrent use.
 type Baseline struct {
-	// statements has the IDs of the present version, each with its report.Effect.Statements or nil.
-	statements map[string][]string
-	// v2 has the IDs of version 2, without their prefix.
-	v2 map[string]bool
+	// entries has the IDs of version 2 and later, by the name from splitID.
+	entries map[string][]entry
 	// v1 has the IDs of version 1, each split into its kind, its routes or its site, and its tables.
 	v1 [][]string
-	// isOlder is set if an earlier version has made a part of the baseline.
-	isOlder bool
+	// version is the result of VersionOf.
+	version int
 	// unfinished has the routes of which a report hasn't tried all faults.
 	unfinished []string
 	recording  Recording
 }
+
+// entry is an accepted effect. statements is its report.Effect.Statements, or nil for any request.
+type entry struct{ statements, damage []string }
 
 // Recording is what a Baseline needs to know of the present recording.
 type Recording struct {
@@ -49,13 +65,27 @@ type Recording struct {
 // overwritingRoute matches the end of an ID of version 2 that says which request of a pair overwrites.
 var overwritingRoute = regexp.MustCompile(` in [A-Z]+ /.*$`)
 
+// VersionOf returns the report.BaselineVersion that has written the oldest part of a baseline, or the present
+// one if there is no baseline. It may give 2 for version 1.
+func VersionOf(ids []string, reports []*report.Report) int {
+	version := report.BaselineVersion
+	for _, r := range reports {
+		version = min(version, VersionOf(r.IDs(), nil))
+	}
+	for _, id := range ids {
+		ofID := 1 // it has no prefix
+		_, _ = fmt.Sscanf(id, "v%d ", &ofID)
+		version = min(version, ofID)
+	}
+	return version
+}
+
 // NewBaseline returns the baseline with some IDs, and with the findings of some reports.
 func NewBaseline(ids []string, reports []*report.Report, recording Recording) *Baseline {
-	b := &Baseline{statements: map[string][]string{}, v2: map[string]bool{}, recording: recording}
+	b := &Baseline{entries: map[string][]entry{}, version: VersionOf(ids, reports), recording: recording}
 	for _, r := range reports {
-		b.isOlder = b.isOlder || r.HasOlderIDs()
 		for _, e := range r.Effects() {
-			b.add(e.ID, e.Statements...)
+			b.add(e.ID, e.Statements)
 		}
 		for _, route := range r.Routes {
 			if route.PointsTried < route.Points {
@@ -64,22 +94,20 @@ func NewBaseline(ids []string, reports []*report.Report, recording Recording) *B
 		}
 	}
 	for _, id := range ids {
-		b.add(id, "") // it accepts any request
+		b.add(id, nil)
 	}
 	return b
 }
 
-func (b *Baseline) add(id string, statements ...string) {
-	id = b.recording.Hide(id) // this version may hide more
-	if strings.HasPrefix(id, idPrefix) {
-		b.statements[id] = append(b.statements[id], statements...)
-		return
-	}
-	b.isOlder = true
-	if name, ok := strings.CutPrefix(id, idPrefixV2); ok {
-		b.v2[overwritingRoute.ReplaceAllString(name, "")] = true
-	} else {
-		b.v1 = append(b.v1, append(strings.SplitN(id, ": ", 3), "", ""))
+func (b *Baseline) add(id string, statements []string) {
+	name, damage := splitID(b.recording.Hide(id)) // this version may hide more
+	switch VersionOf([]string{id}, nil) {
+	case 1:
+		b.v1 = append(b.v1, append(strings.SplitN(name, ": ", 3), "", ""))
+	case 2:
+		b.entries[overwritingRoute.ReplaceAllString(name, "")] = []entry{{}}
+	default:
+		b.entries[name] = append(b.entries[name], entry{statements, damage})
 	}
 }
 
@@ -89,22 +117,40 @@ func (b *Baseline) Accepts(e Effect) bool { return b.accepts(e, e.blame.cause) }
 // accepts takes the cause that the effect is grouped by. The key of a shared cause can't equal the name of
 // an effect, because a route has a slash.
 func (b *Baseline) accepts(e Effect, c cause) bool {
-	namesV2 := []string{e.nameAt(e.blame.place)}
-	if e.kind == race {
-		for _, table := range append([]string{e.blame.causeTable}, e.blame.tables...) {
-			namesV2 = append(namesV2, e.nameAt(table))
+	ids := []string{e.id()}
+	if c.isShared {
+		ids = append(ids, idOf(c.key, e.allDamage()))
+	}
+	if e.first != nil {
+		e.Anomaly, c = e.first, e.first.blame.cause
+	}
+	return slices.ContainsFunc(append(ids, e.olderIDs(c)...), func(id string) bool { return b.has(id, e) }) ||
+		slices.ContainsFunc(b.v1, func(id []string) bool { return b.matchesV1(e, report.Kind(id[0]), id[1], id[2]) })
+}
+
+// olderIDs returns the IDs of versions 2 and 3 that stand for an anomaly with a cause. They have no damage.
+func (a *Anomaly) olderIDs(c cause) []string {
+	ids := []string{"v3 " + a.nameAt(a.blame.place), "v2 " + a.nameAt(a.blame.place)}
+	if a.IsRace() {
+		for _, table := range append([]string{a.blame.causeTable}, a.blame.tables...) {
+			ids = append(ids, "v2 "+a.nameAt(table))
 		}
 	}
 	if c.isShared {
-		if _, ok := b.statements[b.recording.Hide(idPrefix+c.key)]; ok {
-			return true
-		}
-		namesV2 = append(namesV2, c.key)
+		ids = append(ids, "v3 "+c.key, "v2 "+c.key)
 	}
-	statements, hasID := b.statements[b.recording.Hide(e.id())]
-	return hasID && b.hasOperation(statements, e) ||
-		slices.ContainsFunc(namesV2, func(name string) bool { return b.v2[b.recording.Hide(name)] }) ||
-		slices.ContainsFunc(b.v1, func(id []string) bool { return b.matchesV1(e, report.Kind(id[0]), id[1], id[2]) })
+	return ids
+}
+
+// has reports whether an ID is accepted for an effect's requests, with all of its damage.
+func (b *Baseline) has(id string, e Effect) (hasName bool) {
+	name, damage := splitID(b.recording.Hide(id))
+	for _, accepted := range b.entries[name] {
+		if b.hasOperation(accepted.statements, e) {
+			hasName, damage = true, without(damage, accepted.damage)
+		}
+	}
+	return hasName && len(damage) == 0
 }
 
 // hasOperation reports whether an effect's request is one of those in which its ID was accepted. Several
@@ -124,10 +170,10 @@ func (b *Baseline) hasOperation(accepted []string, e Effect) bool {
 // isSameOperation allows for statements that a request sends only sometimes, as for a cache or a branch.
 func isSameOperation(a, b []string) bool { return containsAll(a, b) || containsAll(b, a) }
 
-// isAdvisory reports whether only this version can have found an effect, and an earlier one has made the baseline.
+// isAdvisory reports whether only version 3 or later can have found an effect, and an earlier one has made the baseline.
 func (b *Baseline) isAdvisory(e Effect) bool {
 	wasUntried := e.blame.needsClose && slices.Contains(b.unfinished, b.recording.Hide(e.blame.routes[0]))
-	return b.isOlder && (e.isOfNewRule || e.IsOfNewExperiment || wasUntried)
+	return b.version < 3 && (e.isOfNewRule || e.IsOfNewExperiment || wasUntried)
 }
 
 // matchesV1 reports whether an ID of version 1 stands for an effect. That version named one anomaly, and

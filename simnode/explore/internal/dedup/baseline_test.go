@@ -1,6 +1,8 @@
 package dedup
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -42,6 +44,58 @@ func TestWhatAnOlderIDAccepts(t *testing.T) {
 		{"race", raceOf("users", "POST /a"), false},
 	} {
 		b := NewBaseline([]string{test.id}, nil, Recording{Hide: func(text string) string { return text }})
-		require.Equal(t, test.want, b.accepts(Effect{Anomaly: test.anomaly}, test.anomaly.blame.cause), "%s for %s", test.id, test.anomaly.id())
+		require.Equal(t, test.want, b.accepts(Effect{Anomaly: test.anomaly, Finding: &report.Finding{}}, test.anomaly.blame.cause), "%s for %v", test.id, test.anomaly.blame)
+	}
+}
+
+func TestTheVersionOfABaseline(t *testing.T) {
+	empty := func(version int) *report.Report {
+		return &report.Report{IDVersion: version, Routes: make([]report.Route, 1)}
+	}
+	require.Equal(t, report.BaselineVersion, VersionOf(nil, nil))
+	require.Equal(t, 1, VersionOf([]string{"v4 hang: POST /a", "race: POST /a: users"}, nil))
+	for stated, want := range map[int]int{0: 2, 3: 3, 4: 4} {
+		require.Equal(t, want, VersionOf(nil, []*report.Report{empty(4), empty(stated)}))
+		require.Equal(t, want, VersionOf(empty(stated).IDs(), nil))
+	}
+}
+
+// orderOf returns an order of a race. Its title is its damage, and most routes add to the table log.
+func orderOf(route string, damage ...string) Effect {
+	a := &Anomaly{kind: race, damage: damage, blame: blame{routes: []string{route}, place: damage[0], cause: cause{key: route, route: route}}}
+	if !slices.ContainsFunc(damage, func(name string) bool { return !strings.HasPrefix(name, "log") }) {
+		a.blame.logs, a.blame.cause = []string{"log"}, cause{key: "race: only in log", route: route, isShared: true}
+	}
+	return Effect{Anomaly: a, Finding: &report.Finding{Title: strings.Join(damage, " ")}}
+}
+
+func TestTheOrdersOfARace(t *testing.T) {
+	effects := []Effect{orderOf("POST /a", "log.m", "log.n")}
+	for _, step := range []struct{ order, shown, other string }{
+		{"a.x", "a.x", "log.m log.n"},
+		{"a.y", "a.x", "a.y log.m log.n"},
+		{"a.x a.y", "a.x a.y", "log.m log.n"},
+	} {
+		order := orderOf("POST /a", strings.Fields(step.order)...)
+		RaceWorsenedBy(order.Anomaly, effects).AddOrder(order)
+		require.Nil(t, RaceWorsenedBy(order.Anomaly, effects))
+		require.Equal(t, report.Finding{Title: step.shown, OtherDamage: strings.Fields(step.other)}, *effects[0].Finding)
+	}
+	require.Equal(t, "v4 race: POST /a; damages a.x, a.y, log.m, log.n", effects[0].id())
+}
+
+func TestARaceInTheLogOfMostRoutesAcceptsNoOtherDamage(t *testing.T) {
+	baselineOf := func(ids ...string) *Baseline { return NewBaseline(ids, nil, Recording{Hide: strings.Clone}) }
+	var r report.Report
+	Group(&r, []Effect{orderOf("POST /a", "log.n"), orderOf("POST /b", "log.n")}, baselineOf())
+	b := baselineOf(r.IDs()...)
+	require.True(t, b.Accepts(orderOf("POST /new", "log.n")))
+	require.False(t, b.Accepts(orderOf("POST /a", "log")))
+
+	worse := orderOf("POST /a", "log.n")
+	worse.AddOrder(orderOf("POST /a", "users"))
+	require.False(t, b.Accepts(worse))
+	for _, id := range []string{"v3 race: only in log", "v3 race: POST /a: log.n", "v2 race: only in log"} {
+		require.True(t, baselineOf(id).Accepts(worse), id)
 	}
 }

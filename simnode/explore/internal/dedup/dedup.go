@@ -24,7 +24,9 @@ type Anomaly struct {
 	kind report.Kind
 	// differing has the tables and columns that differ, and resultName if a result does.
 	differing []string
-	// onlyInClockTimes is set if the rows differ in nothing else.
+	// damage is the oracle.Verdict.Damage of a race.
+	damage []string
+	// onlyInClockTimes is set if the rows differ only in times that a clock may have given.
 	onlyInClockTimes bool
 	// causes has the statements or errors that the anomaly is blamed on.
 	causes []string
@@ -108,21 +110,24 @@ func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(element string) bool { return slices.Contains(b, element) })
 }
 
-func containsAll(list, elements []string) bool {
-	return !slices.ContainsFunc(elements, func(element string) bool { return !slices.Contains(list, element) })
+func without(list, elements []string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(element string) bool { return slices.Contains(elements, element) })
 }
+
+func containsAll(list, elements []string) bool { return len(without(elements, list)) == 0 }
 
 // Identify returns the anomaly of a run, and doesn't record it.
 func (s *Set) Identify(run *record.Run, v oracle.Verdict) *Anomaly {
-	a := &Anomaly{kind: v.Kind, differing: v.Difference.Names(), onlyInClockTimes: differsOnlyInClockTimes(v), isOfNewRule: v.IsOfNewRule}
+	a := &Anomaly{kind: v.Kind, differing: v.Difference.Names(), isOfNewRule: v.IsOfNewRule}
+	a.onlyInClockTimes = v.Difference.InRows() && v.Kind != report.WrittenTwice && v.Difference.Rows().OnlyRefreshes()
 	if len(v.Bookkeeping) < len(a.differing) {
-		a.differing = slices.DeleteFunc(a.differing, func(name string) bool { return slices.Contains(v.Bookkeeping, name) })
+		a.differing = without(a.differing, v.Bookkeeping)
 	}
 	switch {
 	case run.Plan.ClosesIdle && v.Kind == report.Crash:
 		a.kind, a.isOfNewRule = idleCrash, true
-	case v.Reference != nil && (run.Switches() > 0 || run.Plan.Together):
-		a.kind = race
+	case v.Reference != nil && run.IsInterleaved():
+		a.kind, a.damage = race, without(v.Damage, v.Bookkeeping)
 	case v.Kind == report.WrittenTwice && v.Reference != nil:
 		a.causes = miscountedWrites(run, v.Reference, a.differing)
 	case slices.Contains([]report.Kind{report.LostWrite, report.FailedCheck, report.PartialResult, report.WrongRows, report.WrongResult}, v.Kind) && v.Reference != nil:
@@ -188,20 +193,8 @@ func checkOf(run *record.Run, st *record.Statement) string {
 // lacksAtomicity reports whether a program keeps a part of its writes, or can't be repeated after a failure.
 func lacksAtomicity(run *record.Run, v oracle.Verdict) bool {
 	retried := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.ResultIgnored })
-	isRace := v.Reference != nil && (run.Switches() > 0 || run.Plan.Together)
+	isRace := v.Reference != nil && run.IsInterleaved()
 	return !isRace && (v.Kind == report.HalfDone || retried && (v.Kind == report.WrittenTwice || v.Kind == report.LostWrite && run.Copies[0].Route != ""))
-}
-
-// differsOnlyInClockTimes reports whether rows differ, and only in times that a clock may have given.
-func differsOnlyInClockTimes(v oracle.Verdict) bool {
-	rows := record.Delta{}
-	for _, row := range v.Difference.Extra {
-		rows.Add(row.Table, row.Values, 1)
-	}
-	for _, row := range v.Difference.Missing {
-		rows.Add(row.Table, row.Values, -1)
-	}
-	return v.Difference.InRows() && v.Kind != report.WrittenTwice && rows.OnlyRefreshes()
 }
 
 // miscountedWrites identifies the writes that a run has committed more or less often than its reference,

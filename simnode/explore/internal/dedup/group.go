@@ -13,10 +13,53 @@ import (
 type Effect struct {
 	*Anomaly
 	Finding *report.Finding
+	// first is the order in which a race was found, if Anomaly is a worse one. Older baselines name that order.
+	first *Anomaly
 	// Statements has the sorted shapes of the statements that its requests have sent in the recording.
 	Statements []string
 	// IsOfNewExperiment is set if the versions that write IDs of version 2 wouldn't have made its run.
 	IsOfNewExperiment bool
+}
+
+// IsRace reports whether the anomaly comes from an order of the copies.
+func (a *Anomaly) IsRace() bool { return a.kind == race }
+
+// allDamage returns what a race damages in any order.
+func (e Effect) allDamage() []string { return union(e.damage, e.Finding.OtherDamage) }
+
+// RaceWorsenedBy returns the race that an order belongs to, if the order damages something that no race is known
+// to damage, or is worse than the order that the race shows. Otherwise it returns nil.
+func RaceWorsenedBy(order *Anomaly, effects []Effect) (found *Effect) {
+	var known []string
+	for i, e := range slices.Backward(effects) {
+		known = append(known, e.allDamage()...)
+		if e.IsRace() && !e.blame.excludes(order.blame) && (found == nil || overlap(e.allDamage(), order.damage)) {
+			found = &effects[i]
+		}
+	}
+	isWorse := found != nil && containsAll(found.allDamage(), order.damage) && order.damagesMore(found.Anomaly)
+	if !isWorse && containsAll(known, order.damage) {
+		return nil
+	}
+	return found
+}
+
+// damagesMore compares two orders of a race. Any other damage is worse than that of logs.
+func (a *Anomaly) damagesMore(other *Anomaly) bool {
+	if len(a.damage) > 0 && len(other.damage) > 0 && (a.blame.logs == nil) != (other.blame.logs == nil) {
+		return a.blame.logs == nil
+	}
+	return len(a.damage) > len(other.damage)
+}
+
+// AddOrder adds the damage of another order to a race, and shows that order if it damages more.
+func (e *Effect) AddOrder(order Effect) {
+	all := union(e.allDamage(), order.damage)
+	if order.damagesMore(e.Anomaly) {
+		e.first = cmp.Or(e.first, e.Anomaly)
+		e.Anomaly, *e.Finding = order.Anomaly, *order.Finding
+	}
+	e.Finding.OtherDamage = without(all, e.damage)
 }
 
 // Causes returns a key for each cause that the anomaly may have. It is nil unless the copies are recorded requests.
@@ -127,20 +170,20 @@ type group struct {
 }
 
 // groupsOf returns the groups by their cause's key. An effect with two possible causes goes to the
-// second only if other effects have shown that one to be a cause, and not the first. Effects with one ID
+// second only if other effects have shown that one to be a cause, and not the first. Effects with one place
 // and kind stay together, although an ORM's statements may differ between their requests.
 func groupsOf(effects []Effect) map[string]*group {
 	groups, isCertain := map[string]*group{}, map[string]bool{}
 	for _, e := range effects {
 		isCertain[e.blame.cause.key] = isCertain[e.blame.cause.key] || e.blame.alternative.key == ""
 	}
-	keys := map[string]string{} // by ID and kind
+	keys := map[string]string{} // by routes, place and kind
 	for _, e := range effects {
 		c := e.blame.cause
 		if !isCertain[c.key] && isCertain[e.blame.alternative.key] {
 			c = e.blame.alternative
 		}
-		name := e.id() + string(e.Finding.Kind)
+		name := e.nameAt(e.blame.place) + string(e.Finding.Kind)
 		if e.blame.overwrites { // each request of a pair may overwrite the other
 			name += e.blame.cause.route
 		}
@@ -157,16 +200,18 @@ func groupsOf(effects []Effect) map[string]*group {
 func (g *group) finding(effects []Effect, hide func(string) string) *report.Finding {
 	f := *effects[0].Finding
 	f.Cause, f.ID = hide(g.cause.text), hide(effects[0].id())
-	if g.cause.isShared && len(g.routes) > 1 {
-		f.ID = hide(idPrefix + g.cause.key)
-	}
+	var damage []string
 	var listed []Effect // those of f.Effects
 	for _, e := range effects {
+		damage = union(damage, e.allDamage())
 		i := slices.IndexFunc(listed, e.repeats)
 		if i < 0 {
 			i, listed, f.Effects = len(listed), append(listed, e), append(f.Effects, e.describe(hide))
 		}
 		f.Effects[i].Statements = union(f.Effects[i].Statements, []string{strings.Join(e.Statements, " ")})
+	}
+	if g.cause.isShared && len(g.routes) > 1 {
+		f.ID = hide(idOf(g.cause.key, damage))
 	}
 	return &f
 }

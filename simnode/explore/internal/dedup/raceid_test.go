@@ -42,13 +42,13 @@ func raceOfTwoRoutes() *record.Run {
 }
 
 // Which serial order is nearest, and so the kind, may depend on a time that differs by a second.
-func TestARacesIDDependsOnlyOnItsRun(t *testing.T) {
+func TestARacesIDOfVersion3DependsOnlyOnItsRun(t *testing.T) {
 	run := raceOfTwoRoutes()
 	for _, kind := range []report.Kind{report.LostUpdate, report.WriteSkew, report.Duplicate, report.NotSerial} {
 		for _, differing := range []record.Delta{changeOf("stock", "6", "2"), changeOf("carts", "4", "3"), nil} {
 			difference := mask.New(nil, nil).Compare(mask.Outcome{Rows: differing}, mask.Outcome{})
 			a := new(Set).Identify(run, oracle.Verdict{Kind: kind, Reference: &record.Run{}, Difference: difference})
-			require.Equal(t, "v3 race: POST /a and POST /b: stock", a.id(), "%s in %v", kind, difference.Names())
+			require.Equal(t, "v3 race: POST /a and POST /b: stock", a.olderIDs(cause{})[0], "%s in %v", kind, difference.Names())
 		}
 	}
 }

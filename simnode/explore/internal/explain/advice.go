@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"math/bits"
 	"slices"
 	"strings"
 
@@ -18,10 +19,16 @@ const (
 	fixUnknownOutcome = "After a connection error the outcome of a commit is unknown. "
 	fixUniqueKey      = "give the operation a key, and let a unique index reject the second attempt."
 	fixLockRow        = "Lock the row at the read with SELECT ... FOR UPDATE, in the transaction that writes, or use REPEATABLE READ and retry on 40001."
+	// fixSerialize also removes a race about rows that don't exist yet, which no row lock does.
+	fixSerialize = "Let each side do its reads and writes in a transaction that first takes the same lock, as with pg_advisory_xact_lock. " +
+		"Or make each such transaction SERIALIZABLE, and retry on 40001."
 	fixIdempotencyKey = "Send an Idempotency-Key header that is the same in every attempt, such as the ID of the order or the job."
 )
 
 func (a anomaly) advice() advice {
+	if a.racesInsertWithDelete() {
+		return advice{"One copy inserted rows while another deleted rows, and no serial order has this outcome. A transaction alone doesn't prevent that.", fixSerialize}
+	}
 	switch a.Kind {
 	case report.WrittenTwice:
 		return a.writtenTwice()
@@ -257,6 +264,19 @@ func (a anomaly) lostUpdate(generalFix string) advice {
 	}
 }
 
+// racesInsertWithDelete is false for a duplicate, an orphan and a lost update, which have simpler fixes.
+func (a anomaly) racesInsertWithDelete() bool {
+	senders := map[string]uint{} // by command, with a bit for each copy
+	for _, st := range a.run.Statements {
+		for _, target := range record.WriteTargets(st.SQL) {
+			senders[target.Command] |= 1 << st.At.Copy
+		}
+	}
+	inserters, deleters := senders["insert into"], senders["delete from"]
+	byTwoCopies := inserters != 0 && deleters != 0 && bits.OnesCount(inserters|deleters) > 1
+	return byTwoCopies && (a.Kind == report.NotSerial || a.Kind == report.WriteSkew)
+}
+
 func (a anomaly) notSerial() advice {
 	if a.checkThenAct() {
 		return advice{
@@ -266,7 +286,7 @@ func (a anomaly) notSerial() advice {
 	}
 	return advice{
 		"One copy ran between two statements of another copy. No serial order of the copies has this outcome.",
-		"Put writes that belong together into one transaction. Read related rows in one statement or in one REPEATABLE READ transaction, and take results from RETURNING.",
+		fixSerialize + " If only a result is wrong, it may be enough to read in one statement, or to use RETURNING.",
 	}
 }
 

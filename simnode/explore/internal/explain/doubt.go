@@ -14,7 +14,7 @@ import (
 // Doubt says why a run can't be judged, and what the user can do about it. asFlags selects the wording
 // for the command.
 func Doubt(run *record.Run, v oracle.Verdict, ranges []mask.Range, asFlags bool) string {
-	a, p := anomaly{v, run, oracle.Changes(v.Difference)}, printer{ranges, secretsOf(run, v.Reference)}
+	a, p := newAnomaly(run, v, ranges)
 	when := strings.TrimSpace(cmp.Or(a.afterFaults(), "beside another copy"))
 	accept := "accept it with " + IgnoreOption(v.Doubt.Names, asFlags)
 	switch v.Doubt.Reason {
@@ -28,9 +28,9 @@ func Doubt(run *record.Run, v oracle.Verdict, ranges []mask.Range, asFlags bool)
 			when, excerpt(strings.Map(graphicOnly, result), 0, 200), remedy)
 	case oracle.MayBeDuration:
 		return fmt.Sprintf("%s, %s. Only its name says that the number is a measured time. If it is, leave it out of the result, or %s",
-			when, strings.Map(graphicOnly, a.summarizeResult(v.Difference.Results[0], p)), accept)
+			when, strings.Map(graphicOnly, a.summarizeResult(v.Difference.Results[0], 1, p)), accept)
 	}
-	difference := strings.Map(graphicOnly, p.text(summarize(a.changes, a.Difference, run, a.Reference)))
+	difference := strings.Map(graphicOnly, p.text(a.summarize()))
 	if v.Doubt.Reason == oracle.MayBeRefund {
 		return fmt.Sprintf("%s, %s. A call may take another one back. If it does, let the stub respond with an ID that a call such as /refunds then sends, or %s",
 			when, difference, accept)

@@ -31,7 +31,7 @@ func (a anomaly) onDSQL(usual advice) advice {
 			"Read every row that the decision depends on with SELECT ... FOR UPDATE, and retry the whole transaction on 40001. " +
 				"If the decision depends on rows that don't exist yet, also update one row that all copies share.",
 		}
-	case a.Kind == report.NotSerial && a.checkThenAct():
+	case a.Kind == report.NotSerial && (a.checkThenAct() || a.racesInsertWithDelete()):
 		return advice{usual.cause + noLockWaits, "Make the copies conflict: " + fixCommon}
 	case a.Kind == report.NotSerial:
 		return advice{usual.cause, "Put the reads and writes that belong together into one transaction, and take results from RETURNING. " +

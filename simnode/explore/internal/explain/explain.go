@@ -22,14 +22,17 @@ type anomaly struct {
 	changes []oracle.Change // of Difference
 }
 
+func newAnomaly(run *record.Run, v oracle.Verdict, ranges []mask.Range) (anomaly, printer) {
+	return anomaly{v, run, oracle.Changes(v.Difference)}, printer{ranges, secretsOf(run, v.Reference)}
+}
+
 // Finding describes the anomaly of a run. The caller sets Replay and IgnoreOption. IDs from the
 // sequences with the given ranges are shown as if the sequences hadn't been moved.
 func Finding(run *record.Run, v oracle.Verdict, ranges []mask.Range) *report.Finding {
-	a := anomaly{v, run, oracle.Changes(v.Difference)}
+	a, p := newAnomaly(run, v, ranges)
 	if v.Kind == report.LostWrite {
 		a.changes = oracle.MissingFirst(a.changes, run, v.Reference)
 	}
-	p := printer{ranges, secretsOf(run, v.Reference)}
 	advice := a.advice()
 	if run.DSQL {
 		advice = a.onDSQL(advice)
@@ -52,7 +55,7 @@ func Finding(run *record.Run, v oracle.Verdict, ranges []mask.Range) *report.Fin
 		Kind: v.Kind, Title: p.text(a.title(p)), Text: p.text(advice.cause), Mend: advice.fix, Hint: p.text(v.Hint),
 		Faults: faults, Switches: run.Switches(), Token: run.Again().Token(),
 		Steps: a.steps(p), Copies: a.copies(p), Output: p.text(a.output()),
-		Reference: a.reference(), Rows: rowsOf(a.changes, p), Columns: columnsOf(a.changes), Ignore: a.ignore(),
+		Reference: a.reference(), Rows: a.rows(p), Columns: columnsOf(a.changes), Ignore: a.ignore(),
 	}
 }
 
@@ -69,6 +72,10 @@ type printer struct {
 }
 
 func (p printer) text(text string) string { return mask.MoveBack(p.secrets.hide(text), p.ranges) }
+
+func (p printer) compared(text, masked string) compared {
+	return compared{strings.TrimSpace(p.text(text)), strings.TrimSpace(p.text(masked))}
+}
 
 func (a anomaly) copies(p printer) (copies []report.Copy) {
 	for i, c := range a.run.Copies {

@@ -14,8 +14,7 @@ import (
 // Harmless describes a difference that an exemption has accepted. The caller sets Routes and Replay.
 // withTrace adds the run's steps.
 func Harmless(run *record.Run, e oracle.Exempted, ranges []mask.Range, withTrace bool) report.Harmless {
-	a := anomaly{Verdict: e.Verdict, run: run, changes: oracle.Changes(e.Verdict.Difference)}
-	p := printer{ranges: ranges, secrets: secretsOf(run, a.Reference)}
+	a, p := newAnomaly(run, e.Verdict, ranges)
 	text := a.acceptedDifference(p)
 	if when := strings.TrimSpace(a.afterFaults()); when != "" {
 		text = when + ", " + text
@@ -45,7 +44,7 @@ func (a anomaly) acceptedDifference(p printer) string {
 		return "the " + a.subject() + " fails at its first conflict"
 	}
 	if a.Difference.InRows() {
-		return summarize(a.changes, a.Difference, a.run, a.Reference)
+		return a.summarize()
 	}
 	for i, c := range a.run.Copies {
 		if a.Reference != nil && c.Status == record.Succeeded && a.Reference.Copies[i].Status != record.Succeeded {
@@ -54,7 +53,7 @@ func (a anomaly) acceptedDifference(p printer) string {
 		}
 	}
 	if len(a.Difference.Results) > 0 {
-		return a.summarizeResult(a.Difference.Results[0], p)
+		return a.summarizeResult(a.Difference.Results[0], 1, p)
 	}
 	return "the run shows the anomaly " + fmt.Sprintf("%q", a.Kind)
 }

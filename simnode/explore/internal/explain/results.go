@@ -12,17 +12,17 @@ import (
 // shortResults is the combined length up to which two results are shown whole.
 const shortResults = 80
 
-// summarizeResult says in a few words how a copy's result differs from the reference.
-func (a anomaly) summarizeResult(number int, p printer) string {
+// summarizeResult says in a few words how a copy's result differs from the reference, in up to limit fields.
+func (a anomaly) summarizeResult(number, limit int, p printer) string {
 	if a.Difference.Links {
 		return "the result has the ID of the wrong row, or of a row that was rolled back"
 	}
 	got, want := a.results(number, p)
 	switch differences := resultDifferences(got, want); {
-	case len(differences) > 1:
-		return fmt.Sprintf("in the result, %s (and %s)", differences[0], count(len(differences)-1, "more difference"))
-	case len(differences) == 1:
-		return "in the result, " + differences[0]
+	case len(differences) > limit:
+		return fmt.Sprintf("in the result, %s (and %s)", strings.Join(differences[:limit], "; "), count(len(differences)-limit, "more difference"))
+	case len(differences) > 0:
+		return "in the result, " + strings.Join(differences, "; ")
 	case got.text == want.text:
 		return "the result differs"
 	default:
@@ -36,11 +36,21 @@ type compared struct {
 	text, masked string
 }
 
+// unlike shortens a long text to the part in which it differs from another. If a value that varies comes before
+// that part, only the masked texts tell where it is.
+func (c compared) unlike(other compared) string {
+	text, masked := []rune(c.text), []rune(c.masked)
+	at, maskedAt := commonPrefix(text, []rune(other.text)), commonPrefix(masked, []rune(other.masked))
+	if c.masked != other.masked && maskedAt > at && max(len(c.text), len(other.text)) > briefRunes {
+		return excerpt(c.masked, maskedAt, briefRunes)
+	}
+	return excerpt(c.text, at, briefRunes)
+}
+
 // results returns a copy's result in the run and in the reference.
 func (a anomaly) results(number int, p printer) (got, want compared) {
-	got.masked, want.masked = a.Difference.MaskedResults(number)
-	got.text, want.text = strings.TrimSpace(p.text(a.run.Copies[number-1].Result)), strings.TrimSpace(p.text(a.Reference.Copies[number-1].Result))
-	return got, want
+	inRun, inReference := a.Difference.MaskedResults(number)
+	return p.compared(a.run.Copies[number-1].Result, inRun), p.compared(a.Reference.Copies[number-1].Result, inReference)
 }
 
 // resultDifferences returns the lines of report.Copy.Differences.
@@ -52,13 +62,12 @@ func resultDifferences(got, want compared) []string {
 		return differences
 	}
 	lines := func(text string) []string { return append(strings.Split(strings.TrimSpace(text), "\n"), "") }
-	gotLines, wantLines := lines(got.text), lines(want.text)
-	i := commonPrefix(gotLines, wantLines)
+	i := commonPrefix(lines(got.text), lines(want.text))
 	if got.masked != want.masked {
 		i = commonPrefix(lines(got.masked), lines(want.masked))
 	}
-	i = min(i, len(gotLines)-1, len(wantLines)-1)
-	return []string{describeDifference(fmt.Sprint("line ", i+1), gotLines[i], wantLines[i])}
+	line := func(text string) string { return lines(text)[min(i, len(lines(text))-1)] }
+	return []string{describeDifference(fmt.Sprint("line ", i+1), compared{line(got.text), line(got.masked)}, compared{line(want.text), line(want.masked)})}
 }
 
 // fieldDifferences describes the fields that differ. It lists masked fields only if no others differ.
@@ -72,23 +81,22 @@ func fieldDifferences(got, want compared, fieldsOf func(string) map[string]strin
 	all := maps.Clone(gotFields)
 	maps.Copy(all, wantFields)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		switch a, b := gotFields[name], wantFields[name]; {
-		case a == b:
-		case gotMasked[name] == wantMasked[name]:
+		switch a, b := (compared{gotFields[name], gotMasked[name]}), (compared{wantFields[name], wantMasked[name]}); {
+		case a.text == b.text:
+		case a.masked == b.masked:
 			varying = append(varying, describeDifference(name, a, b))
 		default:
 			stable = append(stable, describeDifference(name, a, b))
 		}
 	}
-	if stable == nil {
+	if stable == nil && (got.masked == want.masked || gotMasked == nil) { // otherwise the order of the fields differs
 		stable = varying
 	}
 	return stable[:min(len(stable), maxChanges)]
 }
 
-func describeDifference(name, got, want string) string {
-	at := commonPrefix([]rune(got), []rune(want))
-	return name + " is " + cmp.Or(excerpt(got, at, briefRunes), "missing") + " instead of " + cmp.Or(excerpt(want, at, briefRunes), "missing")
+func describeDifference(name string, got, want compared) string {
+	return name + " is " + cmp.Or(got.unlike(want), "missing") + " instead of " + cmp.Or(want.unlike(got), "missing")
 }
 
 // resultFields is jsonFields for a result, which may begin with the status of a response.

@@ -24,15 +24,16 @@ const (
 	maxBodyRunes = 2000
 )
 
-// rowsOf lists the rows that differ, by table. The two versions of a row are adjacent.
-func rowsOf(changes []oracle.Change, p printer) (rows []report.Row) {
-	for _, c := range changes[:min(len(changes), maxChanges)] {
-		for _, row := range []*record.Row{c.New, c.Old} {
+// rows lists the rows that differ, by table. The two versions of a row are adjacent.
+func (a anomaly) rows(p printer) (rows []report.Row) {
+	for _, c := range a.changes[:min(len(a.changes), maxChanges)] {
+		versions := []*record.Row{c.New, c.Old}
+		for i, row := range versions {
 			if row == nil {
 				continue
 			}
 			out := report.Row{Table: row.Table.Name, Extra: row == c.New, Text: p.text(rowText(*row))}
-			if brief := briefText(c, row, p); brief != out.Text {
+			if brief := a.briefText(c, row, versions[1-i], p); brief != out.Text {
 				out.Brief = brief
 			}
 			rows = append(rows, out)
@@ -90,7 +91,7 @@ func repetitions(row record.Row) string {
 }
 
 // briefText formats one version of a changed row by its key and the columns that differ.
-func briefText(c oracle.Change, row *record.Row, p printer) string {
+func (a anomaly) briefText(c oracle.Change, row, other *record.Row, p printer) string {
 	columns := row.Table.Columns
 	if row.Table.Name == record.SchemaTable || row.Table.Name == record.CallTable {
 		return p.text(rowText(*row))
@@ -107,12 +108,11 @@ func briefText(c oracle.Change, row *record.Row, p printer) string {
 	}
 	var parts []string
 	for _, i := range shown {
-		text := func(r *record.Row) string { return p.text(valueText(columns[i].Name, r.Values[i])) }
-		from := 0
+		text := excerpt(p.text(valueText(columns[i].Name, row.Values[i])), 0, briefRunes)
 		if slices.Contains(c.Columns, i) {
-			from = commonPrefix([]rune(text(c.Old)), []rune(text(c.New)))
+			text = a.value(row, i, p).unlike(a.value(other, i, p))
 		}
-		parts = append(parts, columns[i].Name+"="+excerpt(text(row), from, briefRunes))
+		parts = append(parts, columns[i].Name+"="+text)
 	}
 	if len(c.Columns) == 0 && len(shown) < len(columns) {
 		parts = append(parts, "...")
@@ -209,18 +209,38 @@ func quote(v hook.Value) string {
 	}
 }
 
-// Difference says in a few words how rows differ from those of a reference, such as
-// "accounts.balance is 40 instead of 70 where id=1". It returns "" if no rows differ.
-func Difference(d mask.Difference) string { return summarize(oracle.Changes(d), d, nil, nil) }
+// Difference says in a few words how the rows of a run differ from those of an earlier one, such as
+// "accounts.balance is 40 instead of 70 where id=1", or else how a result does. d must not be empty.
+func Difference(d mask.Difference, run, earlier *record.Run, ranges []mask.Range) string {
+	a, p := newAnomaly(run, oracle.Verdict{Reference: earlier, Difference: d}, ranges)
+	if !d.InRows() {
+		return strings.Map(graphicOnly, a.summarizeResult(d.Results[0], 3, p))
+	}
+	text := p.text(a.summarize())
+	for _, c := range a.changes { // no list of rows follows that would show a long value
+		for _, i := range c.Columns {
+			if name := c.New.Table.Name + "." + c.New.Table.Columns[i].Name; strings.Contains(text, name+" differs") {
+				text = strings.Replace(text, name+" differs", describeDifference(name, a.value(c.New, i, p), a.value(c.Old, i, p)), 1)
+			}
+		}
+	}
+	return strings.Map(graphicOnly, text)
+}
 
-// summarize is Difference. With the two runs it can also count calls; they may be nil.
-func summarize(changes []oracle.Change, d mask.Difference, run, ref *record.Run) string {
-	tables, byTable := oracle.Tables(changes), map[string][]oracle.Change{}
-	for _, c := range changes {
+// value returns a column of a row that differs.
+func (a anomaly) value(row *record.Row, i int, p printer) compared {
+	column, masked := row.Table.Columns[i].Name, hook.Value{Text: a.Difference.MaskedValue(*row, i), Null: row.Values[i].Null}
+	return p.compared(valueText(column, row.Values[i]), valueText(column, masked))
+}
+
+// summarize says in a few words how the rows differ. It returns "" if they don't.
+func (a anomaly) summarize() string {
+	tables, byTable := oracle.Tables(a.changes), map[string][]oracle.Change{}
+	for _, c := range a.changes {
 		name := c.Row().Table.Name
 		byTable[name] = append(byTable[name], c)
 	}
-	if d.Links && tables != nil {
+	if a.Difference.Links && tables != nil {
 		return "an ID in " + strings.Join(tables, " and ") + " refers to the wrong row, or to a row that was rolled back"
 	}
 	var parts []string
@@ -229,7 +249,7 @@ func summarize(changes []oracle.Change, d mask.Difference, run, ref *record.Run)
 		case record.SchemaTable:
 			parts = append(parts, "the schema differs")
 		case record.CallTable:
-			parts = append(parts, summarizeCalls(byTable[table], d, run, ref))
+			parts = append(parts, summarizeCalls(byTable[table], a.Difference, a.run, a.Reference))
 		default:
 			parts = append(parts, summarizeTable(table, byTable[table]))
 		}

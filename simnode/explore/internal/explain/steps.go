@@ -52,7 +52,7 @@ const maxConflicts = 8
 
 // conflicts returns the values of Step.Conflict.
 func (a anomaly) conflicts(p printer) map[*record.Statement]string {
-	if a.Kind == "" || a.run.Switches() == 0 && !a.run.Plan.Together {
+	if a.Kind == "" || !a.run.IsInterleaved() {
 		return nil
 	}
 	texts := map[*record.Statement]string{}

@@ -14,7 +14,7 @@ import (
 
 // title has the form "name after faults: detail".
 func (a anomaly) title(p printer) string {
-	name, detail := string(a.Kind), summarize(a.changes, a.Difference, a.run, a.Reference)
+	name, detail := string(a.Kind), a.summarize()
 	switch a.Kind {
 	case report.Hang:
 		detail = a.run.Hang
@@ -55,14 +55,14 @@ func (a anomaly) title(p printer) string {
 		if a.retryRefused() {
 			detail = "the request keeps part of its writes, and its retry is refused"
 		} else if a.isLeftByRetry() {
-			detail = "the request keeps part of its writes; after a retry, " + summarize(a.changes, a.Difference, a.run, a.Reference)
+			detail = "the request keeps part of its writes; after a retry, " + a.summarize()
 		}
 	}
 	if detail == "" && a.extraSuccess() {
 		detail = "a copy succeeds that fails when the copies run one at a time"
 	}
 	if detail == "" && len(a.Difference.Results) > 0 {
-		detail = a.summarizeResult(a.Difference.Results[0], p)
+		detail = a.summarizeResult(a.Difference.Results[0], 1, p)
 	}
 	if a.Kind != report.StaleRead {
 		name += a.afterFaults()

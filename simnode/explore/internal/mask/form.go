@@ -35,6 +35,18 @@ func (d Difference) Size() int { return len(d.Extra) + len(d.Missing) + len(d.Re
 // InRows reports whether rows or calls differ.
 func (d Difference) InRows() bool { return len(d.Extra)+len(d.Missing) > 0 }
 
+// Rows returns the change that leads from the reference's rows to the run's.
+func (d Difference) Rows() record.Delta {
+	rows := record.Delta{}
+	for _, row := range d.Extra {
+		rows.Add(row.Table, row.Values, 1)
+	}
+	for _, row := range d.Missing {
+		rows.Add(row.Table, row.Values, -1)
+	}
+	return rows
+}
+
 // Compare returns how an outcome differs from a reference.
 func (m *Masks) Compare(run, reference Outcome) Difference { return m.compare(run, reference, false) }
 

@@ -47,6 +47,8 @@ type Verdict struct {
 	Reference  *record.Run
 	Partial    bool
 	Difference mask.Difference
+	// Damage has the sorted tables and columns that a race has damaged, without those that differ only by the clock.
+	Damage []string
 	// ReusesKey is set if Difference is that of two calls with one Idempotency-Key.
 	ReusesKey bool
 	// IsOfNewRule is set if the rules for baselines of version 2 accept the run.
@@ -185,6 +187,7 @@ const maxCopiesForAllOrders = 3
 // in what the exemptions accept.
 func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
 	var nearest Verdict
+	var differences []mask.Difference
 	var exempted []Exempted
 	var excused report.Kind // the oracle on request that has refused a reference
 	distance := 0
@@ -213,6 +216,7 @@ func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
 					return v, nil
 				}
 			}
+			differences = append(differences, c.Difference)
 			if nearest.Reference == nil || c.distance() < distance {
 				nearest, distance = c.Verdict, c.distance()
 			}
@@ -232,6 +236,9 @@ func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
 	}
 	if nearest.Kind = anomaly(run, nearest); o.retryKeepsPart(run, nearest) {
 		nearest.Kind, nearest.IsOfNewRule = report.HalfDone, true
+	}
+	if run.IsInterleaved() {
+		nearest.Damage = o.leastDamage(run, differences)
 	}
 	return nearest, nil
 }

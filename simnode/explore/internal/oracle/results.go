@@ -33,7 +33,7 @@ func dropsRepeatedWrites(c *comparison) (subject string, ok bool) {
 // dropResults removes the result of each copy of a race for which accepted returns a statement. It returns
 // the text of the last such statement.
 func (c *comparison) dropResults(accepted func(r race, number int) *record.Statement) (subject string, ok bool) {
-	if c.Difference.InRows() || c.run.Switches() == 0 && !c.run.Plan.Together {
+	if c.Difference.InRows() || !c.run.IsInterleaved() {
 		return "", false
 	}
 	r := race{run: c.run, got: historyOf(c.run), want: historyOf(c.Reference)}

@@ -147,6 +147,9 @@ func (r *Run) Switches() (n int) {
 	return n
 }
 
+// IsInterleaved reports whether a copy has begun or gone on while another one could have continued.
+func (r *Run) IsInterleaved() bool { return r.Switches() > 0 || r.Plan.Together }
+
 // Failed reports whether some copy has returned an error.
 func (r *Run) Failed() bool {
 	return slices.ContainsFunc(r.Copies, func(c Copy) bool { return c.Status == Failed })

@@ -1,0 +1,63 @@
+package oracle
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+)
+
+// leastDamage returns the value of Verdict.Damage for a run's differences from its references. It doesn't
+// take the nearest reference, because a time that differs by a second may decide which one that is.
+func (o *Oracle) leastDamage(run *record.Run, differences []mask.Difference) (least []string) {
+	for i, d := range differences {
+		if names := o.damage(run, d); i == 0 || len(names) < len(least) {
+			least = names
+		}
+	}
+	return least
+}
+
+// damage returns the names of a difference that don't depend on when the runs were made.
+func (o *Oracle) damage(run *record.Run, d mask.Difference) []string {
+	isDamaged := map[string]bool{}
+	for _, c := range Changes(d) {
+		for _, i := range c.Columns {
+			u := record.Update{Row: *c.New, Column: i, Old: c.Old.Values[i]}
+			isDamaged[u.Name()] = isDamaged[u.Name()] || !differsByClock(u)
+		}
+	}
+	names := slices.DeleteFunc(d.Names(), func(name string) bool {
+		damaged, isCompared := isDamaged[name]
+		return isCompared && !damaged
+	})
+	for _, u := range d.Rows().Updates() { // Names has no column of a table with a row too many or too few
+		table, column := u.Row.Table.Name, u.Row.Table.Columns[u.Column].Name
+		assigns := func(st record.Statement) bool { return record.Assigns(st.SQL, table, column) }
+		mayVary := d.Hidden[u.Name()] || differsByClock(u)
+		if slices.Contains(names, table) && !mayVary && slices.ContainsFunc(run.Statements, assigns) {
+			names = append(names, u.Name())
+		}
+	}
+	for i, name := range names { // the date may choose a partition
+		for partition, parent := range o.Masks.Parents {
+			if strings.HasPrefix(name+".", partition+".") {
+				names[i] = parent + name[len(partition):]
+			}
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// maxClockSpan is longer than a sweep, and shorter than a day that is added to a time.
+const maxClockSpan = 12 * time.Hour
+
+// differsByClock reports whether two values may differ only in when the clock was read for them.
+func differsByClock(u record.Update) bool {
+	before, _ := record.ParseTime(u.Old.Text)
+	after, _ := record.ParseTime(u.New().Text)
+	onlyInTimes := u.Old.Null == u.New().Null && record.WithoutTimes(u.Old.Text) == record.WithoutTimes(u.New().Text)
+	return onlyInTimes && !u.MovesTime() && after.Sub(before).Abs() < maxClockSpan
+}
