@@ -30,7 +30,7 @@ type examiner struct {
 	sawCrash bool
 	// flakyRuns counts the suspects that didn't come again.
 	flakyRuns int
-	// waitForJobs, if not nil, returns when no run is in progress. It is called before the examiner
+	// waitForJobs returns when no run is in progress. It is called before the examiner
 	// makes runs of its own.
 	waitForJobs func()
 }
@@ -54,7 +54,7 @@ func (x *examiner) examine(run *record.Run) error {
 	if err != nil || !x.isFinding(s) {
 		return err
 	}
-	x.claimRunner()
+	x.waitForJobs()
 	runs, began := x.executor.runs, time.Now()
 	if s, err = x.confirm(s); err == nil && x.isFinding(s) {
 		x.addOrder(s)
@@ -71,7 +71,7 @@ func (x *examiner) reportAnomalies(run *record.Run) error {
 			x.addHarmless(s)
 			return err
 		}
-		x.claimRunner()
+		x.waitForJobs()
 		runs, began := x.executor.runs, time.Now()
 		x.executor.phase = "confirming"
 		if s, err = x.confirm(s); err != nil || s.Kind == "" {
@@ -97,6 +97,9 @@ func (x *examiner) reportAnomalies(run *record.Run) error {
 
 // simplify returns the variant of a suspect that is reported. After an error that is the last confirmed one.
 func (x *examiner) simplify(confirmed suspect) (_ suspect, err error) {
+	if x.cfg.Replay != "" {
+		return confirmed, nil
+	}
 	for _, step := range []func(suspect) (suspect, error){x.shrink, x.preferLostWrite, x.withOrdinaryFaults} {
 		if confirmed, err = step(confirmed); err != nil {
 			break
@@ -129,12 +132,6 @@ func isSelfEvident(kind report.Kind) bool {
 	return slices.Contains([]report.Kind{report.Hang, report.OpenTransaction, report.Panic, report.Crash, report.Outage}, kind)
 }
 
-func (x *examiner) claimRunner() {
-	if x.waitForJobs != nil {
-		x.waitForJobs()
-	}
-}
-
 // judge makes the references that the oracle asks for, and returns the first anomaly of a run that
 // hasn't been reported.
 func (x *examiner) judge(run *record.Run) (suspect, error) {
@@ -146,7 +143,7 @@ func (x *examiner) judge(run *record.Run) (suspect, error) {
 		if needed == nil {
 			return suspect{v, run}, nil
 		}
-		x.claimRunner()
+		x.waitForJobs()
 		if _, err := x.reference.refer(*needed); err != nil {
 			return suspect{}, err
 		}
@@ -217,7 +214,7 @@ func (x *examiner) confirm(s suspect) (_ suspect, err error) {
 		fresh = clean.String()
 	}
 	if !isSelfEvident(s.Kind) && !isRepeat && !x.seeksDamage { // the others restart the service anyway, or have shown on a new one
-		if err := x.executor.refreshService(); err != nil {
+		if err := x.executor.bed.refreshService(); err != nil {
 			return s, err
 		}
 	}
@@ -314,45 +311,37 @@ func (x *examiner) preferLostWrite(confirmed suspect) (suspect, error) {
 		return confirmed, nil
 	}
 	plan.Faults = []record.Fault{{Kind: record.CutBefore, At: plan.Faults[0].At, Ending: record.Reset}}
-	s, err := x.tryVariant(plan, report.LostWrite)
-	if err != nil || s.Kind == "" {
-		return confirmed, err
-	}
-	return s, nil
+	return x.preferVariant(confirmed, report.LostWrite, plan)
 }
 
-// tryVariant returns the suspect of a plan if that is a confirmed finding of a kind, and otherwise the zero value.
-func (x *examiner) tryVariant(plan record.Plan, kind report.Kind) (suspect, error) {
-	run, err := x.executor.execute(plan)
-	if err != nil {
-		return suspect{}, err
+// preferVariant returns the first confirmed finding of a kind that some plans give, or else the original.
+func (x *examiner) preferVariant(original suspect, kind report.Kind, plans ...record.Plan) (suspect, error) {
+	for _, plan := range plans {
+		run, err := x.executor.execute(plan)
+		if err != nil {
+			return original, err
+		}
+		s, err := x.judge(run)
+		if err == nil && s.Kind == kind {
+			s, err = x.confirm(s)
+		}
+		if err != nil {
+			return original, err
+		}
+		if s.Kind == kind && x.isFinding(s) {
+			return s, nil
+		}
 	}
-	s, err := x.judge(run)
-	if err == nil && s.Kind == kind {
-		s, err = x.confirm(s)
-	}
-	if s.Kind != kind || !x.isFinding(s) {
-		return suspect{}, err
-	}
-	return s, err
+	return original, nil
 }
 
 // withOrdinaryFaults replaces each conflict that needs a cluster by a fault that one server has too, if
 // that shows the same kind of anomaly.
-func (x *examiner) withOrdinaryFaults(confirmed suspect) (suspect, error) {
-	for i := 0; i < len(confirmed.run.Struck()); i++ {
-		for _, plan := range search.MoreOrdinary(confirmed.run, i) {
-			s, err := x.tryVariant(plan, confirmed.Kind)
-			if err != nil {
-				return confirmed, err
-			}
-			if s.Kind != "" {
-				confirmed = s
-				break
-			}
-		}
+func (x *examiner) withOrdinaryFaults(confirmed suspect) (_ suspect, err error) {
+	for i := 0; i < len(confirmed.run.Struck()) && err == nil; i++ {
+		confirmed, err = x.preferVariant(confirmed, confirmed.Kind, search.MoreOrdinary(confirmed.run, i)...)
 	}
-	return confirmed, nil
+	return confirmed, err
 }
 
 // doubts has the first suspect for each reason to withhold the verdict, with the names of all.

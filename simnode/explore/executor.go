@@ -53,8 +53,5 @@ func (e *executor) count(run *record.Run) {
 	e.bed.cfg.showProgress(e.runs, e.phase)
 }
 
-// refreshService gives the next run a new process of the service, if there is a service.
-func (e *executor) refreshService() error { return e.bed.refreshService() }
-
 // checkCredentials returns an error if the runs so far may have been turned away for expired credentials.
 func (e *executor) checkCredentials() error { return e.observer.checkCredentials(e.bed) }

@@ -17,6 +17,8 @@ import (
 type findingSet struct {
 	set     dedup.Set
 	effects []dedup.Effect
+	// isBeyondV2 is set once the search tries more than the versions that write IDs of version 2 do.
+	isBeyondV2 bool
 	// confirmed has, as its keys, the causes of the anomalies of all trials. It is nil outside a sweep, as is announcer.
 	confirmed *sync.Map
 	announcer *announcer
@@ -162,12 +164,10 @@ func (t *trial) noteFinding(e *dedup.Effect, run *record.Run) {
 	}
 	f.Token = experiment.Token(t.Kind, t.requests, f.Token)
 	e.Statements = experiment.StatementsOf(t.requests)
-	e.IsOfNewExperiment = t.isNewExperiment || slices.ContainsFunc(t.requests, func(r *experiment.Request) bool {
+	e.IsOfNewExperiment = t.reported.isBeyondV2 || slices.ContainsFunc(t.requests, func(r *experiment.Request) bool {
 		return r.Response.IsEventStream || r.HasSucceededInPart()
 	})
 }
-
-func (t *trial) noteNewLeakTest() { t.isNewExperiment = true }
 
 // takesIdleClose is true once in a sweep, for the first request that gets past its clean runs.
 func (t *trial) takesIdleClose() bool {

@@ -70,7 +70,7 @@ func (b *testbed) ignorable(clean *record.Run) catalog {
 	}
 	for _, delta := range deltas {
 		for _, row := range delta {
-			if name := row.Table.Name; name != record.SchemaTable && name != record.CallTable {
+			if !record.IsSynthetic(row.Table.Name) {
 				known.add(row.Table)
 			}
 		}

@@ -24,8 +24,6 @@ type observer interface {
 	skips(record.Plan) bool
 	// takesIdleClose reports whether the search makes a sweep's run with record.Plan.ClosesIdle.
 	takesIdleClose() bool
-	// noteNewLeakTest says that all further findings come from a test for leaks that earlier versions left out.
-	noteNewLeakTest()
 	// ignores reports whether an anomaly isn't what the search looks for.
 	ignores(*record.Run, oracle.Verdict) bool
 	// recorded returns what the exemptions need to know beyond the runs.
@@ -50,7 +48,6 @@ func (noObserver) ignores(*record.Run, oracle.Verdict) bool    { return false }
 func (noObserver) noteAnomaly(*record.Run)                     {}
 func (noObserver) noteFinding(*dedup.Effect, *record.Run)      {}
 func (noObserver) takesIdleClose() bool                        { return false }
-func (noObserver) noteNewLeakTest()                            {}
 func (noObserver) checkCredentials(*testbed) error             { return nil }
 func (noObserver) recorded() oracle.Recording                  { return oracle.Recording{} }
 func (noObserver) noteHarmless(*report.Harmless)               {}

@@ -12,7 +12,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/recorder"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
-	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 )
 
 // recording is what one run of an API's client has shown.
@@ -27,7 +26,7 @@ type recording struct {
 	credentials credentials
 	// client, clientOutput and notes are for the fields of Report with those names.
 	client, clientOutput string
-	notes                []string
+	notes                notes
 	// lastUse has the columns of experiment.TimesOfLastUse.
 	lastUse []string
 	// incomplete is set if some requests weren't recorded.
@@ -38,11 +37,7 @@ type recording struct {
 	stopErr error
 }
 
-func (rec *recording) hide(text string) string { return rec.secrets.hide(text) }
-
-func (rec *recording) addNote(format string, args ...any) {
-	rec.notes = append(rec.notes, fmt.Sprintf(format, args...))
-}
+func (rec *recording) hide(text string) string { return rec.secrets.hider.Hide(text) }
 
 // record runs the client once against the running service.
 func (b *testbed) record() (_ *recording, err error) {
@@ -75,7 +70,10 @@ func (b *testbed) record() (_ *recording, err error) {
 	if abort := (*runner.Abort)(nil); errors.As(clientErr, &abort) {
 		return nil, abort
 	}
-	traffic.MarkErrors(recorded.Exchanges, b.cfg.errorPattern())
+	pattern := b.cfg.errorPattern()
+	for _, x := range recorded.Exchanges {
+		x.Response.MarkError(pattern)
+	}
 	rec.requests, rec.incomplete = experiment.Classify(recorded.Exchanges), recorded.Dropped > 0
 	if recorded.EndsUnanswered() {
 		rec.breakdown = "the service has stopped responding during the recording"
@@ -101,10 +99,10 @@ func (rec *recording) noteClient(recorded recorder.Recording, clientErr error) {
 	if clientErr != nil {
 		lines := strings.Split(strings.TrimSpace(rec.hide(clientErr.Error())), "\n")
 		rec.client, rec.clientOutput = lines[0], strings.Join(lines[max(1, len(lines)-clientOutputLines):], "\n")
-		rec.addNote("The client has failed, so it may have left requests out: %s.", rec.client)
+		rec.notes.add("The client has failed, so it may have left requests out: %s.", rec.client)
 	}
 	if recorded.Dropped > 0 {
-		rec.addNote("Only the first %d requests were recorded, and %d more weren't. Explore the tests in parts.", recorder.MaxRequests, recorded.Dropped)
+		rec.notes.add("Only the first %d requests were recorded, and %d more weren't. Explore the tests in parts.", recorder.MaxRequests, recorded.Dropped)
 	}
 }
 
@@ -117,7 +115,7 @@ func (b *testbed) checkRecording(rec *recording) error {
 	connected, rec.stopErr = b.service.StopAndDiagnose()
 	if text, _ := b.profile.Health.Exit(); text != "" {
 		rec.breakdown = "the service has died during the recording"
-		rec.addNote("%s%s", noteOfDeath, strings.Join(strings.Fields(rec.hide(text)), " "))
+		rec.notes.add("%s%s", noteOfDeath, strings.Join(strings.Fields(rec.hide(text)), " "))
 	}
 	switch {
 	case rec.history == nil:
@@ -125,7 +123,7 @@ func (b *testbed) checkRecording(rec *recording) error {
 			"supertest or httptest, need a few lines from %s\nThe client has ended with %s",
 			b.cfg.option("Copy.ServiceURL", "SERVICE_URL"), inProcessGuide, strings.TrimSpace(rec.client+"\n"+rec.clientOutput))
 	case !connected: // it may connect only after a login; the sweep says that nothing was written
-		rec.addNote("The service has never connected to the database. Unless it has refused each request before that, it doesn't use %s.",
+		rec.notes.add("The service has never connected to the database. Unless it has refused each request before that, it doesn't use %s.",
 			b.cfg.option("the URL that it is given", "DATABASE_URL"))
 	}
 	return nil

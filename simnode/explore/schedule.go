@@ -169,7 +169,7 @@ func (s *schedule) markNewlyReached(p pass, tasks []task) {
 	}
 	reached := slices.Concat(s.withinLimit(p, inTurns(s.selected(p), task.kind))...)
 	for _, t := range slices.Concat(tasks...) {
-		t.isNewExperiment = t.isNewExperiment || !slices.Contains(reached, t)
+		t.reported.isBeyondV2 = t.reported.isBeyondV2 || !slices.Contains(reached, t)
 	}
 }
 

@@ -52,7 +52,7 @@ func newSearcher(b *testbed, spent *budget, o observer, reported *findingSet, op
 	s := &searcher{cfg: &b.cfg, bed: b, options: options, leakTest: wholeLeakTest}
 	s.executor = &executor{bed: b, budget: spent, observer: o}
 	s.reference = &reference{cfg: s.cfg, bed: b, executor: s.executor}
-	s.examiner = &examiner{ctx: b.ctx, cfg: s.cfg, executor: s.executor, reference: s.reference, report: &s.report, reported: reported}
+	s.examiner = &examiner{ctx: b.ctx, cfg: s.cfg, executor: s.executor, reference: s.reference, report: &s.report, reported: reported, waitForJobs: func() {}}
 	s.startOver()
 	return s
 }
@@ -236,23 +236,10 @@ func (s *searcher) replay(plan record.Plan) error {
 		return err
 	}
 	defer s.noteWorker()
-	for x := s.examiner; x.canContinue(); {
-		found, err := x.judge(run)
-		if err == nil && found.Kind != "" {
-			found, err = x.confirm(found)
-		}
-		if err != nil || found.Kind == "" {
-			x.addHarmless(found)
-			return err
-		}
-		if found.Doubt.Reason != oracle.NoDoubt {
-			s.examiner.doubts.add(found)
-			return s.checkDoubts()
-		}
-		x.addFinding(found)
-		run = found.run
+	if err := s.examiner.reportAnomalies(run); err != nil {
+		return err
 	}
-	return nil
+	return s.checkDoubts()
 }
 
 // runOnce makes only the run of a token, and without time limits, so that a debugger can stop it.

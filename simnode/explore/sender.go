@@ -150,7 +150,7 @@ func (s *sender) noteSuccess(run *record.Run, number int) {
 // fail with different responses, and an error's text varies with the fault, so those of the run come too.
 func (s *sender) faultsToLearnFrom(run *record.Run, number int) []record.Fault {
 	faults := []record.Fault{{Kind: record.Timeout, At: s.firstWrite}, {Kind: record.Timeout, At: s.firstQuery}}
-	for st := range run.StatementsOf(number) {
+	for _, st := range run.StatementsOf(number) {
 		fault := record.Fault{Kind: st.Fault, At: st.At, Ending: st.Ending}
 		if st.Fault == record.NoFault || st.Fault == record.Lag {
 			continue
@@ -208,7 +208,7 @@ func failFrom(e *executor, fault record.Fault) (run *record.Run, err error) {
 			return run, nil
 		}
 		// An earlier fault has cut the service off, and its response didn't count as a failure yet.
-		if err := e.refreshService(); err != nil {
+		if err := e.bed.refreshService(); err != nil {
 			return nil, err
 		}
 	}

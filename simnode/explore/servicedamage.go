@@ -61,11 +61,11 @@ func (s *searcher) tryToExhaustPool() error {
 	if s.cfg.Service == nil || s.bed.profile.Restarts() || s.leakTest == noLeakTest {
 		return nil
 	}
-	s.examiner.claimRunner()
+	s.examiner.waitForJobs()
 	s.bed.profile.Health.ProbeAlways()
 	s.executor.phase = "repeated faults"
 	if s.leakTest == shortLeakTest || s.plans.HasNext() {
-		s.executor.observer.noteNewLeakTest()
+		s.examiner.reported.isBeyondV2 = true
 	}
 	for _, plan := range s.bed.profile.Health.FailingPlans() {
 		if err := s.repeatFault(plan); err != nil {

@@ -71,7 +71,7 @@ func newSweep(cfg Config, rec *recording) *sweep {
 	s := &sweep{cfg: cfg, recording: rec, budget: newBudget(cfg.Budget, nil)}
 	s.report = report.Report{
 		Version: report.Version, IDVersion: report.BaselineVersion, Orders: 1,
-		Client: rec.client, ClientOutput: rec.clientOutput, Notes: slices.Clone(rec.notes),
+		Client: rec.client, ClientOutput: rec.clientOutput, Notes: rec.notes.texts(),
 	}
 	rec.lastUse, s.reported.set.Logs = experiment.TimesOfLastUse(rec.requests), experiment.Logs(rec.requests)
 	statements := map[string][]string{}
@@ -152,9 +152,7 @@ func (s *sweep) replayExperiment(job *testbed) error {
 		return errors.New(strings.Join(t.problems, "; "))
 	}
 	s.report.End, s.report.Runs = report.Replayed, int(s.budget.runs.Load())
-	collectFindings(&s.report, s.trials, s.baseline)
-	collectHarmless(&s.report, s.trials)
-	s.collectNotes()
+	s.collect()
 	for _, problem := range t.problems {
 		s.addNote("The replay has stopped early: %s.", problem)
 	}
@@ -179,9 +177,7 @@ func (s *sweep) conclude() {
 	default:
 		r.End = report.Complete
 	}
-	collectFindings(r, s.trials, s.baseline)
-	collectHarmless(r, s.trials)
-	s.collectNotes()
+	s.collect()
 	s.noteRoutesWithoutWrite()
 }
 
@@ -289,8 +285,10 @@ func (s *sweep) noteRoutesWithoutWrite() {
 	}
 }
 
-// collectNotes adds one note for each kind that the trials have, with the routes that it is about.
-func (s *sweep) collectNotes() {
+// collect adds the results of the trials to the report, with one note of each kind.
+func (s *sweep) collect() {
+	collectFindings(&s.report, s.trials, s.baseline)
+	collectHarmless(&s.report, s.trials)
 	var all notes
 	for _, t := range s.trials {
 		all.merge(t.notes, strings.Join(t.routes(), " beside "))

@@ -72,10 +72,14 @@ func (b *testbed) newSubject() runner.Subject {
 		server := func(ctx context.Context, env runner.Env) (string, error) { return "", b.cfg.Service(ctx, copyOf(env)) }
 		return runner.NewService(server, b.profile, b.cfg.Retry)
 	}
+	var s runner.Subject = runner.Function{}
 	if b.cfg.Processes {
-		return b.asWorker(runner.Process{})
+		s = runner.Process{}
 	}
-	return b.asWorker(runner.Function{})
+	if b.cfg.Worker {
+		return &runner.Worker{Subject: s, Profile: b.workerProfile, Once: b.cfg.Once}
+	}
+	return s
 }
 
 // refreshService gives the next run a new process of the service, if there is a service.
@@ -193,7 +197,7 @@ func (b *testbed) columns(run *record.Run, definition *regexp.Regexp) map[string
 // stops the service.
 func (b *testbed) diagnose(run *record.Run, number int) (lines string) {
 	hasRead := false
-	for st := range run.StatementsOf(number) {
+	for _, st := range run.StatementsOf(number) {
 		hasRead = hasRead || st.UsesData()
 		if st.Code != "" && st.Code != "25P02" { // that only follows an earlier error
 			lines = fmt.Sprintf("\nThe last SQL error is %s %s, in %q.", st.Code, st.Message, explain.Short(st.SQL))

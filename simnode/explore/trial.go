@@ -42,8 +42,6 @@ type trial struct {
 	sawCrash bool
 	// lastPass names the pass of the latest search that has ended properly.
 	lastPass string
-	// isNewExperiment is set once the trial goes beyond what the versions that write older baselines try.
-	isNewExperiment bool
 	// report has the coverage of all searches. hasGaps is set if one was incomplete.
 	report   report.Report
 	notes    notes

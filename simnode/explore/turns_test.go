@@ -14,7 +14,7 @@ func TestTheDefaultBudgetGivesEachRouteItsTurn(t *testing.T) {
 	var trials []*trial
 	add := func(route string) {
 		requests := []*experiment.Request{{Route: route}}
-		trials = append(trials, &trial{Experiment: experiment.Experiment{Kind: experiment.Alone, Instances: [][]*experiment.Request{requests}}, requests: requests})
+		trials = append(trials, &trial{Experiment: experiment.Experiment{Kind: experiment.Alone, Instances: [][]*experiment.Request{requests}}, requests: requests, reported: &findingSet{}})
 	}
 	for range shallowPass.maxTrials {
 		add("POST /first")
@@ -30,6 +30,6 @@ func TestTheDefaultBudgetGivesEachRouteItsTurn(t *testing.T) {
 
 	s.markNewlyReached(shallowPass, tasks)
 	for _, x := range trials {
-		require.Equal(t, slices.Contains(later, x), x.isNewExperiment)
+		require.Equal(t, slices.Contains(later, x), x.reported.isBeyondV2)
 	}
 }

@@ -13,14 +13,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
-// asWorker returns the subject that runs the programs as workers, if Config.Worker is set.
-func (b *testbed) asWorker(s runner.Subject) runner.Subject {
-	if !b.cfg.Worker {
-		return s
-	}
-	return &runner.Worker{Subject: s, Profile: b.workerProfile, Once: b.cfg.Once}
-}
-
 func (c Config) newWorkerProfile() *runner.WorkerProfile {
 	return &runner.WorkerProfile{Ignore: append(slices.Clone(c.Ignore), fence.DefaultTable)}
 }

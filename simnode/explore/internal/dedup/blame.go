@@ -159,10 +159,10 @@ func firstWriteBeside(st *record.Statement, run *record.Run) *record.Statement {
 // blameRetry blames the COMMIT after which the program has started over, or else the first repeated write.
 func (b *blame) blameRetry(run, reference *record.Run) {
 	surplus := map[uint32]int{}
-	for _, st := range committedWrites(reference) {
+	for _, st := range reference.CommittedWrites() {
 		surplus[st.Shape]--
 	}
-	for _, st := range committedWrites(run) {
+	for _, st := range run.CommittedWrites() {
 		if surplus[st.Shape]++; surplus[st.Shape] > 0 {
 			b.place, b.cause = record.TargetOf(st.SQL).String(), causeAt(string(report.WrittenTwice), "the retry of", st)
 			break
@@ -173,19 +173,10 @@ func (b *blame) blameRetry(run, reference *record.Run) {
 	}
 }
 
-func committedWrites(run *record.Run) (writes []*record.Statement) {
-	for i := range run.Statements {
-		if st := &run.Statements[i]; st.Committed && (st.Wrote() || st.HidesWrite) {
-			writes = append(writes, st)
-		}
-	}
-	return writes
-}
-
 // writesOf blames all writes of a request, which need one transaction, or one key if they are repeated.
 func writesOf(run *record.Run, areRepeated bool) cause {
 	var keys []string
-	for _, st := range committedWrites(run) {
+	for _, st := range run.CommittedWrites() {
 		keys = append(keys, causeAt("", "", st).key)
 	}
 	switch {

@@ -133,16 +133,14 @@ func (s *Set) Identify(run *record.Run, v oracle.Verdict) *Anomaly {
 	case slices.Contains([]report.Kind{report.LostWrite, report.FailedCheck, report.PartialResult, report.WrongRows, report.WrongResult}, v.Kind) && v.Reference != nil:
 		a.kind, a.causes = ignoredError, miscountedWrites(run, v.Reference, a.differing)
 	case v.Kind == report.OpenTransaction:
-		a.causes = []string{firstOfTransaction(run, v.Statement)}
+		a.causes = []string{fmt.Sprint(run.FirstQuery(v.Statement))}
 	case v.Kind == report.Invariant:
 		a.causes = []string{fmt.Sprint(record.ReadText(run.Broken).Shape)}
 	case v.Kind == report.Panic, v.Kind == report.Crash:
 		a.causes = stacks(run)
 	case v.Kind == report.Hang:
-		for i := range run.Statements {
-			if st := &run.Statements[i]; st.Waited && !st.Ended {
-				a.causes = append(a.causes, fmt.Sprint(st.Shape))
-			}
+		for _, st := range run.Where(func(st *record.Statement) bool { return st.Waited && !st.Ended }) {
+			a.causes = append(a.causes, fmt.Sprint(st.Shape))
 		}
 	case v.Statement != nil:
 		a.causes = []string{fmt.Sprint(v.Statement.Shape)}
@@ -187,7 +185,7 @@ func (a *Anomaly) fixesOf(run *record.Run, v oracle.Verdict) (fixes []string) {
 
 // checkOf returns the fix that checks a statement's error.
 func checkOf(run *record.Run, st *record.Statement) string {
-	return fmt.Sprint("check ", st.Shape, " in ", firstOfTransaction(run, st))
+	return fmt.Sprint("check ", st.Shape, " in ", run.FirstQuery(st))
 }
 
 // lacksAtomicity reports whether a program keeps a part of its writes, or can't be repeated after a failure.
@@ -202,8 +200,8 @@ func lacksAtomicity(run *record.Run, v oracle.Verdict) bool {
 func miscountedWrites(run, reference *record.Run, differing []string) (causes []string) {
 	surplus := map[uint32]int{}
 	count := func(run *record.Run, sign int) {
-		for i := range run.Statements {
-			if st := &run.Statements[i]; st.Committed && (st.Wrote() || st.HidesWrite) && namesAny(st.SQL, differing) {
+		for _, st := range run.CommittedWrites() {
+			if namesAny(st.SQL, differing) {
 				surplus[st.Shape] += sign
 			}
 		}
@@ -226,16 +224,6 @@ func namesAny(sql string, names []string) bool {
 	return slices.ContainsFunc(names, func(name string) bool {
 		return containsAll(words, identifier.FindAllString(strings.ToLower(name), -1))
 	})
-}
-
-// firstOfTransaction identifies the transaction of a statement by the shape of its first query.
-func firstOfTransaction(run *record.Run, last *record.Statement) string {
-	for i := range run.Statements {
-		if st := &run.Statements[i]; st.Transaction == last.Transaction && st.Role != record.Setup {
-			return fmt.Sprint(st.Shape)
-		}
-	}
-	return ""
 }
 
 var goLocation = regexp.MustCompile(`\w+\.go:\d+`)

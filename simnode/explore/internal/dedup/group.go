@@ -2,7 +2,6 @@ package dedup
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -79,28 +78,26 @@ func (a *Anomaly) BelongsToRoute() bool { return a.kind != idleCrash }
 // findings of their own, and so do the advisory ones. The order of the effects doesn't matter.
 func Group(r *report.Report, effects []Effect, baseline *Baseline) {
 	effects = slices.SortedFunc(slices.Values(effects), compareEffects)
-	groups := groupsOf(effects)
-	for _, key := range slices.Sorted(maps.Keys(groups)) {
-		g, lists := groups[key], map[*[]*report.Finding][]Effect{}
-		for _, e := range g.effects {
-			list := &r.Findings
-			if baseline.accepts(e, g.cause) {
-				list = &r.Accepted
-			} else if baseline.isAdvisory(e) {
-				list = &r.Advisory
-			}
-			lists[list] = append(lists[list], e)
-		}
-		for list, effects := range lists {
-			*list = append(*list, g.finding(effects, baseline.recording.Hide))
-		}
+	type part struct {
+		group *group
+		list  *[]*report.Finding
 	}
-	position := map[string]int{} // by token and title
-	for i, e := range slices.Backward(effects) {
-		position[e.Finding.Token+e.Finding.Title] = i
+	var parts []part // in the order of their worst effects
+	members := map[part][]Effect{}
+	for i, g := range groupsOf(effects) {
+		p := part{g, &r.Findings}
+		if baseline.accepts(effects[i], g.cause) {
+			p.list = &r.Accepted
+		} else if baseline.isAdvisory(effects[i]) {
+			p.list = &r.Advisory
+		}
+		if members[p] == nil {
+			parts = append(parts, p)
+		}
+		members[p] = append(members[p], effects[i])
 	}
-	for _, list := range [][]*report.Finding{r.Findings, r.Accepted, r.Advisory} {
-		slices.SortStableFunc(list, func(a, b *report.Finding) int { return position[a.Token+a.Title] - position[b.Token+b.Title] })
+	for _, p := range parts {
+		*p.list = append(*p.list, p.group.finding(members[p], baseline.recording.Hide))
 	}
 }
 
@@ -161,18 +158,17 @@ func WorstFirst(findings []*report.Finding, effects []Effect) {
 	slices.SortStableFunc(findings, func(a, b *report.Finding) int { return ranks[a] - ranks[b] })
 }
 
-// group is a cause with its effects.
+// group is a cause that effects share.
 type group struct {
-	cause   cause
-	effects []Effect
+	cause cause
 	// routes has the routes in which the cause was seen. The other route of a pair isn't among them.
 	routes []string
 }
 
-// groupsOf returns the groups by their cause's key. An effect with two possible causes goes to the
+// groupsOf returns the group of each effect. An effect with two possible causes goes to the
 // second only if other effects have shown that one to be a cause, and not the first. Effects with one place
 // and kind stay together, although an ORM's statements may differ between their requests.
-func groupsOf(effects []Effect) map[string]*group {
+func groupsOf(effects []Effect) (list []*group) {
 	groups, isCertain := map[string]*group{}, map[string]bool{}
 	for _, e := range effects {
 		isCertain[e.blame.cause.key] = isCertain[e.blame.cause.key] || e.blame.alternative.key == ""
@@ -191,9 +187,9 @@ func groupsOf(effects []Effect) map[string]*group {
 		keys[name] = c.key
 		g := cmp.Or(groups[c.key], &group{cause: c})
 		groups[c.key], g.routes = g, union(g.routes, []string{c.route})
-		g.effects = append(g.effects, e)
+		list = append(list, g)
 	}
-	return groups
+	return list
 }
 
 // finding describes some of the group's effects, by the first.

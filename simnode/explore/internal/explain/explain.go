@@ -19,7 +19,7 @@ import (
 type anomaly struct {
 	oracle.Verdict
 	run     *record.Run
-	changes []oracle.Change // of Difference
+	changes []record.Change // of Difference
 }
 
 func newAnomaly(run *record.Run, v oracle.Verdict, ranges []mask.Range) (anomaly, printer) {

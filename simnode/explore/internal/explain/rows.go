@@ -44,12 +44,10 @@ func (a anomaly) rows(p printer) (rows []report.Row) {
 }
 
 // columnsOf returns the columns that differ, as table.column, sorted.
-func columnsOf(changes []oracle.Change) (names []string) {
-	for _, c := range changes {
-		if table := c.Row().Table; table.Name != record.CallTable {
-			for _, i := range c.Columns {
-				names = append(names, table.Name+"."+table.Columns[i].Name)
-			}
+func columnsOf(changes []record.Change) (names []string) {
+	for _, u := range record.UpdatesOf(changes) {
+		if u.Row.Table.Name != record.CallTable {
+			names = append(names, u.Name())
 		}
 	}
 	slices.Sort(names)
@@ -57,12 +55,10 @@ func columnsOf(changes []oracle.Change) (names []string) {
 }
 
 // differingColumns returns the names of the columns that differ, without their tables.
-func differingColumns(changes []oracle.Change) map[string]bool {
+func differingColumns(changes []record.Change) map[string]bool {
 	names := map[string]bool{}
-	for _, c := range changes {
-		for _, i := range c.Columns {
-			names[c.New.Table.Columns[i].Name] = true
-		}
+	for _, u := range record.UpdatesOf(changes) {
+		names[u.ColumnName()] = true
 	}
 	return names
 }
@@ -91,9 +87,9 @@ func repetitions(row record.Row) string {
 }
 
 // briefText formats one version of a changed row by its key and the columns that differ.
-func (a anomaly) briefText(c oracle.Change, row, other *record.Row, p printer) string {
+func (a anomaly) briefText(c record.Change, row, other *record.Row, p printer) string {
 	columns := row.Table.Columns
-	if row.Table.Name == record.SchemaTable || row.Table.Name == record.CallTable {
+	if record.IsSynthetic(row.Table.Name) {
 		return p.text(rowText(*row))
 	}
 	var shown []int
@@ -235,7 +231,7 @@ func (a anomaly) value(row *record.Row, i int, p printer) compared {
 
 // summarize says in a few words how the rows differ. It returns "" if they don't.
 func (a anomaly) summarize() string {
-	tables, byTable := oracle.Tables(a.changes), map[string][]oracle.Change{}
+	tables, byTable := oracle.Tables(a.changes), map[string][]record.Change{}
 	for _, c := range a.changes {
 		name := c.Row().Table.Name
 		byTable[name] = append(byTable[name], c)
@@ -260,8 +256,8 @@ func (a anomaly) summarize() string {
 	return strings.Join(parts, ", and ")
 }
 
-func summarizeCalls(changes []oracle.Change, d mask.Difference, run, ref *record.Run) string {
-	c := changes[max(0, slices.IndexFunc(changes, func(c oracle.Change) bool { return oracle.IsRepeatedCall(c, run, ref) }))]
+func summarizeCalls(changes []record.Change, d mask.Difference, run, ref *record.Run) string {
+	c := changes[max(0, slices.IndexFunc(changes, func(c record.Change) bool { return oracle.IsRepeatedCall(c, run, ref) }))]
 	call := *c.Row()
 	request, _, _ := strings.Cut(call.Values[1].Text, "?")
 	sent, expected := oracle.CountCalls(run, call), oracle.CountCalls(ref, call)
@@ -285,7 +281,7 @@ func summarizeCalls(changes []oracle.Change, d mask.Difference, run, ref *record
 	}
 }
 
-func summarizeTable(table string, changes []oracle.Change) string {
+func summarizeTable(table string, changes []record.Change) string {
 	surplus := 0
 	for _, c := range changes {
 		switch {
@@ -295,7 +291,7 @@ func summarizeTable(table string, changes []oracle.Change) string {
 			surplus -= c.Old.Count
 		}
 	}
-	first := slices.IndexFunc(changes, func(c oracle.Change) bool { return len(c.Columns) > 0 })
+	first := slices.IndexFunc(changes, func(c record.Change) bool { return len(c.Columns) > 0 })
 	switch {
 	case surplus > 0:
 		return fmt.Sprintf("%s has %s too many", table, count(surplus, "row"))

@@ -169,32 +169,24 @@ var endingTexts = map[record.Ending]string{
 	record.Kill:     "the process is killed",
 }
 
+// faultWords names each kind of fault in a title, and describes it at its step.
+var faultWords = map[record.FaultKind]struct{ title, step string }{
+	record.Conflict:         {"a conflict (40001)", "fails with 40001"},
+	record.Timeout:          {"a statement timeout (57014)", "fails with 57014, a statement timeout"},
+	record.SchemaConflict:   {"a schema conflict (OC001)", "fails with 40001 (OC001), as after a schema change"},
+	record.Unavailable:      {"an unavailable server (XX000)", "fails with XX000, server unavailable"},
+	record.UnavailableAfter: {"a COMMIT with an unknown outcome (XX000)", "{ran}, but the response is XX000, server unavailable"},
+	record.CutBefore:        {"a lost connection", "{ending} before the statement runs"},
+	record.CutAfter:         {"a lost connection", "{ran}, but {ending} before the response arrives"},
+	record.CutWithin:        {"a truncated result", "{ran}, but the connection is closed after the first row"},
+	record.Lag:              {"a read from a lagging node", "a lagging node responds, without the last commit"},
+}
+
 // faultText describes a statement's fault, or returns "" if it has none.
 func faultText(st *record.Statement) string {
-	ran := "executed, but "
+	ran := "executed"
 	if lostCommit(st) {
-		ran = "committed, but "
+		ran = "committed"
 	}
-	switch st.Fault {
-	case record.Conflict:
-		return "fails with 40001"
-	case record.Timeout:
-		return "fails with 57014, a statement timeout"
-	case record.SchemaConflict:
-		return "fails with 40001 (OC001), as after a schema change"
-	case record.Unavailable:
-		return "fails with XX000, server unavailable"
-	case record.UnavailableAfter:
-		return ran + "the response is XX000, server unavailable"
-	case record.CutBefore:
-		return endingTexts[st.Ending] + " before the statement runs"
-	case record.CutAfter:
-		return ran + endingTexts[st.Ending] + " before the response arrives"
-	case record.CutWithin:
-		return ran + "the connection is closed after the first row"
-	case record.Lag:
-		return "a lagging node responds, without the last commit"
-	default:
-		return ""
-	}
+	return strings.NewReplacer("{ran}", ran, "{ending}", endingTexts[st.Ending]).Replace(faultWords[st.Fault].step)
 }

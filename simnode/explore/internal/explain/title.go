@@ -92,26 +92,12 @@ func (a anomaly) afterFaults() string {
 		switch {
 		case st.Ending == record.Kill:
 			faults = append(faults, "a killed process")
-		case st.Fault == record.UnavailableAfter:
-			faults = append(faults, "a COMMIT with an unknown outcome (XX000)")
-		case st.Fault == record.Unavailable:
-			faults = append(faults, "an unavailable server (XX000)")
-		case st.Fault == record.SchemaConflict:
-			faults = append(faults, "a schema conflict (OC001)")
-		case lostCommit(st):
+		case lostCommit(st) && st.Fault != record.UnavailableAfter:
 			faults = append(faults, "a lost COMMIT")
-		case st.Fault == record.Conflict:
-			faults = append(faults, "a conflict (40001)")
-		case st.Fault == record.Timeout:
-			faults = append(faults, "a statement timeout (57014)")
-		case st.Fault == record.Lag:
-			faults = append(faults, "a read from a lagging node")
-		case st.Fault == record.CutWithin:
-			faults = append(faults, "a truncated result")
 		case st.Ending == record.Shutdown:
 			faults = append(faults, "a server shutdown (57P01)")
 		default:
-			faults = append(faults, "a lost connection")
+			faults = append(faults, faultWords[st.Fault].title)
 		}
 	}
 	if faults == nil {
@@ -157,10 +143,8 @@ func (a anomaly) extraSuccess() bool {
 func (a anomaly) checkThenAct() bool {
 	writers := func(run *record.Run) int {
 		copies := map[int]bool{}
-		for i := range run.Statements {
-			if st := &run.Statements[i]; st.Committed && st.Wrote() {
-				copies[st.At.Copy] = true
-			}
+		for _, st := range run.Where(func(st *record.Statement) bool { return st.Committed && st.Wrote() }) {
+			copies[st.At.Copy] = true
 		}
 		return len(copies)
 	}
@@ -173,5 +157,5 @@ func (a anomaly) onlyCallsDiffer() bool {
 
 // repeatsCall reports whether the run has made a call of the reference too often.
 func (a anomaly) repeatsCall() bool {
-	return slices.ContainsFunc(a.changes, func(c oracle.Change) bool { return oracle.IsRepeatedCall(c, a.run, a.Reference) })
+	return slices.ContainsFunc(a.changes, func(c record.Change) bool { return oracle.IsRepeatedCall(c, a.run, a.Reference) })
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
-	"github.com/anywriter/anywriter/simnode/hook"
 )
 
 // version identifies a row by its values.
@@ -37,22 +36,17 @@ func (m *Masks) changes(commits []record.Commit) map[version]map[place]string {
 	}
 	totals := map[version]map[place]*big.Rat{}
 	for _, commit := range commits {
-		var removed, added []record.Row
-		for _, row := range commit.Rows.Sorted() {
-			switch {
-			case !tracked[row.Table.Name]:
-			case row.Count < 0:
-				removed = append(removed, row)
-			default:
-				added = append(added, row)
+		rows := commit.Rows.Where(func(row record.Row) bool { return tracked[row.Table.Name] })
+		next := map[version]map[place]*big.Rat{}
+		for _, c := range rows.Changes() {
+			if c.Old != nil && c.New != nil {
+				next[m.versionOf(*c.New)] = m.addChange(totals[m.versionOf(*c.Old)], c)
 			}
 		}
-		next := map[version]map[place]*big.Rat{}
-		for _, u := range updates(removed, added) {
-			next[m.versionOf(u.after)] = m.addChange(totals[m.versionOf(u.before)], u)
-		}
-		for _, row := range removed {
-			delete(totals, m.versionOf(row))
+		for _, row := range rows {
+			if row.Count < 0 {
+				delete(totals, m.versionOf(row))
+			}
 		}
 		maps.Copy(totals, next)
 	}
@@ -69,9 +63,9 @@ func (m *Masks) changes(commits []record.Commit) map[version]map[place]string {
 }
 
 // addChange returns the changes of a row's amounts after one more update.
-func (m *Masks) addChange(total map[place]*big.Rat, u update) map[place]*big.Rat {
-	before, sums := m.amountsOf(u.before), map[place]*big.Rat{}
-	for at, value := range m.amountsOf(u.after) {
+func (m *Masks) addChange(total map[place]*big.Rat, c record.Change) map[place]*big.Rat {
+	before, sums := m.amountsOf(*c.Old), map[place]*big.Rat{}
+	for at, value := range m.amountsOf(*c.New) {
 		if before[at] == nil {
 			continue
 		}
@@ -114,46 +108,6 @@ func formatChange(change *big.Rat) string {
 	default:
 		return text
 	}
-}
-
-// update is a row before and after a commit.
-type update struct{ before, after record.Row }
-
-// maxCandidates bounds the search for the earlier version of a row without a primary key.
-const maxCandidates = 256
-
-// updates pairs the rows that a commit has removed and added: by their primary key, or else by the
-// number of equal values.
-func updates(removed, added []record.Row) (pairs []update) {
-	candidates := map[version][]record.Row{}
-	for _, row := range removed {
-		key := version{row.Table.Name, row.Key()}
-		candidates[key] = append(candidates[key], row)
-	}
-	for _, row := range added {
-		key := version{row.Table.Name, row.Key()}
-		list, best := candidates[key], 0
-		if len(list) == 0 {
-			continue
-		}
-		for i := range min(len(list), maxCandidates) {
-			if equalValues(list[i].Values, row.Values) > equalValues(list[best].Values, row.Values) {
-				best = i
-			}
-		}
-		pairs = append(pairs, update{list[best], row})
-		candidates[key] = slices.Delete(list, best, best+1)
-	}
-	return pairs
-}
-
-func equalValues(a, b []hook.Value) (n int) {
-	for i := range min(len(a), len(b)) {
-		if a[i] == b[i] {
-			n++
-		}
-	}
-	return n
 }
 
 // markChanges gives the hidden amounts of a row their changes. The row then shows an amount that has

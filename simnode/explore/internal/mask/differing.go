@@ -36,7 +36,7 @@ func (d Difference) fields() map[field]bool {
 			if !dropped[field{table: name}] {
 				tables, dropped[field{table: name}] = append(tables, name), true
 			}
-			if isStored(row) {
+			if !record.IsSynthetic(row.Table.Name) {
 				columns[name] = row.Table.Columns
 			}
 		}

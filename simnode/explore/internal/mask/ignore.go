@@ -112,7 +112,7 @@ func (m *Masks) withoutIgnored(rows record.Delta) record.Delta {
 		}
 		table, values := &hook.Table{Name: row.Table.Name}, []hook.Value(nil)
 		for i, c := range row.Table.Columns {
-			if !isStored(row) || !m.isIgnored(field{row.Table.Name, c.Name}) {
+			if record.IsSynthetic(row.Table.Name) || !m.isIgnored(field{row.Table.Name, c.Name}) {
 				table.Columns, values = append(table.Columns, c), append(values, row.Values[i])
 			}
 		}
@@ -155,9 +155,4 @@ func namesField(patterns []string, name string) bool {
 		dot := strings.LastIndexByte(pattern, '.')
 		return dot >= 0 && pattern[dot+1:] != "*" && glob(plain(pattern[dot+1:]), plain(name))
 	})
-}
-
-// isStored reports whether a row is one of a table in the database.
-func isStored(row record.Row) bool {
-	return row.Table.Name != record.CallTable && row.Table.Name != record.SchemaTable
 }

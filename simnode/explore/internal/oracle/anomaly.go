@@ -60,16 +60,11 @@ func isFailedCheck(run, ref *record.Run, read *record.Statement) bool {
 	if read.Role != record.Reads || isPartial || run.Copies[read.At.Copy-1].Status != record.Succeeded {
 		return false
 	}
-	commits := func(r *record.Run, shape uint32) (n int) {
-		for i := range r.Statements {
-			if st := &r.Statements[i]; st.Shape == shape && st.Committed && mayCommitWrite(st) {
-				n++
-			}
-		}
-		return n
+	commits := func(r *record.Run, shape uint32) int {
+		return len(r.Where(func(st *record.Statement) bool { return st.Shape == shape && st.Committed && mayCommitWrite(st) }))
 	}
 	after, wentOn := false, ref.Copies[read.At.Copy-1].ResultIsRefusal() && !run.Copies[read.At.Copy-1].ResultIsRefusal()
-	for st := range run.StatementsOf(read.At.Copy) {
+	for _, st := range run.StatementsOf(read.At.Copy) {
 		if after && st.Shape == read.Shape && slices.Equal(st.Args, read.Args) && !st.Failed() {
 			return false
 		}
@@ -81,7 +76,7 @@ func isFailedCheck(run, ref *record.Run, read *record.Statement) bool {
 
 // compareEffects reports whether some row differs because the run has made a write of the reference
 // more often, and whether some row differs because it has made one less often.
-func compareEffects(changes []Change, got, want history) (repeated, missing bool) {
+func compareEffects(changes []record.Change, got, want history) (repeated, missing bool) {
 	compare := func(e effect) {
 		repeated = repeated || got.counts[e] > want.counts[e] && want.counts[e] > 0
 		missing = missing || got.counts[e] < want.counts[e]
@@ -105,13 +100,13 @@ func compareEffects(changes []Change, got, want history) (repeated, missing bool
 }
 
 // repeatsAmount reports whether a repeated write has changed a number, other than by counting one more.
-func repeatsAmount(changes []Change, got, want history) bool {
+func repeatsAmount(changes []record.Change, got, want history) bool {
 	for _, c := range changes {
 		for _, i := range c.Columns {
 			after, _ := strconv.Atoi(c.New.Values[i].Text) // 0 for a fraction, which is no count
 			before, _ := strconv.Atoi(c.Old.Values[i].Text)
 			isAmount := got.amounts[effect{table: c.New.Table.Name, column: c.New.Table.Columns[i].Name}] && after != before+1
-			if repeated, _ := compareEffects([]Change{{c.Old, c.New, []int{i}}}, got, want); repeated && isAmount {
+			if repeated, _ := compareEffects([]record.Change{{Old: c.Old, New: c.New, Columns: []int{i}}}, got, want); repeated && isAmount {
 				return true
 			}
 		}
@@ -122,7 +117,7 @@ func repeatsAmount(changes []Change, got, want history) bool {
 // repeatsWriteOf reports whether a run has committed an identical write more often than its reference,
 // and that write may have caused a change. A statement whose tag shows no write, such as
 // the call of a function, may have caused any change.
-func repeatsWriteOf(run, ref *record.Run, changes []Change) bool {
+func repeatsWriteOf(run, ref *record.Run, changes []record.Change) bool {
 	expected, tables := committedWrites(ref), Tables(changes)
 	for w, n := range committedWrites(run) {
 		if n > max(1, expected[w]) && len(changes) > 0 && (!w.direct || record.Mentions(w.sql, tables...)) {
@@ -153,10 +148,8 @@ type write struct {
 
 func committedWrites(run *record.Run) map[write]int {
 	counts := map[write]int{}
-	for i := range run.Statements {
-		if st := &run.Statements[i]; st.Committed && mayCommitWrite(st) {
-			counts[write{st.At.Copy, st.SQL, fmt.Sprint(st.Args), st.Wrote()}]++
-		}
+	for _, st := range run.Where(func(st *record.Statement) bool { return st.Committed && mayCommitWrite(st) }) {
+		counts[write{st.At.Copy, st.SQL, fmt.Sprint(st.Args), st.Wrote()}]++
 	}
 	return counts
 }

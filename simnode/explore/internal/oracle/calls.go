@@ -166,10 +166,7 @@ func (o *Oracle) takenBack(refund call, open []call, surplus map[string]int) int
 
 // repeatsCall reports whether a run has called an endpoint of a stub more often than its reference.
 func repeatsCall(run *record.Run, v Verdict) bool {
-	got, want := countByEndpoint(callsOf(run)), countByEndpoint(callsOf(v.Reference))
-	return slices.ContainsFunc(v.Difference.Extra, func(row record.Row) bool {
-		return row.Table.Name == record.CallTable && want[calls.Endpoint(row)] > 0 && got[calls.Endpoint(row)] > want[calls.Endpoint(row)]
-	})
+	return slices.ContainsFunc(v.Difference.Extra, func(row record.Row) bool { return IsRepeatedCall(record.Change{New: &row}, run, v.Reference) })
 }
 
 // call is a call of a stub in a run.
@@ -198,12 +195,4 @@ func callsOf(run *record.Run) (list []call) {
 		}
 	}
 	return list
-}
-
-func countByEndpoint(list []call) map[string]int {
-	counts := map[string]int{}
-	for _, c := range list {
-		counts[c.endpoint]++
-	}
-	return counts
 }

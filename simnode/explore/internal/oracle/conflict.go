@@ -1,7 +1,6 @@
 package oracle
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -20,11 +19,11 @@ type Conflict struct {
 // Conflicts returns at most one write and one read for each copy and table, with the tables that differ
 // first. It leaves out the tables that are only appended to, and those in which only a time is refreshed,
 // unless they differ.
-func Conflicts(run *record.Run, changes []Change) (conflicts []Conflict) {
-	differing, changed := Tables(changes), Tables(changesOf(record.Commit{Rows: run.Rows(len(run.Commits))}))
+func Conflicts(run *record.Run, changes []record.Change) (conflicts []Conflict) {
+	differing, changed := Tables(changes), run.Rows(len(run.Commits))
 	tables := slices.Clone(differing)
-	for _, table := range changed {
-		if !slices.Contains(tables, table) && !onlyRefreshed(run, table) {
+	for _, table := range Tables(changed.Changes()) {
+		if !slices.Contains(tables, table) && !changed.OfTable(table).OnlyRefreshes() {
 			tables = append(tables, table)
 		}
 	}
@@ -48,19 +47,11 @@ func Conflicts(run *record.Run, changes []Change) (conflicts []Conflict) {
 	return conflicts
 }
 
-func onlyRefreshed(run *record.Run, table string) bool {
-	rows := run.Rows(len(run.Commits))
-	maps.DeleteFunc(rows, func(_ string, row record.Row) bool { return row.Table.Name != table })
-	return rows.OnlyRefreshes()
-}
-
 // columnsIn returns the names of a table's columns that differ.
-func columnsIn(changes []Change, table string) (names []string) {
-	for _, c := range changes {
-		for _, i := range c.Columns {
-			if name := c.New.Table.Columns[i].Name; c.New.Table.Name == table && !slices.Contains(names, name) {
-				names = append(names, name)
-			}
+func columnsIn(changes []record.Change, table string) (names []string) {
+	for _, u := range record.UpdatesOf(changes) {
+		if u.Row.Table.Name == table && !slices.Contains(names, u.ColumnName()) {
+			names = append(names, u.ColumnName())
 		}
 	}
 	return names

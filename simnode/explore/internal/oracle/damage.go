@@ -23,18 +23,15 @@ func (o *Oracle) leastDamage(run *record.Run, differences []mask.Difference) (le
 // damage returns the names of a difference that don't depend on when the runs were made.
 func (o *Oracle) damage(run *record.Run, d mask.Difference) []string {
 	isDamaged := map[string]bool{}
-	for _, c := range Changes(d) {
-		for _, i := range c.Columns {
-			u := record.Update{Row: *c.New, Column: i, Old: c.Old.Values[i]}
-			isDamaged[u.Name()] = isDamaged[u.Name()] || !differsByClock(u)
-		}
+	for _, u := range record.UpdatesOf(Changes(d)) {
+		isDamaged[u.Name()] = isDamaged[u.Name()] || !differsByClock(u)
 	}
 	names := slices.DeleteFunc(d.Names(), func(name string) bool {
 		damaged, isCompared := isDamaged[name]
 		return isCompared && !damaged
 	})
 	for _, u := range d.Rows().Updates() { // Names has no column of a table with a row too many or too few
-		table, column := u.Row.Table.Name, u.Row.Table.Columns[u.Column].Name
+		table, column := u.Row.Table.Name, u.ColumnName()
 		assigns := func(st record.Statement) bool { return record.Assigns(st.SQL, table, column) }
 		mayVary := d.Hidden[u.Name()] || differsByClock(u)
 		if slices.Contains(names, table) && !mayVary && slices.ContainsFunc(run.Statements, assigns) {

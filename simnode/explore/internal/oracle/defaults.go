@@ -39,8 +39,7 @@ func (c *comparison) isCreatedAgain(row record.Row) bool {
 		return false
 	}
 	defaults, onlyDefaults := c.defaultsOf(row, lookup)
-	others := c.Reference.Rows(len(c.Reference.Commits))
-	maps.DeleteFunc(others, func(_ string, other record.Row) bool { return other.Table.Name == row.Table.Name })
+	others := c.Reference.Rows(len(c.Reference.Commits)).Where(func(other record.Row) bool { return other.Table.Name != row.Table.Name })
 	// The row isn't the purpose of a program that writes other rows too, or that wants its values.
 	isIncidental := len(others) > 0 || slices.ContainsFunc(lookup.Sample.Columns, func(column string) bool { return slices.Contains(defaults, column) })
 	recording := c.oracle.Recording

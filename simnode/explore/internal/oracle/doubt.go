@@ -152,7 +152,7 @@ func (o *Oracle) withErrorResponses(run *record.Run, v Verdict) (_ Verdict, need
 // noticed. A result that only lacks the data of the failed statement doesn't show that.
 func (o *Oracle) mayReportError(run, ref *record.Run, number int) bool {
 	var failed *record.Statement
-	for st := range run.StatementsOf(number) {
+	for _, st := range run.StatementsOf(number) {
 		if st.Failed() {
 			failed = cmp.Or(failed, st)
 		} else if st.UsesData() {

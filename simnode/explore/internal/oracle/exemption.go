@@ -10,7 +10,7 @@ import (
 )
 
 // Exemption is a rule that accepts a difference. The report lists what it accepts as probably harmless.
-// Each rule has one of drops, applies and assumes. The first two return the subject of the difference: see Exempted.
+// Each rule but takenForFailure has drops or applies. Both return the subject of the difference: see Exempted.
 type Exemption struct {
 	Name string
 	// Reason says why such a difference is usually harmless, and when it isn't.
@@ -21,8 +21,6 @@ type Exemption struct {
 	drops func(*comparison) (subject string, ok bool)
 	// applies accepts the whole anomaly of a run that ends like no reference.
 	applies func(*suspect) (subject string, ok bool)
-	// assumes returns what the rule has accepted before a run was compared. The caller sets Exemption.
-	assumes func(*record.Run) []Exempted
 }
 
 // Exemptions returns the rules that accept a difference from the references, in the order in which they are
@@ -97,11 +95,14 @@ func Exemptions() []Exemption {
 			Name: "repeated request", applies: isRepeatedByExplore,
 			Reason: "A failed request was sent again, and the attempts together differ from one request. Half-done work after one fault is a finding of its own. If clients retry, --retry (the field Retry) makes this a finding.",
 		},
-		{
-			Name: "response taken for a failure", assumes: learnedFailures,
-			Reason: "The request responds like this when all its statements fail, so it counts as an error. It is a bug if a client takes this response for a success.",
-		},
+		takenForFailure,
 	}
+}
+
+// takenForFailure applies before a run is compared: see learnedFailures.
+var takenForFailure = Exemption{
+	Name:   "response taken for a failure",
+	Reason: "The request responds like this when all its statements fail, so it counts as an error. It is a bug if a client takes this response for a success.",
 }
 
 // Exempted is a difference that an Exemption has accepted.
@@ -129,20 +130,6 @@ type Recording struct {
 	// Cookies has the secret values of the requests' cookies, and Input has their queries and bodies.
 	Cookies []string
 	Input   string
-}
-
-// assumed returns what the rules have accepted before a run was compared.
-func assumed(run *record.Run) (list []Exempted) {
-	for _, e := range Exemptions() {
-		if e.assumes == nil {
-			continue
-		}
-		for _, one := range e.assumes(run) {
-			one.Exemption = e
-			list = append(list, one)
-		}
-	}
-	return list
 }
 
 // comparison is that of a run with one state of a reference. Its Verdict has no Kind.

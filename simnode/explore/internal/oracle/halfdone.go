@@ -1,7 +1,6 @@
 package oracle
 
 import (
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -68,9 +67,9 @@ var logName = regexp.MustCompile(`(?i:(?:^|[^a-z])(?:logs?|audit(?:s|log)?|histo
 
 // logsOf returns the logs to which a run only adds. If it writes nothing else, they are its work, and no logs.
 func (o *Oracle) logsOf(run *record.Run) []string {
-	changes := changesOf(record.Commit{Rows: run.Rows(len(run.Commits))})
+	changes := run.Rows(len(run.Commits)).Changes()
 	logs := slices.DeleteFunc(Tables(changes), func(table string) bool {
-		isChanged := slices.ContainsFunc(changes, func(c Change) bool { return c.Old != nil && c.Old.Table.Name == table })
+		isChanged := slices.ContainsFunc(changes, func(c record.Change) bool { return c.Old != nil && c.Old.Table.Name == table })
 		return isChanged || !slices.Contains(o.Recording.Logs, table) && !logName.MatchString(table)
 	})
 	if len(logs) == len(Tables(changes)) {
@@ -91,9 +90,8 @@ func keepsOnlyLogs(s *suspect) (subject string, ok bool) {
 		return "", false
 	}
 	kept, logs := rowsOfFailed(s.run), s.oracle.logsOf(s.oracle.Reference(record.Clean(len(s.run.Copies))))
-	subject = strings.Join(Tables(changesOf(record.Commit{Rows: kept})), ", ")
-	maps.DeleteFunc(kept, func(_ string, row record.Row) bool { return slices.Contains(logs, row.Table.Name) })
-	return subject, kept.OnlyRefreshes()
+	subject = strings.Join(Tables(kept.Changes()), ", ")
+	return subject, kept.Where(func(row record.Row) bool { return !slices.Contains(logs, row.Table.Name) }).OnlyRefreshes()
 }
 
 // succeedsInPart accepts the loser of a race whose response has an error beside the result of another operation.

@@ -43,7 +43,7 @@ func historyOf(run *record.Run) history {
 	h := history{map[effect]int{}, map[effect]copySet{}, map[effect]bool{}, map[effect]bool{}}
 	ids, cells := rowIDs{}, map[effect]copySet{}
 	for _, commit := range run.Commits {
-		for _, c := range changesOf(commit) {
+		for _, c := range commit.Rows.Changes() {
 			h.add(c, commit.Copy)
 			for _, cell := range changedCells(c, ids.follow(c, commit.Copy)) {
 				cells[cell] |= 1 << commit.Copy
@@ -58,7 +58,7 @@ func historyOf(run *record.Run) history {
 	return h
 }
 
-func changedCells(c Change, rowID string) (cells []effect) {
+func changedCells(c record.Change, rowID string) (cells []effect) {
 	table := c.Row().Table
 	for i, column := range table.Columns {
 		if c.Old == nil || c.New == nil || slices.Contains(c.Columns, i) {
@@ -72,7 +72,7 @@ func changedCells(c Change, rowID string) (cells []effect) {
 type rowIDs map[string]string
 
 // follow returns the ID of the row that a copy has changed.
-func (ids rowIDs) follow(c Change, number int) (id string) {
+func (ids rowIDs) follow(c record.Change, number int) (id string) {
 	if key := c.Row().Key(); key != "" {
 		return key
 	}
@@ -88,7 +88,7 @@ func (ids rowIDs) follow(c Change, number int) (id string) {
 	return id
 }
 
-func (h history) add(c Change, number int) {
+func (h history) add(c record.Change, number int) {
 	row := c.Row()
 	count := func(column string) effect {
 		e := effect{table: row.Table.Name, column: column}

@@ -44,7 +44,7 @@ func (o *Oracle) refreshesOf(run *record.Run, rows record.Delta) []record.Update
 // from the request.
 func (o *Oracle) followsClock(run *record.Run, u record.Update) bool {
 	t, isTime := record.ParseTime(u.New().Text)
-	table, column := u.Row.Table.Name, u.Row.Table.Columns[u.Column].Name
+	table, column := u.Row.Table.Name, u.ColumnName()
 	addsToOld := slices.ContainsFunc(run.Statements, func(st record.Statement) bool {
 		return record.Assigns(st.SQL, table, column) && !record.Overwrites(st.SQL, table, column) && t.Sub(run.Began) > maxZoneOffset
 	})

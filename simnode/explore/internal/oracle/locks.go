@@ -35,9 +35,8 @@ func givesWay(s *suspect) (subject string, ok bool) {
 	}
 	lenient := *s.run
 	lenient.Copies = slices.Clone(s.run.Copies)
-	for i := range s.run.Statements {
-		st := &s.run.Statements[i]
-		if s.findsLockTaken(st) && !s.oracle.leavesRows(s.run, len(s.run.Commits), st.At.Copy) && !updates(s.run, st.At.Copy) {
+	for _, st := range s.run.Where(s.findsLockTaken) {
+		if !s.oracle.leavesRows(s.run, len(s.run.Commits), st.At.Copy) && !updates(s.run, st.At.Copy) {
 			lenient.Copies[st.At.Copy-1].Status, subject = record.Failed, st.SQL
 		}
 	}

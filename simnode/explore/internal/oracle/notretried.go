@@ -18,7 +18,7 @@ func (o *Oracle) notRetried(run *record.Run) *record.Statement {
 		if c.Status != record.Failed || clean == nil || clean.Copies[i].Status != record.Succeeded {
 			continue
 		}
-		own := slices.Collect(run.StatementsOf(i + 1))
+		own := run.StatementsOf(i + 1)
 		lost := slices.IndexFunc(own, (*record.Statement).Failed)
 		if lost < 0 || !reportsConflict(own[lost]) {
 			continue

@@ -119,7 +119,7 @@ func (o *Oracle) Judge(run *record.Run) (_ Verdict, needed *record.Plan) {
 		exempted = append(exempted, other.Exempted...)
 	}
 	if v.Kind == "" {
-		v.Exempted = append(exempted, assumed(run)...)
+		v.Exempted = append(exempted, learnedFailures(run)...)
 	}
 	return v, nil
 }
@@ -293,17 +293,14 @@ func (o *Oracle) unlocked(run *record.Run) *record.Statement {
 	}
 	always := map[record.Point]bool{}
 	for _, ref := range o.references {
-		for i := range ref.Statements {
-			if st := &ref.Statements[i]; st.Wrote() {
-				at := record.Point{Copy: st.At.Copy, Shape: st.Shape}
-				locked, seen := always[at]
-				always[at] = st.Locked && (locked || !seen)
-			}
+		for _, st := range ref.Where((*record.Statement).Wrote) {
+			at := record.Point{Copy: st.At.Copy, Shape: st.Shape}
+			locked, seen := always[at]
+			always[at] = st.Locked && (locked || !seen)
 		}
 	}
-	for i := range run.Statements {
-		st := &run.Statements[i]
-		if st.Committed && st.Wrote() && !st.Locked && always[record.Point{Copy: st.At.Copy, Shape: st.Shape}] {
+	for _, st := range run.Where((*record.Statement).Wrote) {
+		if st.Committed && !st.Locked && always[record.Point{Copy: st.At.Copy, Shape: st.Shape}] {
 			return st
 		}
 	}

@@ -18,8 +18,8 @@ type Orphan struct {
 
 // OrphanOf looks for an orphan among the rows that a race has too many. The schema declares no reference,
 // so the evidence is that the copy has looked the parent up by the value that it has then stored.
-func OrphanOf(run *record.Run, changes []Change) (Orphan, bool) {
-	for _, gone := range changesOf(record.Commit{Rows: run.Rows(len(run.Commits))}) {
+func OrphanOf(run *record.Run, changes []record.Change) (Orphan, bool) {
+	for _, gone := range run.Rows(len(run.Commits)).Changes() {
 		key := onlyKey(gone.Row().Table)
 		if gone.New != nil || key < 0 {
 			continue
@@ -50,7 +50,7 @@ func onlyKey(table *hook.Table) int {
 }
 
 // inserterOf returns the copy that has committed a row which the reference lacks, or 0.
-func inserterOf(run *record.Run, c Change) int {
+func inserterOf(run *record.Run, c record.Change) int {
 	for _, commit := range run.Commits {
 		if c.Old == nil && commit.Rows.Count(c.New.Table, c.New.Values) > 0 {
 			return commit.Copy
@@ -62,7 +62,7 @@ func inserterOf(run *record.Run, c Change) int {
 // whereSeen reports whether a statement of a copy has asked the parent table for a value or has returned
 // the value, and whether a statement on other tables than those two has.
 func whereSeen(run *record.Run, number int, value hook.Value, parent, child string) (inParent, elsewhere bool) {
-	for st := range run.StatementsOf(number) {
+	for _, st := range run.StatementsOf(number) {
 		has := func(values []hook.Value) bool { return slices.Contains(values, value) }
 		hasValue := has(st.Args) || slices.ContainsFunc(st.Sample.Rows, has) ||
 			slices.ContainsFunc(record.Words(st.SQL), func(word string) bool { return strings.EqualFold(strings.Trim(word, "'"), value.Text) })

@@ -24,25 +24,23 @@ const (
 )
 
 // OverwriteOf returns the most telling overwrite among the changes of a race.
-func OverwriteOf(run *record.Run, changes []Change) (found Overwrite) {
-	for _, c := range changes {
-		for _, i := range c.Columns {
-			found = max(found, overwriteIn(run, c, i))
-		}
+func OverwriteOf(run *record.Run, changes []record.Change) (found Overwrite) {
+	for _, u := range record.UpdatesOf(changes) {
+		found = max(found, overwriteIn(run, u))
 	}
 	return found
 }
 
-// overwriteIn looks at the column with an index, in which a row differs from the reference.
-func overwriteIn(run *record.Run, c Change, i int) Overwrite {
-	first, number := firstUpdateOf(run, c.New, i)
+// overwriteIn looks at a value that differs from the reference.
+func overwriteIn(run *record.Run, u record.Update) Overwrite {
+	first, number := firstUpdateOf(run, u)
 	byOtherCopy := slices.ContainsFunc(run.Statements, func(st record.Statement) bool {
-		return st.At.Copy != number && st.Committed && overwrites(&st, c.New.Table.Name, c.New.Table.Columns[i].Name)
+		return st.At.Copy != number && st.Committed && overwrites(&st, u.Row.Table.Name, u.ColumnName())
 	})
 	if number == 0 || !byOtherCopy {
 		return NoOverwrite
 	}
-	initial, lost, final, serial := first.Old.Values[i], first.New.Values[i], c.New.Values[i], c.Old.Values[i]
+	initial, lost, final, serial := first.Old, first.New(), u.New(), u.Old
 	switch {
 	case final == initial:
 		return Restored
@@ -56,15 +54,15 @@ func overwriteIn(run *record.Run, c Change, i int) Overwrite {
 }
 
 // firstUpdateOf returns the first change of a row's column, and the copy that has committed it, or 0.
-func firstUpdateOf(run *record.Run, row *record.Row, column int) (_ Change, number int) {
+func firstUpdateOf(run *record.Run, of record.Update) (_ record.Update, number int) {
 	for _, commit := range run.Commits {
-		for _, c := range changesOf(commit) {
-			if slices.Contains(c.Columns, column) && c.New.Table.Name == row.Table.Name && c.New.Key() == row.Key() {
-				return c, commit.Copy
+		for _, u := range record.UpdatesOf(commit.Rows.Changes()) {
+			if u.Column == of.Column && u.Row.Table.Name == of.Row.Table.Name && u.Row.Key() == of.Row.Key() {
+				return u, commit.Copy
 			}
 		}
 	}
-	return Change{}, 0
+	return record.Update{}, 0
 }
 
 // isSumOfChanges reports whether a number is the initial one with two changes, which alone have led to a and b.

@@ -11,7 +11,7 @@ import (
 // race is a run with interleaved copies that ends like no serial order.
 type race struct {
 	run     *record.Run
-	changes []Change
+	changes []record.Change
 	// got is the history of the run, and want is that of the nearest serial order.
 	got, want history
 }

@@ -50,7 +50,7 @@ func isRepeatedByExplore(s *suspect) (subject string, ok bool) {
 // learnedFailures returns the responses of a run that count as failures although they report no error in a known way.
 func learnedFailures(run *record.Run) (list []Exempted) {
 	for _, f := range run.LearnedFailures {
-		list = append(list, Exempted{Subject: f.Outline, Route: f.Route, Verdict: Verdict{Hint: "the response is " + f.Response}})
+		list = append(list, Exempted{Exemption: takenForFailure, Subject: f.Outline, Route: f.Route, Verdict: Verdict{Hint: "the response is " + f.Response}})
 	}
 	return list
 }

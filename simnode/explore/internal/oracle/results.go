@@ -56,8 +56,8 @@ func (c *comparison) dropResults(accepted func(r race, number int) *record.State
 
 // lastWrite returns the last write that a copy has committed, or nil.
 func lastWrite(run *record.Run, number int) (last *record.Statement) {
-	for st := range run.StatementsOf(number) {
-		if st.Committed && (st.Wrote() || st.HidesWrite) {
+	for _, st := range run.CommittedWrites() {
+		if st.At.Copy == number {
 			last = st
 		}
 	}
@@ -88,8 +88,8 @@ func (r race) showsAnotherMoment(ref *record.Run, number int) bool {
 // writeTags returns the command tag of each committed write of a copy, by its shape.
 func writeTags(run *record.Run, number int) map[uint32]string {
 	tags := map[uint32]string{}
-	for st := range run.StatementsOf(number) {
-		if st.Committed && (st.Wrote() || st.HidesWrite) {
+	for _, st := range run.CommittedWrites() {
+		if st.At.Copy == number {
 			tags[st.Shape] = st.Tag
 		}
 	}
@@ -98,7 +98,7 @@ func writeTags(run *record.Run, number int) map[uint32]string {
 
 // readsBack reports whether a copy's last statement on a table is a read.
 func readsBack(run *record.Run, number int, table string) (isRead bool) {
-	for st := range run.StatementsOf(number) {
+	for _, st := range run.StatementsOf(number) {
 		if record.Mentions(st.SQL, table) {
 			isRead = st.Role == record.Reads
 		}
@@ -110,7 +110,7 @@ func readsBack(run *record.Run, number int, table string) (isRead bool) {
 // copy's, as when both delete a row. Two equal writes of an amount that both have read are a lost update.
 func (r race) repeatedWrite(ref *record.Run, number int) (repeated *record.Statement) {
 	usual := writeTags(ref, number)
-	for st := range r.run.StatementsOf(number) {
+	for _, st := range r.run.StatementsOf(number) {
 		if !st.Committed || !st.TriesToWrite() || usual[st.Shape] == st.Tag {
 			continue
 		}
@@ -138,14 +138,12 @@ func (r race) isOneDeletion() bool {
 // that goes from 0 to 1 and whose value no statement has returned.
 func (r race) spendsTwice() bool {
 	for _, commit := range r.run.Commits {
-		for _, c := range changesOf(commit) {
-			for _, i := range c.Columns {
-				e, before, after := effect{table: c.New.Table.Name, column: c.New.Table.Columns[i].Name}, c.Old.Values[i].Text, c.New.Values[i].Text
-				_, isTime := record.ParseTime(after)
-				isFlag := before == "0" && after == "1" && !returnsColumn(r.run, e.column)
-				if r.got.amounts[e] && !isTime && !isFlag && r.losesUpdate(e) {
-					return true
-				}
+		for _, u := range record.UpdatesOf(commit.Rows.Changes()) {
+			e := effect{table: u.Row.Table.Name, column: u.ColumnName()}
+			_, isTime := record.ParseTime(u.New().Text)
+			isFlag := u.Old.Text == "0" && u.New().Text == "1" && !returnsColumn(r.run, e.column)
+			if r.got.amounts[e] && !isTime && !isFlag && r.losesUpdate(e) {
+				return true
 			}
 		}
 	}

@@ -27,7 +27,7 @@ func LeavesOnlyReadsOpen(run *record.Run) bool {
 func (o *Oracle) isUsuallyOpen(run *record.Run, last *record.Statement) bool {
 	for _, ref := range o.references {
 		if slices.ContainsFunc(openTransactions(ref), func(usual *record.Statement) bool {
-			return firstQuery(run, last) == 0 || firstQuery(ref, usual) == firstQuery(run, last)
+			return run.FirstQuery(last) == 0 || ref.FirstQuery(usual) == run.FirstQuery(last)
 		}) {
 			return true
 		}
@@ -44,7 +44,7 @@ func openTransactions(run *record.Run) (open []*record.Statement) {
 		}
 		latest := &run.Statements[c.LeftOpen-1]
 		open = append(open, latest)
-		for st := range run.StatementsOf(i + 1) {
+		for _, st := range run.StatementsOf(i + 1) {
 			ends := func(other record.Statement) bool {
 				return other.Transaction == st.Transaction && (other.Role == record.Commits || other.Role == record.RollsBack || other.Failed())
 			}
@@ -59,14 +59,4 @@ func openTransactions(run *record.Run) (open []*record.Statement) {
 // hasOnlyRead reports whether the transaction of a statement has neither written nor locked anything.
 func hasOnlyRead(run *record.Run, last *record.Statement) bool {
 	return !slices.ContainsFunc(run.Statements, func(st record.Statement) bool { return st.Transaction == last.Transaction && st.Role == record.Works })
-}
-
-// firstQuery returns the shape of the first statement that uses data in the transaction of a statement, or 0.
-func firstQuery(run *record.Run, last *record.Statement) uint32 {
-	for st := range run.StatementsOf(last.At.Copy) {
-		if st.Transaction == last.Transaction && st.UsesData() {
-			return st.Shape
-		}
-	}
-	return 0
 }

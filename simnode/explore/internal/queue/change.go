@@ -2,6 +2,7 @@ package queue
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
@@ -21,7 +22,7 @@ func Changes(rows record.Delta) (changes []hook.Change) {
 	for _, row := range sorted {
 		for range row.Count {
 			id := rowID(row.Table, row.Values)
-			if free := removed[id]; len(free) > 0 && len(changes[free[0]].Old) == len(row.Values) && !isSynthetic(row.Table.Name) {
+			if free := removed[id]; len(free) > 0 && len(changes[free[0]].Old) == len(row.Values) && !record.IsSynthetic(row.Table.Name) {
 				changes[free[0]].New, removed[id] = row.Values, free[1:]
 			} else {
 				changes = append(changes, hook.Change{Table: row.Table, New: row.Values})
@@ -30,9 +31,6 @@ func Changes(rows record.Delta) (changes []hook.Change) {
 	}
 	return changes
 }
-
-// isSynthetic reports whether a table exists only in the record of a run.
-func isSynthetic(table string) bool { return table == record.SchemaTable || table == record.CallTable }
 
 func rowID(table *hook.Table, values []hook.Value) string {
 	key := record.Row{Table: table, Values: values}.Key()
@@ -69,12 +67,7 @@ type ColumnSet map[column]bool
 
 func columnOf(table *hook.Table, i int) column { return column{table.Name, table.Columns[i].Name} }
 
-func (c column) String() string {
-	if c.name == "" {
-		return c.table
-	}
-	return c.table + "." + c.name
-}
+func (c column) String() string { return strings.TrimSuffix(c.table+"."+c.name, ".") }
 
 // touched returns the columns that a change has updated, or its table if it is an insert or a delete.
 func touched(c hook.Change) (columns []column) {

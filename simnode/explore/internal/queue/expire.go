@@ -20,7 +20,7 @@ func (t *Tracker) Expire(rows record.Delta, rounds []*record.Run, age time.Durat
 		text = emptySearches(rounds)
 	}
 	for _, row := range rows.Sorted() {
-		if isSynthetic(row.Table.Name) {
+		if record.IsSynthetic(row.Table.Name) {
 			continue
 		}
 		times, shift := map[int]storedTime{}, age

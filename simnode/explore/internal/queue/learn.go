@@ -101,20 +101,16 @@ func (o Observation) reached(st *record.Statement, tables []string) []string {
 
 func shapesWhere(round *record.Run, holds func(*record.Statement) bool) map[uint32]bool {
 	shapes := map[uint32]bool{}
-	for i := range round.Statements {
-		if st := &round.Statements[i]; holds(st) {
-			shapes[st.Shape] = true
-		}
+	for _, st := range round.Where(holds) {
+		shapes[st.Shape] = true
 	}
 	return shapes
 }
 
 func transactionsWhere(round *record.Run, holds func(*record.Statement) bool) map[int]bool {
 	transactions := map[int]bool{}
-	for i := range round.Statements {
-		if st := &round.Statements[i]; holds(st) {
-			transactions[st.Transaction] = true
-		}
+	for _, st := range round.Where(holds) {
+		transactions[st.Transaction] = true
 	}
 	return transactions
 }
@@ -122,7 +118,7 @@ func transactionsWhere(round *record.Run, holds func(*record.Statement) bool) ma
 func changedTables(round *record.Run) (tables []string) {
 	for _, commit := range round.Commits {
 		for _, row := range commit.Rows {
-			if !isSynthetic(row.Table.Name) && !slices.Contains(tables, row.Table.Name) {
+			if !record.IsSynthetic(row.Table.Name) && !slices.Contains(tables, row.Table.Name) {
 				tables = append(tables, row.Table.Name)
 			}
 		}

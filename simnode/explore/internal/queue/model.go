@@ -159,7 +159,7 @@ func Companions(round *record.Run, i int) (indexes []int) {
 // round, so that a retry has the same point as a first attempt.
 func committedPoints(round *record.Run, commit record.Commit) (points []record.Point) {
 	counts := map[uint32]int{}
-	for st := range round.StatementsOf(commit.Copy) {
+	for _, st := range round.StatementsOf(commit.Copy) {
 		if !st.Committed || !st.UsesData() {
 			continue
 		}

@@ -3,6 +3,8 @@ package queue
 import (
 	"regexp"
 	"strings"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 )
 
 // Behaviour decides what is compared. Names help to find a queue's polls and deadlines, and suggest
@@ -26,7 +28,7 @@ func (m *Model) SuggestsBookkeeping(name string) bool {
 
 func (m *Model) suggests(c column) bool {
 	switch {
-	case len(m.jobs) == 0, isSynthetic(c.table), m.effects[c]:
+	case len(m.jobs) == 0, record.IsSynthetic(c.table), m.effects[c]:
 		return false
 	case m.jobs[c.table] != nil:
 		return bookkeepingName.in(c.name)

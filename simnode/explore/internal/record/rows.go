@@ -16,6 +16,9 @@ const SchemaTable = "(schema)"
 // CallTable is the name of the table whose rows are the calls of stubs. Each call is a commit of its own.
 const CallTable = "(calls)"
 
+// IsSynthetic reports whether a table exists only in the record of a run.
+func IsSynthetic(table string) bool { return table == SchemaTable || table == CallTable }
+
 // TableName returns the name of a table as hook.Table spells it.
 func TableName(schema, table string) string {
 	if schema == "public" {
@@ -113,12 +116,7 @@ func (r Row) Key() (key string) {
 
 // Removes reports whether any row has gone or has changed.
 func (d Delta) Removes() bool {
-	for _, r := range d {
-		if r.Count < 0 {
-			return true
-		}
-	}
-	return false
+	return len(d.Where(func(row Row) bool { return row.Count < 0 })) > 0
 }
 
 // Defines returns the column, as table.column, that a row of SchemaTable describes, if it does, and
@@ -158,21 +156,19 @@ func (d Delta) UpdatedColumns() (names []string) {
 }
 
 // Updates returns the values that have changed in rows with a primary key.
-func (d Delta) Updates() (updates []Update) {
-	removed := map[[2]string]Row{}
-	for _, row := range d {
-		if row.Count < 0 && row.Key() != "" {
-			removed[[2]string{row.Table.Name, row.Key()}] = row
+func (d Delta) Updates() []Update {
+	return UpdatesOf(d.Where(func(row Row) bool { return row.Key() != "" }).Changes())
+}
+
+// Where returns the rows for which a condition holds.
+func (d Delta) Where(holds func(Row) bool) Delta {
+	kept := Delta{}
+	for key, row := range d {
+		if holds(row) {
+			kept[key] = row
 		}
 	}
-	for _, row := range d.Sorted() {
-		for i, old := range removed[[2]string{row.Table.Name, row.Key()}].Values {
-			if row.Count > 0 && i < len(row.Values) && old != row.Values[i] {
-				updates = append(updates, Update{Row: row, Column: i, Old: old})
-			}
-		}
-	}
-	return updates
+	return kept
 }
 
 // Changed returns the changes of a commit as a Delta.
@@ -190,13 +186,11 @@ func Changed(changes []hook.Change) Delta {
 }
 
 // HasTable reports whether a row of a table has come or gone.
-func (d Delta) HasTable(name string) bool {
-	for _, row := range d {
-		if row.Table.Name == name {
-			return true
-		}
-	}
-	return false
+func (d Delta) HasTable(name string) bool { return len(d.OfTable(name)) > 0 }
+
+// OfTable returns the rows of a table.
+func (d Delta) OfTable(name string) Delta {
+	return d.Where(func(row Row) bool { return row.Table.Name == name })
 }
 
 // DependsOn reports whether a change may need an earlier one: it changes a row of that again, or has the

@@ -1,7 +1,6 @@
 package record
 
 import (
-	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -165,14 +164,34 @@ func (r *Run) Crashed() bool {
 	return r.ServiceCrash != "" || slices.ContainsFunc(r.Copies, func(c Copy) bool { return c.Status == Crashed })
 }
 
-// Struck returns the statements that have met a fault.
-func (r *Run) Struck() (struck []*Statement) {
+// Where returns the statements for which a condition holds.
+func (r *Run) Where(holds func(*Statement) bool) (found []*Statement) {
 	for i := range r.Statements {
-		if r.Statements[i].Fault != NoFault {
-			struck = append(struck, &r.Statements[i])
+		if st := &r.Statements[i]; holds(st) {
+			found = append(found, st)
 		}
 	}
-	return struck
+	return found
+}
+
+// Struck returns the statements that have met a fault.
+func (r *Run) Struck() []*Statement {
+	return r.Where(func(st *Statement) bool { return st.Fault != NoFault })
+}
+
+// CommittedWrites returns the committed statements that have written, by their tag or their text.
+func (r *Run) CommittedWrites() []*Statement {
+	return r.Where(func(st *Statement) bool { return st.Committed && (st.Wrote() || st.HidesWrite) })
+}
+
+// FirstQuery returns the shape of the first statement that uses data in the transaction of a statement, or 0.
+func (r *Run) FirstQuery(of *Statement) uint32 {
+	for _, st := range r.StatementsOf(of.At.Copy) {
+		if st.Transaction == of.Transaction && st.UsesData() {
+			return st.Shape
+		}
+	}
+	return 0
 }
 
 // Order returns the copy of each step that was decided.
@@ -211,15 +230,9 @@ func (r *Run) SameCourse(other *Run) bool {
 		})
 }
 
-// StatementsOf yields the statements of a copy.
-func (r *Run) StatementsOf(number int) iter.Seq[*Statement] {
-	return func(yield func(*Statement) bool) {
-		for i := range r.Statements {
-			if st := &r.Statements[i]; st.At.Copy == number && !yield(st) {
-				return
-			}
-		}
-	}
+// StatementsOf returns the statements of a copy.
+func (r *Run) StatementsOf(number int) []*Statement {
+	return r.Where(func(st *Statement) bool { return st.At.Copy == number })
 }
 
 // OverwritesUnread reports whether the run sets a column without reading it, so that the new value

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -25,7 +24,6 @@ type execution struct {
 	ctx     context.Context
 	source  Source
 	sim     *simnode.Sim
-	address url.URL
 	began   time.Time
 	changed chan struct{} // gets a value when something has happened; has room for one
 	ended   chan struct{} // closed when the run is over
@@ -160,9 +158,9 @@ func (s *session) noteTransaction() {
 	}
 }
 
-func newExecution(ctx context.Context, r *Runner, source Source, sim *simnode.Sim, address url.URL, plan record.Plan) *execution {
+func newExecution(ctx context.Context, r *Runner, source Source, sim *simnode.Sim, plan record.Plan) *execution {
 	e := &execution{
-		Runner: r, ctx: ctx, source: source, sim: sim, address: address, began: time.Now(), progress: time.Now(),
+		Runner: r, ctx: ctx, source: source, sim: sim, began: time.Now(), progress: time.Now(),
 		changed: make(chan struct{}, 1), ended: make(chan struct{}),
 		sessions: map[uint32]*session{}, callKeys: map[string]record.Delta{}, copies: make([]*copyState, len(r.Programs)+1),
 		run: record.Run{Plan: plan, Began: time.Now(), DSQL: r.DSQL, Copies: make([]record.Copy, len(r.Programs))},
@@ -280,7 +278,7 @@ func (e *execution) stopAll() (err error) {
 		case <-c.exited:
 		case <-limit.Done(): // it must not find the next run
 			e.ports[c.number].close()
-			if d, failed := openPort(); failed != nil {
+			if d, failed := openPort("0"); failed != nil {
 				err = failed
 			} else {
 				e.ports[c.number] = d

@@ -77,8 +77,7 @@ func (b *footprintBuilder) useTables(rows record.Delta, tables []string) {
 		if !slices.ContainsFunc(b.texts, func(sql string) bool { return record.Mentions(sql, table) }) {
 			continue
 		}
-		key, changed := table+"\x00", maps.Clone(rows) // no key may be the prefix of another
-		maps.DeleteFunc(changed, func(_ string, row record.Row) bool { return row.Table.Name != table })
+		key, changed := table+"\x00", rows.OfTable(table) // no key may be the prefix of another
 		b.Reads = append(b.Reads, key)
 		if !changed.OnlyRefreshes() {
 			b.Writes = append(b.Writes, key)

@@ -455,7 +455,7 @@ func (e *execution) killIfPlanned(client hook.Session) {
 		// Its other connections stay open until it is gone, for the same reason.
 		s.halted, s.cut = true, true
 		s.cancel()
-		if e.Subject.isProcess() {
+		if isProcess(e.Subject) {
 			exited, s.dying = s.exited, true
 		}
 		e.wake()

@@ -23,9 +23,7 @@ type port struct {
 	serve func(net.Conn) // guarded by mu; nil between two runs. It doesn't wait
 }
 
-func openPort() (*port, error) { return openPortAt("0") }
-
-func openPortAt(number string) (*port, error) {
+func openPort(number string) (*port, error) {
 	listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", number))
 	if err != nil {
 		return nil, fmt.Errorf("a port for the program: %w", err)

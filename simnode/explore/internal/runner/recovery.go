@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"slices"
 	"time"
 
@@ -49,7 +48,6 @@ type recovery struct {
 	runner  *Runner
 	source  Source
 	sim     *simnode.Sim
-	address url.URL
 	known   workerKnowledge
 	editor  RowEditor
 	tracker *queue.Tracker
@@ -65,14 +63,13 @@ type recovery struct {
 	enqueued map[record.Point]int    // the round in which each start-up enqueue was first committed
 }
 
-func newRecovery(ctx context.Context, w *Worker, r *Runner, source Source, sim *simnode.Sim, known workerKnowledge) (*recovery, error) {
-	address, err := r.addressOf(sim)
+func newRecovery(ctx context.Context, w *Worker, r *Runner, source Source, sim *simnode.Sim, known workerKnowledge) *recovery {
 	return &recovery{
-		ctx: ctx, worker: w, runner: r, source: source, sim: sim, address: address, known: known,
+		ctx: ctx, worker: w, runner: r, source: source, sim: sim, known: known,
 		editor: RowEditor{Runner: r, Sim: sim, tables: known.tables}, tracker: known.model.Track(time.Now()),
 		rows: source.Rows(), states: map[queue.State]bool{{}: true},
 		counts: map[int]map[uint32]int{}, callKeys: map[string]record.Delta{}, enqueued: map[record.Point]int{},
-	}, err
+	}
 }
 
 // execute makes the rounds of a plan, and returns them as one run.
@@ -179,7 +176,7 @@ func (s resumed) Rows() record.Delta { return s.rows }
 
 // play makes one round.
 func (rec *recovery) play(plan record.Plan, longWait time.Duration) (*workerRound, error) {
-	e := newExecution(rec.ctx, rec.runner, resumed{rec.source, rec.rows}, rec.sim, rec.address, plan)
+	e := newExecution(rec.ctx, rec.runner, resumed{rec.source, rec.rows}, rec.sim, plan)
 	e.callKeys = rec.callKeys
 	round := newWorkerRound(rec, e, longWait)
 	rec.worker.round, rec.rounds = round, append(rec.rounds, round)

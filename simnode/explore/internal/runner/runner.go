@@ -87,7 +87,7 @@ func (r *Runner) Open() (err error) {
 		r.stubURLs = &StubURLs{}
 	}
 	for range len(r.Programs) + 1 {
-		p, err := openPort()
+		p, err := openPort("0")
 		if err != nil {
 			return err
 		}
@@ -161,11 +161,7 @@ func (r *Runner) Run(ctx context.Context, source Source, plan record.Plan) (*rec
 
 // execute runs the copies of a plan on a cluster, and then checks the invariant.
 func (r *Runner) execute(ctx context.Context, source Source, sim *simnode.Sim, plan record.Plan) (*record.Run, error) {
-	address, err := r.addressOf(sim)
-	if err != nil {
-		return nil, err
-	}
-	e := newExecution(ctx, r, source, sim, address, plan)
+	e := newExecution(ctx, r, source, sim, plan)
 	if err := e.play(); err != nil {
 		return &e.run, err
 	}
@@ -177,17 +173,13 @@ func (r *Runner) execute(ctx context.Context, source Source, sim *simnode.Sim, p
 
 // Visit runs a program on a cluster without faults, and doesn't record it.
 func (r *Runner) Visit(ctx context.Context, sim *simnode.Sim, visitor Program) error {
-	address, err := r.addressOf(sim)
-	if err != nil {
-		return err
-	}
 	ctx, disconnect := context.WithCancel(ctx)
 	defer r.ports[0].admit(ctx, sim.Node(1), "", func(int) {})()
 	defer disconnect()
 	var end exit
 	var joined sync.WaitGroup
 	// Ends with the visitor, which may call runtime.Goexit.
-	joined.Go(func() { call(ctx, visitor, r.env(address, r.ports[0], 0), func(x exit) { end = x }) })
+	joined.Go(func() { call(ctx, visitor, r.env(sim, r.ports[0], 0), func(x exit) { end = x }) })
 	joined.Wait()
 	return end.err
 }
@@ -214,26 +206,18 @@ func (r *Runner) forMaintenance(database string) string {
 }
 
 // env returns the environment of a program that reaches the database through a port.
-func (r *Runner) env(database url.URL, p *port, number int) Env {
+func (r *Runner) env(sim *simnode.Sim, p *port, number int) Env {
+	database := urlOf(sim)
 	database.Host = p.address()
+	if r.DSQL { // the cluster is in memory, but a port is on TCP
+		database.RawQuery = login.TLSQuery()
+	}
 	return Env{Number: number, URL: database.String(), Stubs: r.stubURLs}
 }
 
-// addressOf returns the URL of a cluster for the clients of a port, but with the cluster's own host.
-func (r *Runner) addressOf(sim *simnode.Sim) (url.URL, error) {
-	address, err := parseDSN(sim)
-	if r.DSQL { // the cluster is in memory, but a port is on TCP
-		address.RawQuery = login.TLSQuery()
-	}
-	return address, err
-}
-
-func parseDSN(sim *simnode.Sim) (url.URL, error) {
-	address, err := url.Parse(sim.DSN())
-	if err != nil {
-		return url.URL{}, errors.New("the cluster's data source name is no URL")
-	}
-	return *address, nil
+func urlOf(sim *simnode.Sim) *url.URL {
+	address, _ := url.Parse(sim.DSN()) // that of one node is a plain URL
+	return address
 }
 
 // classify is record.ReadText. Each run asks for the same few texts several times.
@@ -253,11 +237,7 @@ const maxCachedTexts = 10_000
 
 // ReadRows returns all rows of the database that the DSN of sim names.
 func ReadRows(ctx context.Context, sim *simnode.Sim) (record.Delta, error) {
-	address, err := parseDSN(sim)
-	if err != nil {
-		return nil, err
-	}
-	dump, err := sim.Dump(ctx, strings.TrimPrefix(address.Path, "/"))
+	dump, err := sim.Dump(ctx, strings.TrimPrefix(urlOf(sim).Path, "/"))
 	if err != nil {
 		return nil, fmt.Errorf("reading the rows: %w", err)
 	}

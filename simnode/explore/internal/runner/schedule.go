@@ -92,8 +92,8 @@ func (e *execution) inspect() (quiescent bool, err error) {
 	if quiescent && undumped != nil {
 		err = e.dump(undumped)
 	}
-	if quiescent && err == nil {
-		err = e.Subject.quiesced()
+	if w, isWorker := e.Subject.(*Worker); isWorker && quiescent && err == nil {
+		err = w.round.undoEnqueues()
 	}
 	return quiescent, err
 }

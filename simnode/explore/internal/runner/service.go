@@ -253,10 +253,6 @@ func (s *Service) owner(e *execution, client hook.Session, text record.Text) *co
 	return s.requests.owner(e, client, text)
 }
 
-func (*Service) quiesced() error { return nil }
-
-func (*Service) isProcess() bool { return false }
-
 func (s *Service) finished(e *execution, c *copyState) bool { return s.requests.finished(e, c) }
 
 // Record lets a client use the running service. The service must have been started by Inspect.
@@ -366,10 +362,6 @@ func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource, ma
 	return "", nil
 }
 
-// ErrNoLongerServed is wrapped by the error for a request that has succeeded before, and now fails on a new
-// process without any fault. So no fault is the cause.
-var ErrNoLongerServed = errors.New("the request has succeeded before, but now fails on a new process without any fault")
-
 // failsWithoutFaults reports whether a new process stops serving within so many clean runs, as one
 // with a rate limit does. Processes are then replaced before that.
 func (s *Service) failsWithoutFaults(ctx context.Context, r *Runner, source ServiceSource, outage *record.Run, runs int) (bool, error) {
@@ -392,7 +384,8 @@ func (s *Service) failsWithoutFaults(ctx context.Context, r *Runner, source Serv
 	if served == 0 {
 		failure, err := s.probe(ctx, r, source, r.Timeout) // the new process may not have been ready
 		if failure != "" {
-			err = fmt.Errorf("%w, as it does when its credentials have expired: %s", ErrNoLongerServed, explain.Hide(failure, outage))
+			err = fmt.Errorf("the request has succeeded before, but now fails on a new process without any fault, "+
+				"as it does when its credentials have expired: %s", explain.Hide(failure, outage))
 		}
 		if err != nil {
 			return false, errors.Join(err, s.close())

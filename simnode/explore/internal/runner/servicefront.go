@@ -66,7 +66,7 @@ func (f *Front) add(r *Runner, host, httpPort string) (err error) {
 		return nil
 	}
 	if f.port == nil {
-		if f.port, err = openPortAt(f.httpPort); err != nil {
+		if f.port, err = openPort(f.httpPort); err != nil {
 			return err
 		}
 		var ctx context.Context

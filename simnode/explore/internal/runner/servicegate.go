@@ -171,9 +171,6 @@ func (g *backgroundGate) isParked(shape uint32) bool {
 	return false
 }
 
-// countRequest notes the start of a request with +1, and its response with -1.
-func (g *backgroundGate) countRequest(n int64) { g.inFlight.Add(n) }
-
 func (g *backgroundGate) forget(client hook.Session) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

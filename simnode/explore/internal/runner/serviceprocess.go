@@ -85,10 +85,6 @@ func startService(ctx context.Context, r *Runner, s *supervisor, source Source) 
 	if p.sim, p.closeSim, err = source.Start(ctx); err != nil {
 		return nil, err
 	}
-	address, err := r.addressOf(p.sim)
-	if err != nil {
-		return nil, err
-	}
 	cfg, err := pgx.ParseConfig(r.forMaintenance(p.sim.DSN()))
 	if err != nil {
 		return nil, err
@@ -98,7 +94,7 @@ func startService(ctx context.Context, r *Runner, s *supervisor, source Source) 
 	if p.admin, err = pgx.ConnectConfig(ctx, cfg); err != nil {
 		return nil, err
 	}
-	if p.port, err = openPort(); err != nil {
+	if p.port, err = openPort("0"); err != nil {
 		return nil, err
 	}
 	p.sim.Intercept(p.gate.hooks())
@@ -114,7 +110,7 @@ func startService(ctx context.Context, r *Runner, s *supervisor, source Source) 
 		closePort()
 	}
 
-	env := r.env(address, p.port, 0)
+	env := r.env(p.sim, p.port, 0)
 	env.ServiceURL = loopbackURL(s.httpPort)
 	if env.PublicURL, err = r.Front.url(env.ServiceURL); err != nil {
 		return nil, err

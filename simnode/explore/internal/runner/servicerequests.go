@@ -47,7 +47,7 @@ type requests struct {
 
 func (q *requests) start(e *execution, c *copyState) {
 	c.record.Connected = true
-	env := e.env(e.address, q.process.port, c.number)
+	env := e.env(e.sim, q.process.port, c.number)
 	env.ServiceURL = q.process.url
 	e.launch(c, func(ctx context.Context, env Env) (string, error) {
 		result, err := q.send(ctx, e, env)
@@ -84,8 +84,8 @@ func (q *requests) send(ctx context.Context, e *execution, env Env) (string, err
 	e.mu.Lock()
 	afterFaults := len(e.run.Struck()) == len(e.run.Plan.Faults)
 	e.mu.Unlock()
-	q.process.gate.countRequest(+1)
-	defer q.process.gate.countRequest(-1)
+	q.process.gate.inFlight.Add(+1)
+	defer q.process.gate.inFlight.Add(-1)
 	result, err := e.Programs[env.Number-1](ctx, env)
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -22,10 +22,6 @@ type Subject interface {
 	owner(e *execution, client hook.Session, text record.Text) *copyState
 	// finished reports whether a running copy has done its work, so that it can be stopped.
 	finished(e *execution, c *copyState) bool
-	// quiesced is called whenever no statement is running.
-	quiesced() error
-	// isProcess reports whether a copy that is killed closes its connections by exiting.
-	isProcess() bool
 	// close stops what the Subject keeps between runs.
 	close() error
 }
@@ -53,7 +49,7 @@ func (Function) start(e *execution, c *copyState) {
 		c.connections += n
 		e.wake()
 	})
-	e.launch(c, e.Programs[c.number-1], e.env(e.address, port, c.number))
+	e.launch(c, e.Programs[c.number-1], e.env(e.sim, port, c.number))
 }
 
 func (Function) owner(e *execution, client hook.Session, _ record.Text) *copyState {
@@ -74,17 +70,17 @@ func (Function) finished(e *execution, c *copyState) bool {
 	return e.isSettled(c) || time.Since(c.returned) >= rollbackGrace
 }
 
-func (Function) quiesced() error { return nil }
-
-func (Function) isProcess() bool { return false }
-
 func (Function) close() error { return nil }
 
 // Process is a Function that runs a process, whose exit closes its connections.
 type Process struct{ Function }
 
-func (Process) isProcess() bool { return true }
-
 func (p Process) finished(e *execution, c *copyState) bool {
 	return p.Function.finished(e, c) && (c.halted || c.connections == 0 || time.Since(c.returned) >= rollbackGrace)
+}
+
+// isProcess reports whether a copy that is killed closes its connections by exiting.
+func isProcess(s Subject) bool {
+	w, isWorker := s.(*Worker)
+	return s == Process{} || isWorker && w.Subject == Process{}
 }

@@ -43,11 +43,7 @@ func (w *Worker) withRecovery(ctx context.Context, r *Runner, source Source, kno
 		return err
 	}
 	defer func() { err = errors.Join(err, closeSim()) }()
-	rec, err := newRecovery(ctx, w, r, source, sim, known)
-	if err != nil {
-		return err
-	}
-	return use(rec)
+	return use(newRecovery(ctx, w, r, source, sim, known))
 }
 
 func (w *Worker) start(e *execution, c *copyState) {
@@ -72,8 +68,6 @@ func (w *Worker) finished(e *execution, c *copyState) bool {
 	}
 	return c.halted
 }
-
-func (w *Worker) quiesced() error { return w.round.undoEnqueues() }
 
 // failedByItself reports whether the first round of a clean plan shows a program that is broken
 // without any fault. A restart would only hide that.

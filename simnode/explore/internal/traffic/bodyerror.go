@@ -55,10 +55,3 @@ func (r *Response) MarkError(pattern *regexp.Regexp) {
 		r.Error.Text = r.String()
 	}
 }
-
-// MarkErrors calls MarkError on each response of a recording.
-func MarkErrors(exchanges []*Exchange, pattern *regexp.Regexp) {
-	for _, x := range exchanges {
-		x.Response.MarkError(pattern)
-	}
-}

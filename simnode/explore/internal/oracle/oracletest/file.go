@@ -36,14 +36,9 @@ func (x *Exploration) Write(path string) error {
 	stored, schema := Exploration{Rule: x.Rule, Kind: x.Kind}, Rows{}
 	for _, s := range x.Searches {
 		withoutSchema := *s
-		withoutSchema.Initial = Rows{}
-		for key, row := range s.Initial {
-			if row.Table.Name == record.SchemaTable {
-				schema[key] = row
-			} else {
-				withoutSchema.Initial[key] = row
-			}
-		}
+		initial := record.Delta(s.Initial)
+		withoutSchema.Initial = Rows(initial.Where(func(row record.Row) bool { return row.Table.Name != record.SchemaTable }))
+		maps.Copy(schema, initial.OfTable(record.SchemaTable))
 		stored.Searches = append(stored.Searches, &withoutSchema)
 	}
 	if len(schema) == 0 {
