@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -205,4 +206,86 @@ func count(n int, noun string) string {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// Doubt says why a run can't be judged, and what the user can do about it. asFlags selects the wording
+// for the command.
+func Doubt(run *record.Run, v oracle.Verdict, ranges []mask.Range, asFlags bool) string {
+	a, p := newAnomaly(run, v, ranges)
+	when := strings.TrimSpace(cmp.Or(a.afterFaults(), "beside another copy"))
+	accept := "accept it with " + IgnoreOption(v.Doubt.Names, asFlags)
+	switch v.Doubt.Reason {
+	case oracle.MayReportError:
+		remedy := "set ErrorPattern to a regular expression that matches it"
+		if asFlags {
+			remedy = "pass --error-pattern with a regular expression that matches it"
+		}
+		result := strings.Join(strings.Fields(p.text(run.Copies[v.Doubt.Copy-1].Result)), " ")
+		return fmt.Sprintf("%s, the request gets another response: %s. If that reports the error, %s. Otherwise the service has ignored the error.",
+			when, excerpt(strings.Map(graphicOnly, result), 0, 200), remedy)
+	case oracle.MayBeDuration:
+		return fmt.Sprintf("%s, %s. Only its name says that the number is a measured time. If it is, leave it out of the result, or %s",
+			when, strings.Map(graphicOnly, a.summarizeResult(v.Difference.Results[0], 1, p)), accept)
+	}
+	difference := strings.Map(graphicOnly, p.text(a.summarize()))
+	if v.Doubt.Reason == oracle.MayBeRefund {
+		return fmt.Sprintf("%s, %s. A call may take another one back. If it does, let the stub respond with an ID that a call such as /refunds then sends, or %s",
+			when, difference, accept)
+	}
+	return fmt.Sprintf("%s, %s. That may be the queue's record of its attempts, or a bug. If it is harmless, %s", when, difference, accept)
+}
+
+// graphicOnly replaces a character that a terminal would interpret.
+func graphicOnly(r rune) rune {
+	if unicode.IsGraphic(r) {
+		return r
+	}
+	return unicode.ReplacementChar
+}
+
+// Harmless describes a difference that an exemption has accepted. The caller sets Routes and Replay.
+// withTrace adds the run's steps.
+func Harmless(run *record.Run, e oracle.Exempted, ranges []mask.Range, withTrace bool) report.Harmless {
+	a, p := newAnomaly(run, e.Verdict, ranges)
+	text := a.acceptedDifference(p)
+	if when := strings.TrimSpace(a.afterFaults()); when != "" {
+		text = when + ", " + text
+	}
+	h := report.Harmless{
+		Rule: e.Exemption.Name, Reason: e.Exemption.Reason, Subject: Short(p.text(e.Subject)),
+		Text: excerpt(strings.Join(strings.Fields(p.text(text)), " "), 0, maxHarmlessRunes), Token: run.Again().Token(),
+	}
+	if withTrace {
+		h.Steps, h.Copies = a.steps(p), a.copies(p)
+	}
+	return h
+}
+
+// maxHarmlessRunes limits the text of a difference, which may quote a result.
+const maxHarmlessRunes = 200
+
+// acceptedDifference says in a few words what differs.
+func (a anomaly) acceptedDifference(p printer) string {
+	if a.Kind == "" && a.Hint != "" { // nothing differs once the rule is applied
+		return a.Hint
+	}
+	if a.Kind == report.OpenTransaction {
+		return fmt.Sprintf("no COMMIT or ROLLBACK follows %q", Short(p.text(a.Statement.SQL)))
+	}
+	if a.Kind == report.NotRetried {
+		return "the " + a.subject() + " fails at its first conflict"
+	}
+	if a.Difference.InRows() {
+		return a.summarize()
+	}
+	for i, c := range a.run.Copies {
+		if a.Reference != nil && c.Status == record.Succeeded && a.Reference.Copies[i].Status != record.Succeeded {
+			return fmt.Sprintf("copy %d succeeds with %s, and fails when the copies run one at a time", i+1,
+				cmp.Or(excerpt(firstLine(p.text(c.Result)), 0, 40), "no result"))
+		}
+	}
+	if len(a.Difference.Results) > 0 {
+		return a.summarizeResult(a.Difference.Results[0], 1, p)
+	}
+	return "the run shows the anomaly " + fmt.Sprintf("%q", a.Kind)
 }
