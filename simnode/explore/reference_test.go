@@ -20,7 +20,7 @@ import (
 func TestErrorsOfTheCleanRunHideSecrets(t *testing.T) {
 	const login = "select from accounts, (select 'a' as password) u where password = 'xyzzy-xyzzy'"
 	for want, end := range map[string]func(n int) (string, error){
-		"in the result": func(n int) (string, error) {
+		"the result is": func(n int) (string, error) {
 			return `{"password":"plugh-xyzzy` + strings.Repeat("-", 100) + `"` + strings.Repeat(`,"a":"b"`, n) + "}", nil
 		},
 		"without any fault": func(int) (string, error) { return "", errors.New("no user has xyzzy-xyzzy") },
