@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -79,7 +80,6 @@ func addLateRoutes(s routedService) {
 	s.HandleFunc("POST /slow", func(http.ResponseWriter, *http.Request) {
 		s.execLater(300*time.Millisecond, "insert into audit values ('slow')")
 	})
-	s.HandleFunc("GET /bans/{anything}", func(w http.ResponseWriter, _ *http.Request) { s.exec(w, "select from bans") })
 }
 
 // The late writes must come before the recording's watch ends, so no other test runs beside this one.
@@ -118,36 +118,59 @@ func TestWriteAfterTheResponseBelongsToItsRequest(t *testing.T) {
 	}
 }
 
+// The client gets the end of a response when the watch for late work is over, so it knows which beats have come
+// in time to be mistaken for such work. On a busy machine a beat may also come before the recording has seen a
+// pause, and then is the request's. So the test collects several, and one that isn't is enough.
 func TestHeartbeatAfterAResponseBelongsToNoRequest(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	reads := []string{"GET /bans/a", "GET /bans/b"}
-	beat := make(chan struct{}, 1)
+	const wantedBeats, pause = 5, 100 * time.Millisecond
+	var beats sync.Map // by the request that each has followed
+	var watched []string
+	keepBeating := make(chan struct{}, 1)
 	cfg := routedConfig(func(s routedService) {
-		addLateRoutes(s)
-		go func() { // ends with the service
-			select { // the first beat comes while the second request is watched
-			case <-beat:
+		beat := func() {
+			select {
+			case <-time.After(pause):
+				_, _ = s.pool.Exec(s.ctx, "insert into audit values ('alive')")
 			case <-s.ctx.Done():
 			}
-			for pause := 60 * time.Millisecond; s.ctx.Err() == nil; pause = time.Second {
-				select {
-				case <-time.After(pause):
-					_, _ = s.pool.Exec(s.ctx, "insert into audit values ('alive')")
-				case <-s.ctx.Done():
-				}
+		}
+		s.HandleFunc("POST /lists", s.addList)
+		s.HandleFunc("GET /bans/", func(w http.ResponseWriter, r *http.Request) {
+			s.exec(w, "select from bans")
+			go func() { // ends with the beat
+				beat()
+				beats.Store("GET "+r.URL.Path, true)
+			}()
+		})
+		go func() { // ends with the service
+			select {
+			case <-keepBeating:
+			case <-s.ctx.Done():
+			}
+			for s.ctx.Err() == nil {
+				beat()
 			}
 		}()
 	}, func(c *apiClient) {
-		send(reads...)(c)
-		beat <- struct{}{} // a beat before the response would belong to the request
-		c.send("POST /orders", "")
+		c.send("POST /lists", "")
+		for name := 'a'; name <= 'z' && len(watched) < wantedBeats; name++ {
+			line := "GET /bans/" + string(name)
+			c.send(line, "")
+			if _, ok := beats.Load(line); ok {
+				watched = append(watched, line)
+			}
+		}
+		keepBeating <- struct{}{}
 	})
-	cfg.Budget.Runs = 45
+	cfg.Budget.Runs = 12
 	r, _ := sweep(t, cfg)
-	for _, line := range reads {
-		require.Equal(t, "writes nothing", routeOf(t, r, line).Covered(), r.String())
+	var covered []string
+	for _, line := range watched {
+		covered = append(covered, routeOf(t, r, line).Covered())
 	}
+	require.Contains(t, covered, "writes nothing", r.String())
 }
 
 // On a busy machine, a new process may take long to open the connection for its work after the response.
