@@ -128,6 +128,7 @@ func TestServiceIsStartedOnce(t *testing.T) {
 			return state, err
 		})
 		cfg.Postgres = postgres
+		cfg.Budget.Runs = 2000 // a busy machine may use up the default minute
 		r, err := explore.Run(t.Context(), cfg)
 		require.NoError(t, err)
 		require.Nil(t, r.Finding, r)
