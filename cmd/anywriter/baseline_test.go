@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 func TestABaselineThatIsTooLargeIsRefused(t *testing.T) {
@@ -19,4 +21,21 @@ func TestABaselineThatIsTooLargeIsRefused(t *testing.T) {
 	require.NoError(t, os.Truncate(name, maxBaselineMiB<<20+1))
 	_, err = parseExplore(args, io.Discard)
 	require.ErrorContains(t, err, "larger than 64 MiB")
+}
+
+func TestAReportOfMostlyRefusedRoutesServesAsABaseline(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	requireCurl(t)
+	w := newWorkplace(t, map[string]string{
+		"s.sql": "create table log (v text)",
+		"tests.sh": `curl -s "$SERVICE_URL/log" --data-urlencode "sql=insert into log values ('a')"
+			curl -fs "$SERVICE_URL/private"; curl -fs -X PUT "$SERVICE_URL/private"`,
+	})
+	const command = "anywriter explore --init s.sql --serve shop --each-request --budget 12 "
+	status, _, stderr := w.run(command + "--json -- sh tests.sh > accepted.json")
+	require.Equal(t, exitNoVerdict, status, stderr)
+	require.Contains(t, stderr, "most routes were only refused")
+	status, _, stderr = w.run(command + "--baseline accepted.json -- sh tests.sh")
+	require.Equal(t, exitOK, status, stderr)
 }

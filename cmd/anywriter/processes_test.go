@@ -26,7 +26,9 @@ import (
 func serveShop() (status int) {
 	fmt.Println("shop: starting")
 	err := http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if client([]string{r.FormValue("sql")}) != 0 {
+		if r.URL.Path == "/private" {
+			w.WriteHeader(http.StatusUnauthorized)
+		} else if client([]string{r.FormValue("sql")}) != 0 {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	}))
