@@ -37,7 +37,7 @@ type recording struct {
 	stopErr error
 }
 
-func (rec *recording) hide(text string) string { return rec.secrets.hider.Hide(text) }
+func (rec *recording) hide(text string) string { return rec.secrets.hide(text) }
 
 // record runs the client once against the running service.
 func (b *testbed) record() (_ *recording, err error) {

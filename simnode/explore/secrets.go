@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
@@ -19,6 +20,9 @@ type secrets struct {
 	// values has all of them, and passwords a part. They are for record.Run.
 	values, passwords []string
 	hider             *explain.Hider
+	// hidden has each text that hide has seen, with its result. A search takes a step for each secret, and a
+	// sweep hides the same few texts for each request.
+	hidden *sync.Map
 }
 
 // minVariableSecret is the length below which the value of a variable is more likely a setting.
@@ -39,7 +43,7 @@ func (c Config) collectSecrets(exchanges []*traffic.Exchange) secrets {
 	if c.sawSecrets != nil {
 		c.sawSecrets(known)
 	}
-	s := secrets{values: slices.AppendSeq([]string{}, maps.Keys(known))}
+	s := secrets{values: slices.AppendSeq([]string{}, maps.Keys(known)), hidden: new(sync.Map)}
 	s.passwords = slices.DeleteFunc(slices.Clone(s.values), func(value string) bool { return known[value] != secret.PasswordName })
 	s.hider = explain.NewHider(&record.Run{Secrets: s.values, Passwords: s.passwords}, traffic.Operations(exchanges))
 	return s
@@ -48,3 +52,13 @@ func (c Config) collectSecrets(exchanges []*traffic.Exchange) secrets {
 // WatchSecrets makes a sweep call f with the secrets of its recording, before it calls ReplayLine. f must
 // not change them.
 func (simtestAPI) WatchSecrets(cfg *Config, f func(secret.Known)) { cfg.sawSecrets = f }
+
+// hide replaces the secrets in a text.
+func (s secrets) hide(text string) string {
+	if result, ok := s.hidden.Load(text); ok {
+		return result.(string)
+	}
+	result := s.hider.Hide(text)
+	s.hidden.Store(text, result)
+	return result
+}

@@ -16,7 +16,7 @@ func TestATextIsSearchedForSecretsOnlyOnce(t *testing.T) {
 	}
 	s := Config{}.collectSecrets(exchanges)
 	for text, want := range map[string]string{"": "", "POST /users": "POST /users", "token=it's-999": "token=(hidden)"} {
-		require.Less(t, testing.AllocsPerRun(3, func() { s.hider.Hide(text) }), 5.0)
-		require.Equal(t, want, s.hider.Hide(text))
+		require.Less(t, testing.AllocsPerRun(3, func() { s.hide(text) }), 5.0)
+		require.Equal(t, want, s.hide(text))
 	}
 }

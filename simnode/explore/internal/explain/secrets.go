@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -121,8 +120,6 @@ type Hider struct {
 	secrets secrets
 	// names has the words that look random and aren't.
 	names map[string]bool
-	// hidden caches the results of Hide. A sweep hides the same few texts for each request.
-	hidden sync.Map
 }
 
 // NewHider returns a Hider for the Secrets and Passwords of a run. names are those of operations, such as
@@ -137,16 +134,11 @@ func NewHider(run *record.Run, names []string) *Hider {
 
 // Hide replaces the secrets and the random words in a text.
 func (h *Hider) Hide(text string) string {
-	if result, ok := h.hidden.Load(text); ok {
-		return result.(string)
-	}
 	random := secrets{}
 	for _, word := range secret.RandomWords(text) {
 		random[word] = !h.names[word]
 	}
-	result := hide(text, h.secrets, random)
-	h.hidden.Store(text, result)
-	return result
+	return hide(text, h.secrets, random)
 }
 
 // Hide replaces the secrets of some runs in a text. It must see the text before that is quoted or shortened.
