@@ -182,7 +182,7 @@ func TestKnownWorkIsAwaitedForLonger(t *testing.T) {
 		var isSlow atomic.Bool
 		isSlow.Store(processes.Add(1) > 1)
 		s.HandleFunc("POST /orders", func(w http.ResponseWriter, _ *http.Request) {
-			pause := 10 * time.Millisecond
+			pause := 100 * time.Millisecond // the recording must see a pause before the write
 			if isSlow.Swap(false) {
 				pause = 700 * time.Millisecond
 			}
