@@ -156,6 +156,7 @@ func TestRefusalOfAShutdownEndsWithIt(t *testing.T) {
 		virtualtime.Sleep(time.Second)
 		restart()
 		drivertest.WaitState(t, db, 0, health.Up)
+		synctest.Wait() // the state is logged after it is published
 		var log strings.Builder
 		drivertest.ClusterOf(t, db).SetLogger(slog.New(slog.NewTextHandler(&log, nil)))
 		burst()
