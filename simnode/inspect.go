@@ -156,18 +156,28 @@ func (s *Sim) dump(ctx context.Context, database string) (hook.Dump, error) {
 	if s.postgres != nil {
 		return s.postgres.Dump(ctx, database)
 	}
+	_, tx, err := s.begin(ctx, database, mvcc.RepeatableRead, true)
+	if err != nil {
+		return hook.Dump{}, err
+	}
+	defer tx.Finish()
+	return dump.Database(ctx, tx, s.roles)
+}
+
+// begin starts a transaction in a database, on a node that has all commits. The caller finishes it.
+func (s *Sim) begin(ctx context.Context, database string, iso mvcc.Isolation, readOnly bool) (*node.Node, *mvcc.Txn, error) {
 	core, err := s.currentNode(ctx)
 	if err != nil {
-		return hook.Dump{}, err
+		return nil, nil, err
 	}
-	tx := core.Begin(mvcc.RepeatableRead, true)
-	defer tx.Finish()
+	tx := core.Begin(iso, readOnly)
 	d, err := catalog.FindDatabase(tx, database)
 	if err != nil {
-		return hook.Dump{}, err
+		tx.Finish()
+		return nil, nil, err
 	}
 	tx.SetDatabase(d.OID)
-	return dump.Database(ctx, tx, s.roles)
+	return core, tx, nil
 }
 
 // currentPoll is after how long currentNode looks whether another node has overtaken the one that it

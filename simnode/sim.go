@@ -67,6 +67,7 @@ type Sim struct {
 	occupancy  occupancy.Register
 	locks      *lock.Cluster // nil if the nodes share none
 	sequences  sequence.Counters
+	rowOrder   mvcc.RowOrder
 	cancels    *wire.CancelRegistry
 	seam       seam.Hub
 	engine     *session.SQL
@@ -176,6 +177,7 @@ func build(cfg Config) (_ *Sim, err error) {
 	cfg.Image.restore(s)
 	if cfg.DSQL {
 		s.dsql, s.seam.FaultError = s.newDSQL(), dsql.FaultError
+		s.rowOrder.UseKeys()
 	}
 	s.random = newRandom(cfg.Seed, s.generation)
 	members := make([]txlog.NodeID, cfg.Nodes)

@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
 
@@ -60,4 +61,38 @@ func (testAPI) MaintenanceUser() *url.Userinfo {
 func (testAPI) AdvanceClockExceptForTokens(s *Sim, d time.Duration) error {
 	s.tokenDelay.Add(int64(d))
 	return s.AdvanceClock(d)
+}
+
+// UseKeyOrder makes all tables of a new cluster give their rows in the order of their keys.
+func (testAPI) UseKeyOrder(s *Sim) { s.rowOrder.UseKeys() }
+
+// SaveRowOrder is mvcc.Txn.SaveOrder for the database of Sim.DSN. It returns nil with Config.Postgres.
+func (testAPI) SaveRowOrder(ctx context.Context, s *Sim, previous mvcc.SavedOrder) (mvcc.SavedOrder, error) {
+	if s.postgres != nil {
+		return nil, nil
+	}
+	_, tx, err := s.begin(ctx, s.database(), mvcc.RepeatableRead, true)
+	if err != nil {
+		return nil, err
+	}
+	defer tx.Finish()
+	return tx.SaveOrder(previous), nil
+}
+
+// RestoreRowOrder commits mvcc.Txn.RestoreOrder in the database of Sim.DSN. No trigger and no hook sees
+// that. It does nothing with Config.Postgres.
+func (testAPI) RestoreRowOrder(ctx context.Context, s *Sim, orders ...mvcc.SavedOrder) error {
+	if s.postgres != nil {
+		return nil
+	}
+	core, tx, err := s.begin(ctx, s.database(), mvcc.ReadCommitted, false)
+	if err != nil {
+		return err
+	}
+	if err := tx.RestoreOrder(ctx, orders); err != nil {
+		tx.Finish()
+		return err
+	}
+	_, err = core.Commit(ctx, tx)
+	return err
 }

@@ -85,6 +85,8 @@ type Config struct {
 	// Compile computes the indexes of tables that have expressions or conditions; see
 	// mvcc.Store. Nil: such tables can't be used.
 	Compile mvcc.Compile
+	// RowOrder must be that of the other nodes. Nil means one of the node's own.
+	RowOrder *mvcc.RowOrder
 }
 
 func (c Config) validate() error {

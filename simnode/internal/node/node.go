@@ -86,6 +86,7 @@ func Start(cfg Config) (*Node, error) {
 		timer:   time.NewTimer(time.Hour),
 	}
 	n.store.SetCompile(cfg.Compile)
+	n.store.SetRowOrder(cmp.Or(cfg.RowOrder, new(mvcc.RowOrder)))
 	n.timer.Stop()
 	n.inbox.wake, n.inbox.duty = make(chan struct{}, 1), cfg.Clock.Duty()
 	n.lease.renew()

@@ -83,7 +83,7 @@ type KeyRef struct {
 type Write struct {
 	Table uint32 // OID
 	Key   Key    // row key
-	Row   []byte // package types' row encoding
+	Row   []byte // as package mvcc encodes it
 	// MovedTo is the key that an update gave the row that had Key before; empty for most.
 	// It is Key itself if that row was deleted and Row is a new one.
 	MovedTo Key

@@ -63,6 +63,7 @@ func (s *Store) applyWrite(lsn txlog.LSN, w *txlog.Write) error {
 	}
 	if w.Table != catalog.RelationsOID {
 		entry := td.push(w.Key, v)
+		td.noteCommit(lsn, v.growth(), s.Horizon)
 		s.supersede(td, entry, v)
 		return nil
 	}
@@ -75,7 +76,7 @@ func (s *Store) decode(td *tableData, lsn txlog.LSN, w *txlog.Write) (*version, 
 	if w.Row == nil {
 		return v, nil
 	}
-	row, err := types.DecodeRow(w.Row, td.table.ColumnTypes())
+	row, err := types.DecodeRow(valuesOf(w.Row), td.table.ColumnTypes())
 	if err != nil {
 		return nil, err
 	}

@@ -29,7 +29,7 @@ func filled(b *testing.B, n int32) (*Store, *catalog.Table) {
 	for id := range n {
 		row := types.Row{id, id, "value"}
 		key, _ := index.RowKey(table, row)
-		writes = append(writes, txlog.Write{Table: table.OID, Key: key, Row: types.EncodeRow(row, table.ColumnTypes())})
+		writes = append(writes, txlog.Write{Table: table.OID, Key: key, Row: appendRow(nil, table, row, 0)})
 	}
 	if err := s.Apply(s.Applied()+1, writes); err != nil {
 		b.Fatal(err)

@@ -18,6 +18,7 @@ type block struct {
 	part        *part
 	first, last txlog.Key
 	size        int            // in rows
+	growth      int            // by how many rows the commit makes the table grow
 	packed      message.Packed // by key; nil once the rows are in the tree
 	rows        []placed       // from then on
 	// page has the rows' LSNs if they come from a checkpoint. part is nil then.
@@ -58,6 +59,7 @@ func (td *tableData) pack(p *part, writes []txlog.Write, packed message.Packed) 
 		}
 	}
 	b := &block{table: td, part: p, packed: packed, first: writes[0].Key, last: writes[len(writes)-1].Key, size: len(writes)}
+	b.growth = b.size
 	td.mu.Lock()
 	defer td.mu.Unlock()
 	at := td.reaching(b.first)

@@ -25,7 +25,7 @@ func (f *fixture) unindexed() (*catalog.Table, *tableData) {
 }
 
 func (f *fixture) write(id int32) txlog.Write {
-	row := types.EncodeRow(types.Row{id, nil, ""}, f.table.ColumnTypes())
+	row := appendRow(nil, f.table, types.Row{id, nil, ""}, 0)
 	return txlog.Write{Table: f.table.Place(), Key: f.key(id), Row: row}
 }
 

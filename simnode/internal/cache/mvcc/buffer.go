@@ -12,7 +12,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // A load writes many rows and reads none of them. So a transaction that has written enough rows
@@ -83,10 +82,10 @@ func (b *buffer) len() int {
 
 func (b *buffer) at(i int) *buffered { return b.rows.At(b.moved + i) }
 
-func (b *buffer) add(table *catalog.Table, key txlog.Key, row types.Row, r buffered) {
+func (b *buffer) add(table *catalog.Table, key txlog.Key, state ownState, r buffered) {
 	w := txlog.Write{Table: table.Place(), Key: key}
-	if row != nil {
-		b.scratch = types.AppendRow(slices.Grow(b.scratch[:0], 1), row, table.ColumnTypes()) // never nil
+	if state.row != nil {
+		b.scratch = appendRow(b.scratch[:0], table, state.row, state.ordinal)
 		w.Row = b.scratch
 	}
 	last := len(b.chunks) - 1
@@ -107,9 +106,23 @@ func (b *buffer) add(table *catalog.Table, key txlog.Key, row types.Row, r buffe
 	b.rows.Push(r)
 }
 
-func (b *buffer) pop() {
+// pop takes the newest row back, and returns its ownState.growth.
+func (b *buffer) pop() (growth int) {
+	growth = b.growth(b.len() - 1)
 	b.rows.Pop()
 	b.hashed = min(b.hashed, b.len())
+	return growth
+}
+
+// growth returns the ownState.growth of a row.
+func (b *buffer) growth(i int) int {
+	switch {
+	case b.at(i).base != never:
+		return 1
+	case b.write(i).Row == nil:
+		return -1
+	}
+	return 0
 }
 
 func (b *buffer) write(i int) txlog.Write {

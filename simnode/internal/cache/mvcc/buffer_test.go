@@ -42,7 +42,12 @@ func TestLargeLikeSmall(outer *testing.T) {
 					tx.RollbackTo(marks[tx])
 				case 10:
 					return f.ids(tx)
-				case 11, 12, 13:
+				case 11:
+					tx.NextCommand()
+					count := tx.count(f.table)
+					require.Len(t, f.ids(tx), count)
+					return tx.sortedRows(f.table)
+				case 12, 13:
 					tx.NextCommand()
 				case 14:
 					tx.NextCommand()

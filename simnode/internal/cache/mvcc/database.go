@@ -120,15 +120,18 @@ func (t *Txn) copyRelation(ctx context.Context, rel *catalog.Relation, place fun
 	return t.putNew(ctx, catalog.Relations(), relationKey(t.Visibility.database, rel.OID), state)
 }
 
-// copyRows keeps the rows' keys but for the storage, and so their order.
+// copyRows keeps the rows' ordinals, and their keys but for the storage.
 func (t *Txn) copyRows(ctx context.Context, from, to *catalog.Table) error {
-	return t.Each(ctx, from, func(key txlog.Key, row types.Row) error {
-		place, ix, tuple, _ := index.Split(key)
+	for row := range t.All(from) {
+		place, ix, tuple, _ := index.Split(row.Key)
 		if ix == place { // a hidden key
 			ix = to.Place()
 		}
-		return t.putNew(ctx, to, index.Key(to.Place(), ix, []byte(tuple)), ownState{row: row})
-	})
+		if err := t.putNew(ctx, to, index.Key(to.Place(), ix, []byte(tuple)), ownState{row: row.Row, ordinal: row.Ordinal()}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // putNew writes a row of a database that no other transaction knows, and so without locks.
@@ -136,6 +139,7 @@ func (t *Txn) putNew(ctx context.Context, table *catalog.Table, key txlog.Key, s
 	if err := t.mayWrite(ctx, table); err != nil {
 		return err
 	}
+	state.growth = 1
 	return t.put(table, key, t.Visibility.snapshot, state)
 }
 

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // Hash gives a digest of every live row, the system table's included, at the LSN
@@ -33,10 +32,11 @@ func (s *Store) HashAt() ([32]byte, txlog.LSN) {
 				continue
 			}
 		}
-		for key, row := range tx.Scan(td.table, false) {
-			writeChunk(h, []byte(key))
-			writeChunk(h, types.EncodeRow(row, td.table.ColumnTypes()))
-		}
+		tx.Peek(td.table, Search{}, func(row Found) bool {
+			writeChunk(h, []byte(row.Key))
+			writeChunk(h, appendRow(nil, td.table, row.Row, row.Ordinal()))
+			return true
+		})
 	}
 	return [32]byte(h.Sum(nil)), tx.Snapshot()
 }

@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"encoding/binary"
+	"slices"
 	"sync"
 
 	"github.com/tidwall/btree"
@@ -11,7 +12,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/quorum/checkpoint"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // Image is a cache that never changes. Stores begin with it and share its trees, of which a write
@@ -33,7 +33,7 @@ var emptyImage = sync.OnceValue(func() *Image {
 		tuples, _ := tuplesOf(system.table, row) // it has no indexes that could fail
 		setDescriptorTerms(tuples, rel)
 		s.initial[relationKey(rel.Database, rel.OID)] = true
-		system.push(relationKey(rel.Database, rel.OID), &version{encoded: types.EncodeRow(row, system.table.ColumnTypes()), rel: rel, tuples: tuples})
+		system.push(relationKey(rel.Database, rel.OID), &version{encoded: appendRow(nil, system.table, row, 0), rel: rel, tuples: tuples})
 	}
 	s.setTable(catalog.RelationsOID, system)
 	return &Image{store: s}
@@ -60,6 +60,9 @@ func NewImage(c *checkpoint.Checkpoint, compile Compile) (*Image, error) {
 			td.blocks[0].unpack()
 		}
 		s.rowIDs.Store(max(s.rowIDs.Load(), td.lastRowID()))
+		for _, entry := range td.rows.Values() {
+			s.order.advance(ordinalOf(entry.newest.Load().encoded))
+		}
 	}
 	return &Image{store: s, checkpoint: c}, nil
 }
@@ -115,6 +118,7 @@ func (im *Image) NewStore() *Store {
 	s.initial = from.initial
 	s.applied.Store(from.applied.Load())
 	s.rowIDs.Store(from.rowIDs.Load())
+	s.order.last.Store(from.order.last.Load())
 	system := from.table(catalog.RelationsOID).fork()
 	s.setTable(catalog.RelationsOID, system)
 	for _, original := range from.tables.all() {
@@ -152,6 +156,7 @@ func resealed(v *version) *version {
 // fork returns a table that shares the trees of an image's table.
 func (td *tableData) fork() *tableData {
 	own := &tableData{database: td.database, table: td.table, ready: td.ready, shared: &td.rows, rows: *forkTree(&td.rows)}
+	own.counts, own.written = slices.Clone(td.counts), td.written
 	own.indexes = make([]*btree.Map[string, indexEntry], len(td.indexes))
 	for i, tree := range td.indexes {
 		own.indexes[i] = forkTree(tree)

@@ -88,6 +88,7 @@ func (l *loader) pagesOf(table uint32) []*checkpoint.Page {
 func (l *loader) fill(td *tableData) error {
 	var rows []checkpoint.Row
 	for _, p := range l.pagesOf(td.table.Place()) {
+		td.noteCommit(l.lsn, p.Size, l.Horizon)
 		if len(td.indexes) == 0 {
 			td.mu.Lock()
 			td.blocks = append(td.blocks, &block{table: td, page: p, first: p.First, last: p.Last, size: p.Size, packed: p.Writes})

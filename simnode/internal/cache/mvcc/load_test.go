@@ -67,7 +67,7 @@ func (h *history) writes(first, n int) (list []txlog.Write) {
 	table := []*catalog.Table{h.table, h.plain}[h.random.IntN(2)]
 	for _, i := range slices.Sorted(slices.Values(h.random.Perm(40)[:n])) {
 		row := types.Row{int32(first + i), nil, fmt.Sprint(len(h.log))}
-		w := txlog.Write{Table: table.OID, Row: types.EncodeRow(row, table.ColumnTypes())}
+		w := txlog.Write{Table: table.OID, Row: appendRow(nil, table, row, 0)}
 		if w.Key, _ = index.RowKey(table, row); h.random.IntN(6) == 0 {
 			w.Row = nil
 		}
@@ -97,6 +97,9 @@ func (h *history) step() {
 func dump(tx *Txn) (lines []string) {
 	for _, rel := range tx.Relations() {
 		lines = append(lines, rel.Name)
+		if rel.HasRows() {
+			lines = append(lines, fmt.Sprint(tx.count(rel.Table), tx.sortedRows(rel.Table)))
+		}
 		for i := 0; rel.HasRows() && i < len(rel.Table.Indexes); i++ {
 			for key, row := range tx.ScanIndex(rel.Table, &rel.Table.Indexes[i], index.Prefix(nil)) {
 				lines = append(lines, fmt.Sprint(i, row, tx.WrittenAt(key, row)))

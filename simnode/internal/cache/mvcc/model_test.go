@@ -463,6 +463,11 @@ func (m *machine) check(t *rapid.T, x *modelTxn) {
 		expect = append(expect, datums(id, want[id]))
 	}
 	require.Equal(t, expect, got)
+	var sorted []types.Row
+	for row := range x.tx.All(m.table) {
+		sorted = append(sorted, row.Row)
+	}
+	require.ElementsMatch(t, expect, sorted)
 	for _, ix := range m.table.Indexes {
 		m.checkIndex(t, x, &ix, expect)
 	}

@@ -19,6 +19,8 @@ type ownTable struct {
 	// buffer has further rows, all written after some of those above; nil for most.
 	buffer *buffer
 	unread int // rows added since the last scan
+	// growth is the sum of ownState.growth over all states, by the Visibility.lastCommand of their writing.
+	growth rowCounts[int32]
 }
 
 type ownIndexEntry struct {
@@ -37,11 +39,15 @@ type ownRow struct {
 
 type ownState struct {
 	command int32
+	growth  int8 // 1 for an insert, -1 for a deletion, and 0 for an update, also of the key
+	ordinal Ordinal
 	row     types.Row // nil: deleted
 	tuples  []string
 	rel     *catalog.Relation // system table only
 	movedTo *txlog.Key        // set if the row is deleted here because it got this key
 }
+
+func (s *ownState) found(key txlog.Key) Found { return Found{Key: key, Row: s.row, ordinal: s.ordinal} }
 
 func (r *ownRow) latest() *ownState { return &r.states[len(r.states)-1] }
 
@@ -86,11 +92,10 @@ func (own *ownTable) push(r *ownRow, key txlog.Key, base txlog.LSN, state ownSta
 	return r
 }
 
-// pop takes the newest state of a row back; nil stands for the newest buffered row.
-func (own *ownTable) pop(r *ownRow) {
+// pop takes the newest state of a row back, and returns its growth. nil stands for the newest buffered row.
+func (own *ownTable) pop(r *ownRow) (growth int) {
 	if r == nil {
-		own.buffer.pop()
-		return
+		return own.buffer.pop()
 	}
 	gone := r.latest()
 	r.states = r.states[:len(r.states)-1]
@@ -104,6 +109,7 @@ func (own *ownTable) pop(r *ownRow) {
 	if len(r.states) == 0 {
 		own.rows.Delete(r.key)
 	}
+	return int(gone.growth)
 }
 
 // ownDescriptor is all that Relations reads of a descriptor that the transaction has written.

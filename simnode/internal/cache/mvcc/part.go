@@ -121,6 +121,7 @@ func (s *Store) place(p *part, lsn txlog.LSN, writes []txlog.Write, packed messa
 	}
 	versions, rows, replaces := make([]version, len(writes)), make([]placed, 0, len(writes)), false
 	in := newIntake(td.table, len(writes))
+	growth := 0
 	for i, w := range writes {
 		v := &versions[i]
 		v.part, v.encoded, v.movedTo = p, w.Row, destination(w.MovedTo)
@@ -129,9 +130,10 @@ func (s *Store) place(p *part, lsn txlog.LSN, writes []txlog.Write, packed messa
 			continue
 		}
 		rows = append(rows, placed{td, td.pushWith(w.Key, v, in), v})
+		growth += v.growth()
 		replaces = replaces || v.older.Load() != nil || v.deleted()
 	}
-	if p.blocks = append(p.blocks, &block{table: td, part: p, rows: rows}); replaces {
+	if p.blocks = append(p.blocks, &block{table: td, part: p, rows: rows, growth: growth}); replaces {
 		p.replaced = append(p.replaced, rows)
 	}
 }
@@ -168,7 +170,7 @@ func newIntake(table *catalog.Table, size int) *intake {
 
 // index gives a version its tuples. It fails if the row can't be decoded.
 func (in *intake) index(key txlog.Key, v *version) error {
-	row, err := types.DecodeColumns(in.row, v.encoded, in.table.ColumnTypes(), in.wanted)
+	row, err := types.DecodeColumns(in.row, valuesOf(v.encoded), in.table.ColumnTypes(), in.wanted)
 	if err != nil {
 		return err
 	}
@@ -215,6 +217,9 @@ func (s *Store) ApplyCommit(lsn txlog.LSN, of txlog.TxID, writes []txlog.Write) 
 	all := append(p.later, writes...) //nolint:gocritic // p is done with
 	return s.apply(lsn, all, func() {
 		p.lsn.Store(uint64(lsn))
+		for _, b := range p.blocks {
+			b.table.noteCommit(lsn, b.growth, s.Horizon)
+		}
 		for _, rows := range p.replaced {
 			s.garbage = append(s.garbage, garbage{lsn: lsn, rows: rows})
 		}

@@ -88,7 +88,7 @@ func TestAbortedPartUnderANewRow(t *testing.T) {
 	f, row := newFixture(t), types.Row{int32(1), int32(5), "a"}
 	f.remote(row)
 	of := txlog.TxID{Origin: 2, Inc: 1, Seq: 7}
-	w := txlog.Write{Table: f.table.Place(), Key: f.key(1), Row: types.EncodeRow(row, f.table.ColumnTypes())}
+	w := txlog.Write{Table: f.table.Place(), Key: f.key(1), Row: appendRow(nil, f.table, row, 0)}
 	require.NoError(t, f.store.ApplyPart(f.store.Applied()+1, of, message.Pack([]txlog.Write{w})))
 	f.remoteDelete(1)
 	f.store.Collect()

@@ -8,7 +8,6 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // Proposal gives the keys that certification must judge and the writes of the commit
@@ -138,7 +137,7 @@ func (p *proposer) addTable(own *ownTable) {
 		if p.keysOnly {
 			p.addRowKey(table, key, r.base)
 		} else {
-			add(txlog.Write{Table: table.Place(), Key: key, Row: p.arena.encode(table, r.latest().row), MovedTo: r.movedTo()}, r.base)
+			add(txlog.Write{Table: table.Place(), Key: key, Row: p.arena.encode(table, r.latest()), MovedTo: r.movedTo()}, r.base)
 		}
 		return p.err == nil
 	})
@@ -189,12 +188,12 @@ type rowArena struct {
 	used int
 }
 
-// encode gives the log's form of a row, nil for nil.
-func (a *rowArena) encode(table *catalog.Table, row types.Row) []byte {
-	if row == nil {
+// encode gives the log's form of a row, nil for a deleted one.
+func (a *rowArena) encode(table *catalog.Table, state *ownState) []byte {
+	if state.row == nil {
 		return nil
 	}
-	b := types.AppendRow(a.free, row, table.ColumnTypes())
+	b := appendRow(a.free, table, state.row, state.ordinal)
 	if a.used += len(b); len(b) > cap(a.free) {
 		a.free = make([]byte, 0, min(a.used, 32<<10))
 	} else {

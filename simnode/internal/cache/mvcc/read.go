@@ -11,28 +11,91 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
+// Found is a row that the running command sees. The row must not be changed.
+type Found struct {
+	Key txlog.Key
+	Row types.Row
+	// committed, if not nil, has the ordinal. Most readers never decode it.
+	committed *version
+	ordinal   Ordinal
+}
+
+// Ordinal returns the row's place in the order of insertion.
+func (f Found) Ordinal() Ordinal {
+	if f.committed != nil {
+		return ordinalOf(f.committed.encoded)
+	}
+	return f.ordinal
+}
+
+// Search names the row with Key, or else a Range of Index. A nil Index stands for the row keys, so the
+// zero value is the whole table.
+type Search struct {
+	Key   txlog.Key
+	Index *catalog.Index
+	Range index.Range
+}
+
+// position returns that of a secondary index, or rowKeys.
+func (s Search) position(table *catalog.Table) int {
+	if s.Index == nil {
+		return rowKeys
+	}
+	return positionOf(table, s.Index)
+}
+
+// Peek yields the rows of a search in the order of its index, until yield returns false. They don't count
+// as read: call NoteRead before a result depends on them, or on their absence.
+func (t *Txn) Peek(table *catalog.Table, s Search, yield func(Found) bool) {
+	switch position := s.position(table); {
+	case s.Key != "":
+		if row := t.PeekRow(table, s.Key); row.Row != nil {
+			yield(row)
+		}
+	case position == rowKeys:
+		t.scanRows(table, s.Range, yield)
+	default:
+		t.scanEntries(table, position, s.Range, yield)
+	}
+}
+
+// NoteRead makes a search count as read, for SERIALIZABLE and for the log of accesses.
+func (t *Txn) NoteRead(table *catalog.Table, s Search) {
+	if s.Key != "" {
+		t.reads.readRow(table, s.Key)
+	} else {
+		t.reads.readRange(table, s.position(table), s.Range)
+	}
+}
+
 // Get gives the row with a row key as the running command sees it. The row must not
 // be changed.
 func (t *Txn) Get(table *catalog.Table, key txlog.Key) (types.Row, bool) {
 	t.reads.readRow(table, key)
+	row := t.PeekRow(table, key).Row
+	return row, row != nil
+}
+
+// PeekRow is Peek for one row key. The result's Row is nil if there is no such row.
+func (t *Txn) PeekRow(table *catalog.Table, key txlog.Key) Found {
 	if r := t.writes.row(table.Place(), key); r != nil {
 		if state := r.before(t.Visibility.command); state != nil {
-			return state.row, state.row != nil
+			return state.found(key)
 		}
 	}
 	td := t.store.table(table.Place())
 	if td == nil {
-		return nil, false
+		return Found{}
 	}
 	entry := td.find(key)
 	if entry == nil {
-		return nil, false
+		return Found{}
 	}
 	v := entry.at(t.Visibility.snapshot)
 	if v == nil {
-		return nil, false
+		return Found{}
 	}
-	return v.row(table), true
+	return v.found(table, key)
 }
 
 // WrittenAt returns the LSN of the commit that wrote a row which the transaction has read,
@@ -64,20 +127,20 @@ func sameSlice(a, b types.Row) bool { return len(a) > 0 && len(b) > 0 && &a[0] =
 // Scan gives every row that the running command sees, in the order of the row keys
 // (reverse: downwards). The loop may write to the table and may be broken off.
 func (t *Txn) Scan(table *catalog.Table, reverse bool) iter.Seq2[txlog.Key, types.Row] {
-	return t.scanRows(table, table.Place(), index.Range{Reverse: reverse})
+	return t.ScanIndex(table, nil, index.Range{Reverse: reverse})
 }
 
-// Each calls do with the rows of Scan. It stops with the first error, or with the cause of ctx.
+// Each calls do with the rows of All. It stops with the first error, or with the cause of ctx.
 func (t *Txn) Each(ctx context.Context, table *catalog.Table, do func(txlog.Key, types.Row) error) error {
 	if err := t.Unbuffer(ctx, table); err != nil {
 		return err
 	}
 	w := watch{ctx: ctx}
-	for key, row := range t.Scan(table, false) {
+	for row := range t.All(table) {
 		if w.over() {
 			break
 		}
-		if err := do(key, row); err != nil {
+		if err := do(row.Key, row.Row); err != nil {
 			return err
 		}
 	}
@@ -87,51 +150,42 @@ func (t *Txn) Each(ctx context.Context, table *catalog.Table, do func(txlog.Key,
 // ScanIndex gives the rows of a range of an index that the running command sees, in
 // the order of the index, each with its row key.
 func (t *Txn) ScanIndex(table *catalog.Table, ix *catalog.Index, r index.Range) iter.Seq2[txlog.Key, types.Row] {
-	if ix.Clustered() {
-		return t.scanRows(table, ix.OID, r)
+	s := Search{Index: ix, Range: r}
+	t.NoteRead(table, s)
+	return func(yield func(txlog.Key, types.Row) bool) {
+		t.Peek(table, s, func(row Found) bool { return yield(row.Key, row.Row) })
 	}
-	return t.scanEntries(table, secondaryPosition(table, ix.OID), r)
 }
 
 // scanRows walks the rows' own tree, between the keys of a range of the primary key
 // or over everything.
-func (t *Txn) scanRows(table *catalog.Table, indexOID uint32, r index.Range) iter.Seq2[txlog.Key, types.Row] {
-	if indexOID == table.Place() && table.Clustered() != nil {
-		indexOID = table.Clustered().OID
-	}
-	t.reads.readRange(table, rowKeys, r)
-	header := index.AppendHeader(nil, table.Place(), indexOID)
+func (t *Txn) scanRows(table *catalog.Table, r index.Range, yield func(Found) bool) {
+	header := index.AppendHeader(nil, table.Place(), indexAt(table, rowKeys))
 	bounds := span[txlog.Key]{from: txlog.Key(header) + txlog.Key(r.From), reverse: r.Reverse}
 	if r.To != nil {
 		bounds.to = txlog.Key(header) + txlog.Key(r.To)
 	} else {
 		bounds.to = txlog.Key(index.Successor(header))
 	}
-	return func(yield func(txlog.Key, types.Row) bool) {
-		committed := rowCursor(t.store.table(table.Place()), bounds)
-		own := ownRowCursor(t.writes.table(table.Place()), bounds)
-		for c, o := range merge(committed, own, bounds.reverse) {
-			key, row := t.Visibility.visibleRow(table, c, o)
-			if row != nil && !yield(key, row) {
-				return
-			}
+	committed := rowCursor(t.store.table(table.Place()), bounds)
+	own := ownRowCursor(t.writes.table(table.Place()), bounds)
+	for c, o := range merge(committed, own, bounds.reverse) {
+		key, row, v, ordinal := t.Visibility.visibleRow(table, c, o)
+		if row != nil && !yield(Found{key, row, v, ordinal}) {
+			return
 		}
 	}
 }
 
 // scanEntries walks a secondary index. An entry counts when the state of the row
 // that the command sees has the entry's tuple.
-func (t *Txn) scanEntries(table *catalog.Table, position int, r index.Range) iter.Seq2[txlog.Key, types.Row] {
-	t.reads.readRange(table, position, r)
+func (t *Txn) scanEntries(table *catalog.Table, position int, r index.Range, yield func(Found) bool) {
 	bounds := span[string]{from: string(r.From), to: string(r.To), open: r.To == nil, reverse: r.Reverse}
-	return func(yield func(txlog.Key, types.Row) bool) {
-		committed := entryCursor(t.store.table(table.Place()), position, bounds)
-		own := ownEntryCursor(t.writes.table(table.Place()), position, bounds)
-		for c, o := range merge(committed, own, bounds.reverse) {
-			key, row := t.writes.visibleEntry(table, position, c, o)
-			if row != nil && !yield(key, row) {
-				return
-			}
+	committed := entryCursor(t.store.table(table.Place()), position, bounds)
+	own := ownEntryCursor(t.writes.table(table.Place()), position, bounds)
+	for c, o := range merge(committed, own, bounds.reverse) {
+		if row := t.writes.visibleEntry(table, position, c, o); row.Row != nil && !yield(row) {
+			return
 		}
 	}
 }

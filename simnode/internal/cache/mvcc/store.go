@@ -39,6 +39,7 @@ type Store struct {
 	initial     map[txlog.Key]bool // the descriptors that every cluster begins with
 	many        int                // manyRows, but for tests
 	rowIDs      atomic.Uint32
+	order       *RowOrder
 	txnMemory   sync.Pool // of *txnMemory
 
 	applyMu  sync.Mutex
@@ -65,7 +66,7 @@ func NewStore() *Store { return emptyImage().NewStore() }
 
 // newBareStore makes a store without any table.
 func newBareStore() *Store {
-	s := &Store{many: manyRows, locks: lock.NewManager(), pins: make(map[*Visibility]txlog.LSN), parts: make(map[txlog.TxID]*part)}
+	s := &Store{many: manyRows, order: new(RowOrder), locks: lock.NewManager(), pins: make(map[*Visibility]txlog.LSN), parts: make(map[txlog.TxID]*part)}
 	s.identity.Store(&identity{})
 	return s
 }

@@ -41,6 +41,12 @@ type tableData struct {
 	// indexes holds the secondary indexes in the order of secondary(table); keys
 	// are the tuple followed by the row key.
 	indexes []*btree.Map[string, indexEntry]
+	// counts has the number of rows for each live snapshot. It is empty for the system table.
+	counts rowCounts[txlog.LSN]
+	// written is the last commit that has written a row.
+	written txlog.LSN
+	// sorted has the rows since written in the order of insertion, or is nil until they are read.
+	sorted []Found
 }
 
 // indexEntry leads from an index to a row. It stays while any version of the row has
@@ -224,4 +230,47 @@ func (td *tableData) empty() bool {
 	td.mu.RLock()
 	defer td.mu.RUnlock()
 	return td.rows.Len()+td.packed == 0
+}
+
+// noteCommit takes in that a commit, which is not published yet, has written rows and has changed their
+// number by growth. horizon is Store.Horizon.
+func (td *tableData) noteCommit(lsn txlog.LSN, growth int, horizon func() txlog.LSN) {
+	var oldest txlog.LSN
+	isFull := growth != 0 && len(td.counts) == cap(td.counts) // only the caller writes counts
+	if isFull {
+		oldest = horizon()
+	}
+	td.mu.Lock()
+	defer td.mu.Unlock()
+	if isFull {
+		td.counts.prune(oldest)
+	}
+	td.written = max(td.written, lsn) // Load applies rows in any order
+	td.counts.add(td.written, growth)
+	td.sorted = nil
+}
+
+func (td *tableData) countAt(snapshot txlog.LSN) int {
+	td.mu.RLock()
+	defer td.mu.RUnlock()
+	return td.counts.at(snapshot)
+}
+
+// sortedAt returns the rows of a snapshot in the order of insertion, or nil if they aren't kept.
+func (td *tableData) sortedAt(snapshot txlog.LSN) []Found {
+	td.mu.RLock()
+	defer td.mu.RUnlock()
+	if snapshot < td.written {
+		return nil
+	}
+	return td.sorted
+}
+
+// keepSorted keeps the rows of a snapshot for sortedAt, unless they are outdated.
+func (td *tableData) keepSorted(snapshot txlog.LSN, rows []Found) {
+	td.mu.Lock()
+	defer td.mu.Unlock()
+	if snapshot >= td.written {
+		td.sorted = rows
+	}
 }

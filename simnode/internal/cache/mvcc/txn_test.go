@@ -66,7 +66,7 @@ func (f *fixture) remote(rows ...types.Row) {
 	var writes []txlog.Write
 	for _, row := range rows {
 		writes = append(writes, txlog.Write{
-			Table: f.table.OID, Key: f.key(row[0].(int32)), Row: types.EncodeRow(row, f.table.ColumnTypes()),
+			Table: f.table.OID, Key: f.key(row[0].(int32)), Row: appendRow(nil, f.table, row, 0),
 		})
 	}
 	require.NoError(f, f.store.Apply(f.store.Applied()+1, writes))

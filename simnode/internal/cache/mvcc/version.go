@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"encoding/binary"
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
@@ -34,8 +35,44 @@ func (v *version) row(table *catalog.Table) types.Row {
 	return *v.decoded.Load()
 }
 
+func (v *version) found(table *catalog.Table, key txlog.Key) Found {
+	return Found{Key: key, Row: v.row(table), committed: v}
+}
+
+// growth returns by how much v, the newest version of its row, changes the number of rows.
+func (v *version) growth() (rows int) {
+	older := v.older.Load()
+	for older != nil && older.since() == never {
+		older = older.older.Load()
+	}
+	if older != nil && !older.deleted() {
+		rows--
+	}
+	if !v.deleted() {
+		rows++
+	}
+	return rows
+}
+
+// appendRow appends the log's form of a row: its ordinal as a varint, and then its values.
+func appendRow(buf []byte, table *catalog.Table, row types.Row, ordinal Ordinal) []byte {
+	return types.AppendRow(binary.AppendUvarint(buf, uint64(ordinal)), row, table.ColumnTypes())
+}
+
+func ordinalOf(encoded []byte) Ordinal {
+	ordinal, _ := binary.Uvarint(encoded)
+	return Ordinal(ordinal)
+}
+
+func valuesOf(encoded []byte) []byte {
+	if _, size := binary.Uvarint(encoded); size > 0 {
+		return encoded[size:]
+	}
+	return nil
+}
+
 func decodeRow(table *catalog.Table, encoded []byte) types.Row {
-	row, err := types.DecodeRow(encoded, table.ColumnTypes())
+	row, err := types.DecodeRow(valuesOf(encoded), table.ColumnTypes())
 	if err != nil {
 		panic(err) // Txn.put takes no such row
 	}

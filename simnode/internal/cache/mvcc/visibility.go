@@ -230,19 +230,21 @@ func (v *Visibility) NoteHeld(log *access.Log) {
 }
 
 // visibleRow picks between the committed row and the transaction's own states of it;
-// either may be missing.
-func (v *Visibility) visibleRow(table *catalog.Table, c *item[txlog.Key, *rowEntry], o *item[txlog.Key, *ownRow]) (txlog.Key, types.Row) {
+// either may be missing. It returns the fields of a Found: copies of that struct would slow every scan.
+func (v *Visibility) visibleRow(
+	table *catalog.Table, c *item[txlog.Key, *rowEntry], o *item[txlog.Key, *ownRow],
+) (txlog.Key, types.Row, *version, Ordinal) {
 	if o != nil {
 		if state := o.value.before(v.command); state != nil {
-			return o.key, state.row
+			return o.key, state.row, nil, state.ordinal
 		}
 	}
 	if c != nil {
 		if committed := c.value.at(v.snapshot); committed != nil {
-			return c.key, committed.row(table)
+			return c.key, committed.row(table), committed, 0
 		}
 	}
-	return "", nil
+	return "", nil, nil, 0
 }
 
 // ownRowState answers for a row that the transaction has written, and so has locked.

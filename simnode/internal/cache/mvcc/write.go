@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
@@ -18,11 +19,15 @@ import (
 // are looked at first, for ON CONFLICT. Other errors: 40001 (REPEATABLE READ, and the
 // key was freed after the snapshot), 40P01, 25006, context.Cause(ctx).
 func (t *Txn) Insert(ctx context.Context, table *catalog.Table, row types.Row, arbiters ...uint32) (txlog.Key, error) {
+	return t.insertAt(ctx, table, row, t.store.order.next(), arbiters)
+}
+
+func (t *Txn) insertAt(ctx context.Context, table *catalog.Table, row types.Row, ordinal Ordinal, arbiters []uint32) (txlog.Key, error) {
 	if err := t.mayWrite(ctx, table); err != nil {
 		return "", err
 	}
 	mark := t.Savepoint()
-	key, err := t.insert(ctx, table, row, ownState{row: row}, arbiters)
+	key, err := t.insert(ctx, table, row, ownState{row: row, ordinal: ordinal}, arbiters)
 	if err == nil {
 		err = t.checkWrite(table, row)
 	}
@@ -33,12 +38,12 @@ func (t *Txn) Insert(ctx context.Context, table *catalog.Table, row types.Row, a
 	return key, nil
 }
 
-// Reinsert is Insert for an old row of a table that is written anew. The row may share a key of an
-// invalid index.
-func (t *Txn) Reinsert(ctx context.Context, table *catalog.Table, row types.Row) (txlog.Key, error) {
+// Reinsert is Insert for an old row of a table that is written anew. The row keeps its ordinal, and
+// may share a key of an invalid index.
+func (t *Txn) Reinsert(ctx context.Context, table *catalog.Table, row types.Row, ordinal Ordinal) (txlog.Key, error) {
 	t.unique.reinserting = true
 	defer func() { t.unique.reinserting = false }()
-	return t.Insert(ctx, table, row)
+	return t.insertAt(ctx, table, row, ordinal, nil)
 }
 
 // mayWrite comes before each write, so that no loop of writes outlasts its context.
@@ -74,6 +79,7 @@ func (t *Txn) insert(
 	if key == "" {
 		key = index.HiddenKey(table.Place(), t.store.appendRowID(make([]byte, 0, 24)))
 	}
+	state.growth = 1
 	return key, t.put(table, key, base, state)
 }
 
@@ -132,7 +138,8 @@ func (t *Txn) update(ctx context.Context, table *catalog.Table, key txlog.Key, s
 	}
 	mark := t.Savepoint()
 	t.writes.touch(key, txlog.ModeWritten, t.Visibility.snapshot)
-	newKey, err := t.moveKeys(ctx, table, key, old, state.row)
+	state.ordinal = cmp.Or(state.ordinal, old.Ordinal())
+	newKey, err := t.moveKeys(ctx, table, key, old.Row, state.row)
 	if err == nil && newKey != key {
 		to := newKey
 		err = t.put(table, key, never, ownState{movedTo: &to})
@@ -220,7 +227,7 @@ func (t *Txn) Delete(ctx context.Context, table *catalog.Table, key txlog.Key) e
 	if err != nil {
 		return err
 	}
-	keys, err := t.uniqueKeys(make([]uniqueKey, 0, fewKeys), table, old, nil)
+	keys, err := t.uniqueKeys(make([]uniqueKey, 0, fewKeys), table, old.Row, nil)
 	if err != nil {
 		return err
 	}
@@ -237,7 +244,7 @@ func (t *Txn) Delete(ctx context.Context, table *catalog.Table, key txlog.Key) e
 		t.RollbackTo(mark)
 		return err
 	}
-	return t.put(table, key, never, ownState{})
+	return t.put(table, key, never, ownState{growth: -1})
 }
 
 // put gives a row a new state, and so writes its key. base is never if the key is touched

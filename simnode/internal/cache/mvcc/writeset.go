@@ -12,7 +12,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // writeSet is what a transaction will propose: its rows, and the keys that it has touched.
@@ -47,7 +46,7 @@ func (ws *writeSet) mark() writeMark { return writeMark{ws.puts.Len(), ws.undo.L
 func (ws *writeSet) rollbackTo(m writeMark) {
 	for ws.puts.Len() > m.puts {
 		p := ws.puts.Pop()
-		p.own.pop(p.row)
+		p.own.growth.add(ws.vis.lastCommand, -p.own.pop(p.row))
 	}
 	for ws.undo.Len() > m.undo {
 		step := ws.undo.Pop()
@@ -97,26 +96,26 @@ func (ws *writeSet) seekRow(w *watch, oid uint32, key txlog.Key) *ownRow {
 
 // lockedRow gives the state of a row that the transaction has locked: its own newest
 // one, or the committed one at the base of the lock.
-func (ws *writeSet) lockedRow(table *catalog.Table, key txlog.Key) (types.Row, error) {
+func (ws *writeSet) lockedRow(table *catalog.Table, key txlog.Key) (Found, error) {
 	if r := ws.row(table.Place(), key); r != nil {
-		if row := r.latest().row; row != nil {
-			return row, nil
+		if state := r.latest(); state.row != nil {
+			return state.found(key), nil
 		}
-		return nil, fmt.Errorf("mvcc: row %x of %q is deleted in this transaction", string(key), table.Name)
+		return Found{}, fmt.Errorf("mvcc: row %x of %q is deleted in this transaction", string(key), table.Name)
 	}
 	if use, ok := ws.touched.Get(key); ok && strength(use.Mode) >= strength(txlog.ModeLocked) {
 		if entry := ws.vis.store.find(table, key); entry != nil {
 			if v := entry.at(use.Base); v != nil {
-				return v.row(table), nil
+				return v.found(table, key), nil
 			}
 		}
 	}
-	return nil, fmt.Errorf("mvcc: row %x of %q is not locked", string(key), table.Name)
+	return Found{}, fmt.Errorf("mvcc: row %x of %q is not locked", string(key), table.Name)
 }
 
 func (ws *writeSet) visibleEntry(
 	table *catalog.Table, position int, c *item[string, indexEntry], o *item[string, ownIndexEntry],
-) (txlog.Key, types.Row) {
+) Found {
 	var tuple string
 	var key txlog.Key
 	if c != nil {
@@ -127,26 +126,27 @@ func (ws *writeSet) visibleEntry(
 	if r := ws.row(table.Place(), key); r != nil {
 		if state := r.before(ws.vis.command); state != nil {
 			if state.row == nil || state.tuples[position] != tuple {
-				return "", nil
+				return Found{}
 			}
-			return key, state.row
+			return state.found(key)
 		}
 	}
 	if c == nil {
-		return "", nil
+		return Found{}
 	}
 	v := c.value.row.at(ws.vis.snapshot)
 	if v == nil || v.tuples[position] != tuple {
-		return "", nil
+		return Found{}
 	}
-	return key, v.row(table)
+	return v.found(table, key)
 }
 
 // putBuffered adds a row to the table's buffer. It returns false if the row belongs in the trees.
 func (ws *writeSet) putBuffered(table *catalog.Table, key txlog.Key, base txlog.LSN, state ownState) bool {
 	if own := ws.tables[table.Place()]; own != nil && own.buffer != nil && state.movedTo == nil &&
 		!own.buffer.mayHave(nil, key) && own.rows.Len() > 0 && lookUp(&own.rows, key) == nil {
-		own.buffer.add(table, key, state.row, buffered{command: ws.vis.command, put: int32(ws.puts.Len()), base: base})
+		own.buffer.add(table, key, state, buffered{command: ws.vis.command, put: int32(ws.puts.Len()), base: base})
+		own.growth.add(ws.vis.lastCommand, int(state.growth))
 		ws.puts.Push(putStep{own: own})
 		return true
 	}
@@ -173,6 +173,7 @@ func (ws *writeSet) putInTrees(table *catalog.Table, key txlog.Key, base txlog.L
 	}
 	state.command, state.tuples = ws.vis.command, tuples
 	ws.puts.Push(putStep{own, own.push(ws.row(table.Place(), key), key, base, state)})
+	own.growth.add(ws.vis.lastCommand, int(state.growth))
 	if own.unread++; own.unread == ws.vis.store.many && buffers(table) {
 		own.buffer = new(buffer)
 	}
@@ -195,8 +196,8 @@ func (ws *writeSet) moveRows(own *ownTable, n int) {
 	b := own.buffer
 	for range n {
 		w, at := b.write(0), b.at(0)
+		state := ownState{command: at.command, growth: int8(b.growth(0)), ordinal: ordinalOf(w.Row)}
 		b.moved, b.hashed = b.moved+1, max(b.hashed-1, 0)
-		state := ownState{command: at.command}
 		if w.Row != nil {
 			state.row = decodeRow(own.table, w.Row)
 			state.tuples, _ = tuplesOf(own.table, state.row) // see buffers

@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
 	"github.com/anywriter/anywriter/simnode/internal/value/memory"
@@ -81,6 +82,9 @@ func (s *indexScan) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	if s.reverse {
 		slices.Reverse(prefixes)
 	}
+	if s.reorders(f) {
+		return s.rangesByInsertion(f, prefixes, yield)
+	}
 	for _, p := range prefixes {
 		r, ok, err := s.bounded(p, f)
 		if err = cmp.Or(err, f.Alive()); err != nil {
@@ -89,11 +93,27 @@ func (s *indexScan) each(f *Frame, yield func() (bool, error)) (bool, error) {
 		if r.Reverse = s.reverse; !ok {
 			continue
 		}
-		if more, err := s.walk(f, f.Tx.ScanIndex(s.table, s.index, r), yield); err != nil || !more {
+		if more, err := s.walk(f, mvcc.Search{Index: s.index, Range: r}, yield); err != nil || !more {
 			return false, err
 		}
 	}
 	return true, nil
+}
+
+// rangesByInsertion is offerByInsertion for the ranges of some prefixes.
+func (s *indexScan) rangesByInsertion(f *Frame, prefixes [][]byte, yield func() (bool, error)) (bool, error) {
+	searches := make([]mvcc.Search, 0, 1)
+	for _, p := range prefixes {
+		r, ok, err := s.bounded(p, f)
+		if err = cmp.Or(err, f.Alive()); err != nil {
+			return false, err
+		}
+		r.Reverse = s.reverse
+		if ok {
+			searches = append(searches, mvcc.Search{Index: s.index, Range: r})
+		}
+	}
+	return s.offerByInsertion(f, searches, yield)
 }
 
 // points reports whether the path names whole primary keys.
@@ -110,6 +130,13 @@ func (s *indexScan) lookUp(f *Frame, yield func() (bool, error)) (bool, error) {
 	}
 	if s.reverse {
 		slices.Reverse(keys)
+	}
+	if len(keys) > 1 && s.reorders(f) {
+		searches := make([]mvcc.Search, len(keys))
+		for i, k := range keys {
+			searches[i].Key = txlog.Key(k)
+		}
+		return s.offerByInsertion(f, searches, yield)
 	}
 	for _, k := range keys {
 		if err := f.Alive(); err != nil {

@@ -2,8 +2,10 @@ package eval
 
 import (
 	"cmp"
-	"iter"
 	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/cache/index"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -19,10 +21,14 @@ type scan struct {
 	filter  Eval
 	// objects says that rows hold a regclass or its kin, which are stored without their names.
 	objects bool
+	// keyOrder says that the rows of a small table need not be put in the order of insertion. Otherwise
+	// those are that agree in sortedBy.
+	keyOrder bool
+	sortedBy []sortExpr
 }
 
 func (c *Compiler) scan(n *plan.Scan) source {
-	s := scan{rel: n.Rel, table: n.Table, filter: c.Expr(n.Filter)}
+	s := scan{rel: n.Rel, table: n.Table, filter: c.Expr(n.Filter), keyOrder: n.KeyOrder}
 	s.objects = slices.ContainsFunc(n.Table.ColumnTypes(), c.Values.HoldsObjects)
 	out := c.path(s, n.Path)
 	for _, short := range slices.Backward(n.Shortcuts) {
@@ -33,6 +39,10 @@ func (c *Compiler) scan(n *plan.Scan) source {
 
 func (c *Compiler) path(s scan, p plan.Path) source {
 	s.reverse = p.Reverse
+	s.keyOrder = s.keyOrder || p.Point || p.NoTies
+	for _, e := range p.SortedBy {
+		s.sortedBy = append(s.sortedBy, sortExpr{Eval: c.Expr(e), of: c.orderType(e)})
+	}
 	switch {
 	case p.Cursor != nil:
 		return &currentScan{s, c.Expr(p.Cursor)}
@@ -43,7 +53,7 @@ func (c *Compiler) path(s scan, p plan.Path) source {
 	case p.Any != nil:
 		out := &unionScan{scan: s}
 		for _, part := range p.Any {
-			out.parts = append(out.parts, c.path(scan{rel: s.rel, table: s.table}, part))
+			out.parts = append(out.parts, c.path(scan{rel: s.rel, table: s.table, keyOrder: true}, part))
 		}
 		return out
 	}
@@ -55,7 +65,22 @@ func (s *scan) each(f *Frame, yield func() (bool, error)) (more bool, err error)
 	if err := f.Tx.Unbuffer(f.Ctx, s.table); err != nil {
 		return false, err
 	}
-	return s.walk(f, f.Tx.Scan(s.table, s.reverse), yield)
+	whole := mvcc.Search{Range: index.Range{Reverse: s.reverse}}
+	switch {
+	case !s.reorders(f):
+		return s.walk(f, whole, yield)
+	case s.sortedBy != nil:
+		return s.offerByInsertion(f, []mvcc.Search{whole}, yield)
+	}
+	for row := range f.Tx.All(s.table) {
+		if err := f.Alive(); err != nil {
+			return false, err
+		}
+		if more, err := s.offer(row.Key, row.Row, f, yield); err != nil || !more {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // offer yields the row if it meets the condition, and reports whether to go on.
@@ -74,16 +99,17 @@ func (s *scan) offer(key txlog.Key, row types.Row, f *Frame, yield func() (bool,
 	return yield()
 }
 
-func (s *scan) walk(f *Frame, seq iter.Seq2[txlog.Key, types.Row], yield func() (bool, error)) (more bool, err error) {
-	for key, row := range seq {
-		if err := f.Alive(); err != nil {
-			return false, err
+// walk offers the rows of a search in the order of its index.
+func (s *scan) walk(f *Frame, search mvcc.Search, yield func() (bool, error)) (more bool, err error) {
+	f.Tx.NoteRead(s.table, search)
+	more = true
+	f.Tx.Peek(s.table, search, func(row mvcc.Found) bool {
+		if err = f.Alive(); err == nil {
+			more, err = s.offer(row.Key, row.Row, f, yield)
 		}
-		if more, err := s.offer(key, row, f, yield); err != nil || !more {
-			return false, err
-		}
-	}
-	return true, nil
+		return more && err == nil
+	})
+	return more && err == nil, err
 }
 
 // shortcut chooses between two paths when it runs.
@@ -119,7 +145,9 @@ func (s *unionScan) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	if err := sortStable(f.Run, found, func(a, b keyedRow) int { return cmp.Compare(a.key, b.key) }); err != nil {
 		return false, err
 	}
-	return s.offerAll(f, slices.CompactFunc(found, func(a, b keyedRow) bool { return a.key == b.key }), yield)
+	found = slices.CompactFunc(found, func(a, b keyedRow) bool { return a.key == b.key })
+	sortByInsertion(f, &s.scan, found, func(r keyedRow) txlog.Key { return r.key })
+	return s.offerAll(f, found, yield)
 }
 
 type keyedRow struct {

@@ -59,7 +59,9 @@ func (s *termScan) offerKeys(f *Frame, keys []txlog.Key, yield func() (bool, err
 	if err := sortStable(f.Run, keys, cmp.Compare); err != nil {
 		return false, err
 	}
-	for _, key := range slices.Compact(keys) {
+	keys = slices.Compact(keys)
+	sortByInsertion(f, &s.scan, keys, func(key txlog.Key) txlog.Key { return key })
+	for _, key := range keys {
 		if err := f.Alive(); err != nil {
 			return false, err
 		}

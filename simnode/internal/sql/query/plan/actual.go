@@ -51,6 +51,9 @@ func (m Actuals) Add(step any) *Actual {
 func (pl *Planner) Needed(e *tree.Subquery) *tree.Query {
 	if pl.needed[e.Query] == nil {
 		put(&pl.needed, e.Query, rewrite.Needed(e))
+		if q := pl.needed[e.Query]; q != e.Query { // a simple EXISTS
+			put(&pl.existence, q, len(q.Locks) == 0)
+		}
 	}
 	return pl.needed[e.Query]
 }

@@ -106,6 +106,9 @@ func (p *search) merge(j pair, inside, between []qual, rows float64) Node {
 	if lead == nil || j.inner.join != nil || !stored(p.q.Rels[j.inner.rel]) || p.repeated() || j.known != 0 {
 		return nil
 	}
+	if p.rows(lead.Table) <= smallTable { // its rows come in the order of insertion
+		return nil
+	}
 	for n, q := range between {
 		l, r, ok := j.sides(q.expr)
 		if !ok || !sameOrder(l.Type(), r.Type()) || !byIndex(l.Type()) || !p.ascends(lead, l) {

@@ -31,6 +31,9 @@ type Scan struct {
 	// Shortcuts are better paths that not every execution can take, the best first.
 	Shortcuts []Shortcut
 	Filter    tree.Expr // nil: none
+	// KeyOrder keeps even a small table in the order of the path's keys, and not in that of insertion. A
+	// merge join needs that, and it is quicker where the order can't show.
+	KeyOrder bool
 	Estimated
 }
 

@@ -83,6 +83,23 @@ func sorted(n Node) int {
 	return 0
 }
 
+// setKeyOrder sets Scan.KeyOrder in a finished plan: where a node needs it, or with all everywhere.
+func setKeyOrder(n Node, all bool) {
+	switch n := n.(type) {
+	case *Scan:
+		n.KeyOrder = n.KeyOrder || all
+	case *MergeJoin:
+		leading(n.Outer).KeyOrder = true
+	case *Lookup:
+		setKeyOrder(n.Direct, all)
+	case *Ends:
+		all = true
+	}
+	for _, in := range Inputs(n) {
+		setKeyOrder(in, all)
+	}
+}
+
 // direction sets from which end a path is read, and by how many of the wanted keys its rows
 // then come. It returns the keys of the index that provide the order.
 func (t *table) direction(p *Path, wanted []orderKey, conds []condition) (used []int) {
@@ -122,8 +139,10 @@ func (t *table) direction(p *Path, wanted []orderKey, conds []condition) (used [
 			break
 		}
 		p.Reverse, used, settled = reverse, append(used, c.Attr), append(settled, c.Attr)
+		p.SortedBy = append(slices.Clip(p.SortedBy), k.Expr)
 		p.Sorted++
 	}
+	p.NoTies = unique <= len(keys) && !slices.ContainsFunc(keys[:unique], func(key int) bool { return !slices.Contains(settled, key) })
 	return used
 }
 

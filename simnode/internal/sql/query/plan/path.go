@@ -35,6 +35,10 @@ type Path struct {
 	Point bool
 	// Sorted is by how many keys of the wanted order the rows come.
 	Sorted int
+	// SortedBy has those of the keys that the index's order provides. Rows that agree in them may come in
+	// any order. NoTies says that there are no such rows.
+	SortedBy []tree.Expr
+	NoTies   bool
 	// Serves has the conjuncts that bound the path, for EXPLAIN.
 	Serves []tree.Expr
 	// Any, if not nil, takes the place of all the above: the rows that any of these paths finds.

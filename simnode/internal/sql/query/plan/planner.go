@@ -30,6 +30,7 @@ type Planner struct {
 	// Actuals, if not nil, asks that the plans be measured when they run.
 	Actuals    Actuals
 	needed     map[*tree.Query]*tree.Query
+	existence  map[*tree.Query]bool // the queries of which only the presence of a row matters
 	plans      map[*tree.Query]*Plan
 	samples    map[*catalog.Table]*Sample
 	candidates map[*tree.Subquery]*tree.Subquery

@@ -52,6 +52,7 @@ func (pl *Planner) plan(given *tree.Query) *Plan {
 	} else if len(q.From) > 0 {
 		out.Query = pl.probing(q)
 		(&search{Planner: pl, q: out.Query}).complete(out)
+		setKeyOrder(out.Root, pl.existence[given])
 		put(&pl.plans, given, out)
 	} else if pl.Actuals != nil {
 		put(&pl.plans, given, out)

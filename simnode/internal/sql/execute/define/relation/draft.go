@@ -241,15 +241,15 @@ func (d *draft) rows() error {
 	if err := d.Tx.Unbuffer(d.Ctx, d.old); err != nil {
 		return err
 	}
-	for _, row := range d.Tx.Scan(d.old, false) {
-		next, err := form.next(row)
+	for row := range d.Tx.All(d.old) {
+		next, err := form.next(row.Row)
 		if err = cmp.Or(err, context.Cause(d.Ctx)); err != nil {
 			return err
 		}
 		if !d.moved {
 			continue
 		}
-		if err := d.put(next); err != nil {
+		if err := d.put(next, row.Ordinal()); err != nil {
 			return d.duplicated(err)
 		}
 	}
@@ -265,11 +265,11 @@ func (d *draft) rows() error {
 }
 
 // put stores a row in its new form.
-func (d *draft) put(row types.Row) error {
+func (d *draft) put(row types.Row, ordinal mvcc.Ordinal) error {
 	if err := d.Env.Memory.Write(memory.Row(row)); err != nil {
 		return err
 	}
-	key, err := d.Tx.Reinsert(d.Ctx, d.Table, row)
+	key, err := d.Tx.Reinsert(d.Ctx, d.Table, row, ordinal)
 	for i := 0; i < len(d.Indexes) && err == nil; i++ {
 		if ix := &d.Indexes[i]; ix.Deferrable && ix.Unique {
 			err = d.Tx.Duplicate(d.Table, ix, key, row)
