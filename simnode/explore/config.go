@@ -350,3 +350,19 @@ func (c Config) option(field, flag string) string {
 func (c Config) hasBaselineBefore(version int) bool {
 	return dedup.VersionOf(c.Baseline, c.BaselineReports) < version
 }
+
+// usesKeyOrder reports whether rows come in the order of their keys, which older tokens and baselines need.
+func (c Config) usesKeyOrder() bool {
+	if c.Replay != "" {
+		return !record.HasInsertionOrder(c.Replay)
+	}
+	return c.DSQL || c.hasBaselineBefore(4)
+}
+
+// withRowOrder gives a plan's token the version that tells the order of rows.
+func (c Config) withRowOrder(token string) string {
+	if c.usesKeyOrder() {
+		return token
+	}
+	return record.WithInsertionOrder(token)
+}

@@ -45,15 +45,16 @@ func changed(ctx context.Context, sim *simnode.Sim, change func(*simnode.Sim) er
 // simulated is a database on the simulated storage.
 type simulated struct {
 	rows
-	cluster simnode.Config
-	watch   *migrationwatch.Watch // may be nil
+	cluster  simnode.Config
+	keyOrder bool
+	watch    *migrationwatch.Watch // may be nil
 }
 
 // newSimulated returns an empty database.
 func newSimulated(c Config) simulated {
 	// Without a seed, random values differ between any two runs, and so the masks learn them.
 	cluster := simnode.Config{Nodes: 1, InMemory: true, DSQL: c.DSQL, ServerVersion: c.ServerVersion, Database: c.Database}
-	return simulated{cluster: cluster}
+	return simulated{cluster: cluster, keyOrder: c.usesKeyOrder()}
 }
 
 func (simulated) Simulated() bool { return true }
@@ -64,6 +65,9 @@ func (d simulated) Start(ctx context.Context) (*simnode.Sim, func() error, error
 		return nil, nil, err
 	}
 	friend.Of(sim).WatchMigrations(sim, d.watch)
+	if d.keyOrder {
+		friend.Of(sim).UseKeyOrder(sim)
+	}
 	return sim, sim.Close, nil
 }
 

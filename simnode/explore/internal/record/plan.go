@@ -126,6 +126,8 @@ const (
 	tokenV2 = "v2"
 	tokenV3 = "v3"
 	tokenV4 = "v4"
+	// tokenV6 can express every plan. Its run has rows in the order of insertion, and not in that of their keys.
+	tokenV6 = "v6"
 	// idleToken is the only token of version 5.
 	idleToken = "v5.idle"
 )
@@ -179,6 +181,12 @@ func (p Plan) Token() string {
 	return strings.Join(parts, ".")
 }
 
+// WithInsertionOrder returns a result of Plan.Token as a token of version 6.
+func WithInsertionOrder(token string) string { return tokenV6 + token[len(tokenV6):] }
+
+// HasInsertionOrder reports whether a token, which may name an experiment first, is of version 6.
+func HasInsertionOrder(token string) bool { return slices.Contains(strings.Split(token, "."), tokenV6) }
+
 func letter(number int) byte { return byte('a' + number - 1) }
 
 // Turns splits an order where it goes from one copy to another.
@@ -200,12 +208,12 @@ var (
 // ParseToken returns the plan of a token, for a number of copies.
 func ParseToken(token string, copies int) (Plan, error) {
 	parts, p, highest := strings.Split(token, "."), Clean(copies), 0
-	if token == idleToken {
+	if token == idleToken || token == WithInsertionOrder(idleToken) {
 		p.ClosesIdle = true
 		return p, nil
 	}
-	if !slices.Contains([]string{tokenV1, tokenV2, tokenV3, tokenV4}, parts[0]) {
-		return Plan{}, fmt.Errorf("the replay token %q doesn't begin with %s, %s, %s or %s", token, tokenV1, tokenV2, tokenV3, tokenV4)
+	if !slices.Contains([]string{tokenV1, tokenV2, tokenV3, tokenV4, tokenV6}, parts[0]) {
+		return Plan{}, fmt.Errorf("the replay token %q doesn't begin with %s, %s, %s, %s or %s", token, tokenV1, tokenV2, tokenV3, tokenV4, tokenV6)
 	}
 	number := func(letter string) int {
 		highest = max(highest, int(letter[0]-'a')+1)

@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 )
 
 // History has the states of a database during a recording: the first one, and what has changed from
@@ -16,6 +17,7 @@ type History struct {
 
 type historyStep struct {
 	rows      record.Delta
+	order     mvcc.SavedOrder
 	sequences sequenceValues // only those that have moved
 }
 
@@ -25,6 +27,7 @@ var ErrOtherSchema = errors.New("the schema had changed since the first request"
 // At returns the state with a number.
 func (h *History) At(state int) (*Snapshot, error) {
 	s := &Snapshot{base: h.first.base, changes: h.Between(0, state), sequences: maps.Clone(h.first.sequences)}
+	s.orders = []mvcc.SavedOrder{h.orderAt(state)}
 	for _, step := range h.steps[:state] {
 		maps.Copy(s.sequences, step.sequences)
 	}
@@ -32,6 +35,13 @@ func (h *History) At(state int) (*Snapshot, error) {
 		return nil, ErrOtherSchema
 	}
 	return s, nil
+}
+
+func (h *History) orderAt(state int) mvcc.SavedOrder {
+	if state == 0 {
+		return h.first.orders[0]
+	}
+	return h.steps[state-1].order
 }
 
 // Between returns the change of rows from one state to a later one.
@@ -55,5 +65,6 @@ func (h *History) Without(state int, earlier record.Footprint) *Snapshot {
 		return nil
 	}
 	s.changes.Merge(undone, -1)
+	s.orders = append(s.orders, h.orderAt(earlier.Image))
 	return s
 }

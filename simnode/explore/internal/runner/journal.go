@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -225,7 +226,7 @@ func (j *Journal) saveFirst() error {
 	if err != nil {
 		return err
 	}
-	if j.history.first, err = takeSnapshot(j.ctx, j.process.admin, dump); err == nil {
+	if j.history.first, err = takeSnapshot(j.ctx, j.process.sim, j.process.admin, dump); err == nil {
 		j.sequences = j.history.first.sequences
 	}
 	return err
@@ -246,7 +247,11 @@ func (j *Journal) saveStep() error {
 		all.Merge(j.changes, -1)
 		rows = maps.Collect(maps.All(all)) // a map doesn't shrink
 	}
-	step := historyStep{rows: rows, sequences: sequenceValues{}}
+	order, err := friend.Of(j.process.sim).SaveRowOrder(j.ctx, j.process.sim, j.history.orderAt(len(j.history.steps)))
+	if err != nil {
+		return err
+	}
+	step := historyStep{rows: rows, order: order, sequences: sequenceValues{}}
 	j.changes.Merge(rows, 1)
 	j.history.steps = append(j.history.steps, step)
 	now, err := readSequences(j.ctx, j.process.admin, slices.Sorted(maps.Keys(j.sequences)))

@@ -95,7 +95,7 @@ func (s *Service) Inspect(ctx context.Context, r *Runner, source ServiceSource, 
 func (s *Service) Snapshot(ctx context.Context) (snapshot *Snapshot, err error) {
 	dump, err := s.process.dump(ctx)
 	if err == nil {
-		snapshot, err = takeSnapshot(ctx, s.process.admin, dump)
+		snapshot, err = takeSnapshot(ctx, s.process.sim, s.process.admin, dump)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("saving the service's database: %w", err)

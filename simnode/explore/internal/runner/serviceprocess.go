@@ -15,6 +15,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/callsite"
 	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
@@ -311,6 +312,9 @@ func (p *serviceProcess) reset(ctx context.Context, source ServiceSource, timeou
 	}
 	if err := snapshot.restore(ctx, p.admin, surplus, source.Simulated()); err != nil {
 		_, _ = p.admin.Exec(ctx, "rollback") // report the first error
+		return fmt.Errorf("%w: %w", ErrReset, err)
+	}
+	if err := friend.Of(p.sim).RestoreRowOrder(ctx, p.sim, snapshot.orders...); err != nil {
 		return fmt.Errorf("%w: %w", ErrReset, err)
 	}
 	p.restored = snapshot

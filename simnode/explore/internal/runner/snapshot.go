@@ -11,8 +11,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 )
 
 // Snapshot is the rows and sequence values of a database. Restoring it by SQL leaves the sessions of
@@ -22,6 +25,8 @@ type Snapshot struct {
 	base      *snapshotBase
 	changes   record.Delta
 	sequences sequenceValues
+	// orders has the order of the rows. A second one places the rows that History.Without brings back.
+	orders []mvcc.SavedOrder
 }
 
 // snapshotBase is a dump, with what is needed to write it back.
@@ -40,8 +45,12 @@ type sequenceValue struct {
 	isCalled bool
 }
 
-func takeSnapshot(ctx context.Context, conn *pgx.Conn, dump hook.Dump) (_ *Snapshot, err error) {
-	s := &Snapshot{base: &snapshotBase{rows: record.Dumped(dump), contents: map[string]hook.Contents{}}}
+func takeSnapshot(ctx context.Context, sim *simnode.Sim, conn *pgx.Conn, dump hook.Dump) (*Snapshot, error) {
+	order, err := friend.Of(sim).SaveRowOrder(ctx, sim, nil)
+	if err != nil {
+		return nil, err
+	}
+	s := &Snapshot{orders: []mvcc.SavedOrder{order}, base: &snapshotBase{rows: record.Dumped(dump), contents: map[string]hook.Contents{}}}
 	for _, c := range dump.Tables {
 		s.base.contents[c.Table.Name] = c
 	}
@@ -106,7 +115,7 @@ func (s *Snapshot) WithNextValues(next map[string]int64) *Snapshot {
 const maxRowsByKey = 500
 
 // restore removes a surplus of rows from a database, and sets all sequences. With byKey it replaces only
-// the rows that differ. That needs a storage whose scans follow the primary key, so that each run reads
+// the rows that differ. That needs the simulated storage, whose order can be restored, so that each run reads
 // the rows in the same order. After an error conn may be in a transaction.
 func (s *Snapshot) restore(ctx context.Context, conn *pgx.Conn, surplus record.Delta, byKey bool) error {
 	differing := map[string][]record.Row{}
