@@ -73,6 +73,7 @@ func ordersOfPostgreSQL() []orderCase {
 		{"insert into l values ('z'), ('y'); select id from l order by n limit 6", "d b a c z y"},
 		{"select id from l where kind = 1 limit 1 for update skip locked", "c"},
 		{"update l set n = n + 1 returning id", "c a d b"},
+		{"alter table l add s serial; update l set s = default; select id from l order by s", "c a d b"},
 		{"delete from l where n > 10 returning id", "c a b"},
 		{"delete from l where id = 'c'; insert into l values ('c'); table l", "a d b c"},
 		{"begin; delete from l where id = 'c'; insert into l values ('c'); commit; table l", "a d b c"},

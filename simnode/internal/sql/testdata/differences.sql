@@ -328,11 +328,6 @@ select null::pg_namespace = null::pg_namespace
 -- Differs: the views of information_schema call its functions without the schema, so every call can.
 select _pg_char_max_length(25, 1)
 
-create table stamps (id int primary key, stamp serial); insert into stamps (id) values (2), (1)
-
--- Differs: an update visits rows in the order of their key, and draws values for them in that order.
-update stamps set stamp = default; select id from stamps order by stamp
-
 create table land (k int, j int, primary key (k, j)) partition by list (k); create table region partition of land default partition by list (j);
 create table town1 partition of region for values in (1); create table town2 partition of region default;
 create table visits (k int, j int, foreign key (k, j) references region); insert into land values (1, 1)
