@@ -48,6 +48,17 @@ func TestServicePortIsNotEphemeral(t *testing.T) {
 	require.Less(t, number, 32768)
 }
 
+// A port is free between its choice and the service's start, while other jobs choose theirs.
+func TestServicePortIsNotChosenTwice(t *testing.T) {
+	chosen := map[string]bool{}
+	for range 500 {
+		port, err := runner.ChooseServicePort()
+		require.NoError(t, err)
+		require.False(t, chosen[port], port)
+		chosen[port] = true
+	}
+}
+
 func TestPortOfAnotherServerIsNotUsable(t *testing.T) {
 	for _, host := range []string{"127.0.0.1", "::1"} {
 		t.Run(host, func(t *testing.T) {

@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
 	"strconv"
-	"time"
+	"sync/atomic"
 )
 
 // loopback is where nodes listen; the simulator is never reachable from outside.
@@ -20,6 +19,7 @@ const loopback = "127.0.0.1"
 const (
 	firstFreePort = 10_000
 	lastFreePort  = 29_999
+	freePortCount = lastFreePort - firstFreePort + 1
 )
 
 // MemoryPort is the port in the address of node 1 of a cluster without
@@ -59,13 +59,27 @@ func ListenPort(port int) (net.Listener, error) {
 	return config.Listen(context.Background(), "tcp", HostPort(port))
 }
 
-// ListenFree takes a free port of the range. Which one must differ between
-// processes that start together, so it is the one draw that no seed decides.
+// portSequence names each port of the range once before it repeats one. So this process doesn't take the
+// port of one of its killed nodes, or of a service that is about to start.
+type portSequence struct {
+	// stride has no factor in common with freePortCount.
+	start, stride uint64
+	taken         atomic.Uint64
+}
+
+func (s *portSequence) next() int {
+	return firstFreePort + int((s.start+s.taken.Add(1)*s.stride)%freePortCount)
+}
+
+// freePorts is shared by all clusters, as the ports are. It must differ between processes that start
+// together, so it is the one draw that no seed decides.
+var freePorts = portSequence{start: rand.Uint64N(freePortCount), stride: 10*rand.Uint64N(freePortCount/10) + 1}
+
+// ListenFree takes a free port of the range.
 func ListenFree() (net.Listener, error) {
-	random := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), uint64(os.Getpid())))
 	var errs []error
 	for range 50 {
-		ln, err := ListenPort(firstFreePort + random.IntN(lastFreePort-firstFreePort+1))
+		ln, err := ListenPort(freePorts.next())
 		if err == nil {
 			return ln, nil
 		}
