@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
@@ -27,4 +28,13 @@ func TestLagIsShown(t *testing.T) {
 	text, err := json.Marshal(r)
 	require.NoError(t, err)
 	require.Regexp(t, `"lag_seconds":null.*"lag_seconds":2.5,"replication_stopped":true`, string(text))
+}
+
+// An operation's login may be refused before the first probe has ended.
+func TestNoteBeforeTheFirstProbe(t *testing.T) {
+	for _, code := range []string{"28P01", "28000", "3D000", "53300"} {
+		refusal := &pgconn.PgError{Severity: "FATAL", Code: code}
+		require.Equal(t, refusal.Error(), nodeOf(cluster.NodeStats{Err: refusal}).Note)
+	}
+	require.Equal(t, "no answer yet", nodeOf(cluster.NodeStats{}).Note)
 }

@@ -86,8 +86,10 @@ func nodeOf(s cluster.NodeStats) Node {
 		n.RoundTripMillis = float64(s.RoundTrip.Microseconds()) / 1000
 	case s.State.Serving(): // health only says that waiting wouldn't help
 		n.State, n.Note = "Unusable", s.Err.Error()
-	case s.State == health.Unknown && !full(s):
+	case s.State == health.Unknown && s.Err == nil:
 		n.Note = "no answer yet"
+	case s.State == health.Unknown: // a login has failed before the first probe has ended
+		n.Note = s.Err.Error()
 	case s.Err != nil && !Silent(s):
 		n.Note = s.Err.Error()
 	default:

@@ -340,3 +340,23 @@ func TestDropOutlastsSchemaConflictsAndCuts(t *testing.T) {
 		require.Empty(t, s.schemas())
 	})
 }
+
+func TestWrongPasswordIsTheOnlyCause(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		virtualtime.Test(t, func(t *testing.T) {
+			sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: nodes, InMemory: true, Roles: map[string]string{"postgres": "secret"}})
+			require.NoError(t, err)
+			defer sim.Close()
+			config, err := cluster.ParseConfig(sim.DSN() + "&password=wrong")
+			require.NoError(t, err)
+			config.DialFunc = sim.Dial
+
+			r := runWith(t.Context(), t, Config{Cluster: config, Duration: time.Second, Timeout: 5 * time.Second}, nil)
+			require.NotContains(t, r.String(), "no answer yet")
+			require.Len(t, r.Nodes, nodes)
+			for _, n := range r.Nodes {
+				require.Contains(t, n.Note, "password authentication failed")
+			}
+		})
+	}
+}
