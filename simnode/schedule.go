@@ -131,7 +131,7 @@ func (f Fault) String() string {
 	case f.Fired:
 		state = "IN FORCE"
 	}
-	return fmt.Sprintf("%5.1fs - %5.1fs  %-11s %s  %s", f.From.Seconds(), f.Until.Seconds(), f.Kind, f.Target(), state)
+	return fmt.Sprintf("%6.1fs - %6.1fs  %-12s  %-14s  %s", f.From.Seconds(), f.Until.Seconds(), f.Kind, f.Target(), state)
 }
 
 // Target names what the fault strikes, such as "node 2", "storage node 5" or "the head".

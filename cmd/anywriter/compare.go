@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/compare"
@@ -19,8 +20,8 @@ type compareFlags struct {
 
 // The defaults keep a run at about half a minute.
 func (f *compareFlags) define(flags *flag.FlagSet) {
-	flags.BoolVar(&f.on, "compare", false, "measure a single writer beside the multi-writer cluster, with pgx and with the driver, and print a table")
-	flags.DurationVar(&f.promote, "promote-after", 5*time.Second, "with --compare: how long the single writer is lost until a replica is promoted")
+	flags.BoolVar(&f.on, "compare", false, "measure a single writer beside the multi-writer cluster, with pgx and\nwith the driver, and print a table")
+	flags.DurationVar(&f.promote, "promote-after", 5*time.Second, "with --compare: how long the single writer is lost until a replica is\npromoted")
 	flags.DurationVar(&f.delay, "endpoint-delay", 5*time.Second, "with --compare: how late the endpoints follow a failover")
 }
 
@@ -52,9 +53,40 @@ func runCompare(ctx context.Context, f demoFlags, stdout, stderr io.Writer) erro
 	if err != nil {
 		return err
 	}
-	_, _ = io.WriteString(stdout, result.String())
+	columns, _, _ := terminalSize(stdout)
+	_, _ = io.WriteString(stdout, comparisonText(result, columns))
 	if slices.ContainsFunc(result.Columns, func(c compare.Column) bool { return c.Lost > 0 }) {
 		return errVerdict
 	}
 	return nil
+}
+
+// comparisonText returns the result in Markdown, or with wrapped cells if the terminal is too narrow
+// for that. columns is 0 if the output goes to no terminal.
+func comparisonText(result *compare.Result, columns int) string {
+	markdown := result.String()
+	if header, _, _ := strings.Cut(markdown, "\n"); columns == 0 || len(header) <= columns {
+		return markdown
+	}
+	var out []string
+	for _, row := range result.Rows() {
+		out = append(out, wrapRow(row[0], row[1:])...)
+	}
+	return strings.Join(out, "\n") + "\n\n" + strings.Join(wrapWords(result.Method(), terminalColumns), "\n") + "\n"
+}
+
+// wrapRow returns the label on a line of its own, and below it the cells in columns of equal width.
+func wrapRow(label string, cells []string) []string {
+	const gap = 4
+	width := terminalColumns / len(cells)
+	var out []string
+	for column, cell := range cells {
+		for i, part := range wrapWords(cell, width-gap) {
+			if i == len(out) {
+				out = append(out, "")
+			}
+			out[i] = fmt.Sprintf("%-*s%s", column*width+gap, out[i], part)
+		}
+	}
+	return append([]string{label}, out...)
 }

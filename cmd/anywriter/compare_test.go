@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/compare"
 )
 
 func TestFlagsOfTheSingleWriterAreChecked(t *testing.T) {
@@ -23,6 +26,17 @@ func TestFlagsOfTheSingleWriterAreChecked(t *testing.T) {
 		require.Equal(t, exitUsage, run(t.Context(), strings.Fields(line), io.Discard, &stderr), line)
 		require.Contains(t, stderr.String(), want)
 	}
+}
+
+func TestComparisonFits80Columns(t *testing.T) {
+	column := compare.Column{Title: "single writer, anywriter", Endpoint: "cluster and reader", Writes: 1650, FailedWrites: 1002}
+	result := &compare.Result{Config: compare.Config{Nodes: 3}, Columns: slices.Repeat([]compare.Column{column}, 4)}
+	text := comparisonText(result, 80)
+	requireFits80Columns(t, text)
+	require.Contains(t, text, "    single writer,\n    anywriter           anywriter           anywriter           anywriter\n")
+	require.Contains(t, text, "failed writes\n    1002 of 1650        1002 of 1650        1002 of 1650        1002 of 1650\n")
+	require.Equal(t, result.String(), comparisonText(result, 0), "a file gets Markdown")
+	require.Equal(t, result.String(), comparisonText(result, 200))
 }
 
 // untilReader keeps what is written, and calls stop at the line of the reader endpoint.

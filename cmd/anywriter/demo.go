@@ -60,8 +60,8 @@ func demoFaults() [][]simnode.FaultKind {
 
 const demoUsage = `usage: anywriter demo [flags]
 
-Runs a bank on a simulated cluster while its nodes are killed, frozen and partitioned.
-The exit status is 0 only if nothing was lost.
+Runs a bank on a simulated cluster while its nodes are killed, frozen and
+partitioned. The exit status is 0 only if nothing was lost.
 `
 
 // demoFlags are the command line of demo.

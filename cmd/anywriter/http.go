@@ -22,7 +22,7 @@ func (f *httpFlag) on() bool { return f.addr != "" }
 // define adds the flag. It returns args with a port for a --http that has no address,
 // because package flag knows no optional values.
 func (f *httpFlag) define(flags *flag.FlagSet, args []string) []string {
-	flags.Func("http", "serve a live page; the `address` is PORT or HOST:PORT, and without one a free loopback port", f.set)
+	flags.Func("http", "serve a live page; the `address` is PORT or HOST:PORT, and without one a\nfree loopback port", f.set)
 	args = slices.Clone(args)
 	for i, arg := range args {
 		// What follows may be another flag, or a data source name.

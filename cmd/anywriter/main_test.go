@@ -68,7 +68,7 @@ func TestDemo(t *testing.T) {
 			require.NotContains(t, stdout, "did not fire")
 			for _, name := range c.broken {
 				require.Contains(t, stdout, "BROKEN  "+name)
-				require.Contains(t, stdout, "Replay: go run ./cmd/anywriter demo --nodes 3 --seed 7 --duration "+duration+" --sabotage "+c.sabotage+"\n")
+				require.Contains(t, strings.ReplaceAll(stdout, "\\\n  ", ""), "Replay:\n  go run ./cmd/anywriter demo --nodes 3 --seed 7 --duration "+duration+" --sabotage "+c.sabotage+"\n")
 			}
 			if c.broken == nil {
 				require.NotContains(t, stdout, "BROKEN")

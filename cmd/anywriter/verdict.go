@@ -108,7 +108,7 @@ func (v *verdict) Clean() bool {
 	return v.stats.OK > 0 && v.stats.SafeFailures == 0 && v.bank.Holds() && v.caches == "" && len(v.missing) == 0
 }
 
-// String is the report, one promise a line.
+// String is the report, with an entry for each promise.
 func (v *verdict) String() string {
 	var b strings.Builder
 	b.WriteString("\nVerdict\n")
@@ -117,14 +117,16 @@ func (v *verdict) String() string {
 		if !ok {
 			mark = "BROKEN"
 		}
-		_, _ = fmt.Fprintf(&b, "  %s  %-16s %s\n", mark, name, fmt.Sprintf(format, args...))
+		label := fmt.Sprintf("  %s  %-16s ", mark, name)
+		detail := wrapWords(fmt.Sprintf(format, args...), terminalColumns-len(label))
+		b.WriteString(label + strings.Join(detail, "\n"+strings.Repeat(" ", len(label))) + "\n")
 	}
 	s := v.stats
 	line(s.OK > 0, "operations", "%d, of which %d read and %d succeeded", s.Ops, s.Reads, s.OK)
 	line(s.SafeFailures == 0, "safe failures", "%d operations failed that could have run elsewhere", s.SafeFailures)
 	line(true, "unknown", "%d commits lost their answer; %d of them took effect", s.Unknown, v.bank.UnknownApplied)
 	line(true, "retried", "%d attempts again, after conflicts and faults", s.Retries)
-	line(true, "no quorum", "%d transfers were refused by the storage as not committed, and waited for its repair", v.refused)
+	line(true, "no quorum", "%d transfers waited for the storage's repair", v.refused)
 	line(true, "conflicts", "%d transfers given up, every attempt having lost", s.Conflicts)
 	line(true, "longest gap", "%v without a success; longest single wait %v", s.LongestGap.Round(time.Millisecond), s.LongestWait.Round(time.Millisecond))
 	for _, p := range promises {
@@ -140,7 +142,9 @@ func (v *verdict) String() string {
 	if v.Clean() {
 		b.WriteString("\nEverything holds.\n")
 	} else {
-		_, _ = fmt.Fprintf(&b, "\nNot everything holds. Replay: %s\n", v.replay)
+		const indent, continued = "  ", ` \`
+		command := wrapWords(v.replay, terminalColumns-len(indent+continued))
+		b.WriteString("\nNot everything holds. Replay:\n" + indent + strings.Join(command, continued+"\n"+indent) + "\n")
 	}
 	return b.String()
 }

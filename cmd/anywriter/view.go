@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,6 +21,30 @@ type frame struct {
 	head   int
 	faults []simnode.Fault
 	log    uint64
+}
+
+const headLegend = "The head is the storage process that puts all commits in order."
+
+// bankRows describes the bank's work and the log that it has written.
+func (f frame) bankRows() []string {
+	s := f.stats
+	return []string{
+		fmt.Sprintf("bank    %d clients  %d operations  %d retried", demoClients, s.Ops, s.Retries),
+		fmt.Sprintf("        %d safe failures  %d unknown  %d given up after conflicts", s.SafeFailures, s.Unknown, s.Conflicts),
+		fmt.Sprintf("        p50 %-7v  p99 %-7v  longest gap %-7v  longest wait %v", short(s.P50), short(s.P99), short(s.LongestGap), short(s.LongestWait)),
+		fmt.Sprintf("log     %d records, ordered by head %d", f.log, f.head),
+	}
+}
+
+// nodeTable returns a header and a row for each node. opsPerSecond is in the order of the nodes.
+func (f frame) nodeTable(opsPerSecond []float64) []string {
+	rows := []string{"node process  driver     breaker   in-fl ops/s     p50     p99 conflicts retries"}
+	for i, node := range f.nodes {
+		n := node.driver
+		rows = append(rows, fmt.Sprintf("%4d %-8s %-10s %-9s %5d %5.0f %7s %7s %9d %7d",
+			node.number, node.process.State, n.State, n.Breaker, n.InFlight, opsPerSecond[i], short(n.P50), short(n.P99), n.Conflicts, n.Retries))
+	}
+	return rows
 }
 
 // shownNode is one node: the process as it is, and what the driver makes of it.
@@ -81,7 +106,7 @@ func (r *rates) next(f frame) []float64 {
 	return out
 }
 
-// lines prints a line per second and one per change of a fault.
+// lines prints the figures every second, and each change of a fault.
 type lines struct {
 	w      io.Writer
 	rates  rates
@@ -94,27 +119,18 @@ func (*lines) interval() time.Duration { return time.Second }
 func (l *lines) draw(f frame) {
 	if !l.begun {
 		l.begun = true
-		_, _ = fmt.Fprintf(l.w, "bank of %d clients on %d nodes for %v, seed %d, sabotage %v\n", demoClients, f.flags.nodes, f.flags.duration, f.flags.seed, f.flags.sabotage)
+		_, _ = fmt.Fprintf(l.w, "bank of %d clients on %d nodes for %v\nseed %d, sabotage %v\n%s\n",
+			demoClients, f.flags.nodes, f.flags.duration, f.flags.seed, f.flags.sabotage, headLegend)
 	}
+	_, _ = fmt.Fprintf(l.w, "\nafter %.1fs\n", f.stats.Elapsed.Seconds())
 	for i, planned := range f.faults {
 		if l.faults != nil && l.faults[i] == planned || l.faults == nil && !planned.Fired {
 			continue
 		}
-		_, _ = fmt.Fprintf(l.w, "%6.1fs  fault  %v\n", f.stats.Elapsed.Seconds(), planned)
+		_, _ = fmt.Fprintf(l.w, "fault %v\n", planned)
 	}
 	l.faults = f.faults
-	s := f.stats
-	_, _ = fmt.Fprintf(l.w, "%6.1fs  bank   %d operations, %d safe failures, %d unknown, %d retried, %d given up, p50 %v, p99 %v, longest gap %v\n",
-		s.Elapsed.Seconds(), s.Ops, s.SafeFailures, s.Unknown, s.Retries, s.Conflicts, short(s.P50), short(s.P99), short(s.LongestGap))
-	for i, rate := range l.rates.next(f) {
-		_, _ = fmt.Fprintf(l.w, "%6.1fs  %s\n", s.Elapsed.Seconds(), nodeLine(f.nodes[i], rate))
-	}
-}
-
-func nodeLine(shown shownNode, rate float64) string {
-	n, p := shown.driver, shown.process
-	return fmt.Sprintf("node %d  %-8s driver: %-10s breaker %-9s in flight %2d  %6.0f ops/s  p50 %7s  p99 %7s  conflicts %4d  retries %4d",
-		shown.number, p.State, n.State, n.Breaker, n.InFlight, rate, short(n.P50), short(n.P99), n.Conflicts, n.Retries)
+	_, _ = fmt.Fprintln(l.w, strings.Join(slices.Concat(f.bankRows(), f.nodeTable(l.rates.next(f))), "\n"))
 }
 
 // screen redraws a terminal four times a second.
@@ -162,27 +178,13 @@ func (s *screen) draw(f frame) {
 }
 
 func (s *screen) content(f frame) []string {
-	st := f.stats
-	out := []string{
-		fmt.Sprintf("anywriter demo   %5.1fs of %v   seed %d   %s", st.Elapsed.Seconds(), f.flags.duration, f.flags.seed, bar(st.Elapsed, f.flags.duration)),
-		"",
-		fmt.Sprintf("bank    %d clients  %d operations  %d safe failures  %d unknown  %d retried", demoClients, st.Ops, st.SafeFailures, st.Unknown, st.Retries),
-		fmt.Sprintf("        p50 %v  p99 %v  longest gap %v  longest wait %v", short(st.P50), short(st.P99), short(st.LongestGap), short(st.LongestWait)),
-		fmt.Sprintf("        %d transfers given up after conflicts  log %d records, ordered by head %d", st.Conflicts, f.log, f.head),
-		"",
-		"node process  driver     breaker   in-fl ops/s     p50     p99 conflicts retries",
-	}
-	for i, rate := range s.rates.next(f) {
-		n, p := f.nodes[i].driver, f.nodes[i].process
-		out = append(out, fmt.Sprintf("%4d %-8s %-10s %-9s %5d %5.0f %7s %7s %9d %7d",
-			f.nodes[i].number, p.State, n.State, n.Breaker, n.InFlight, rate, short(n.P50), short(n.P99), n.Conflicts, n.Retries))
-	}
+	elapsed, total := f.stats.Elapsed, f.flags.duration
+	out := []string{fmt.Sprintf("anywriter demo  %s %6.1fs of %v  seed %d", bar(elapsed, total), elapsed.Seconds(), total, f.flags.seed), ""}
+	out = append(out, f.bankRows()...)
+	out = append(out, "        "+headLegend, "")
+	out = append(out, f.nodeTable(s.rates.next(f))...)
 	out = append(out, "", "faults")
-	faults := f.faults
-	for len(faults) > pastFaults && faults[0].Healed && faults[pastFaults].Healed {
-		faults = faults[1:]
-	}
-	for _, fault := range faults {
+	for _, fault := range withoutOldFaults(f.faults) {
 		out = append(out, "  "+fault.String())
 	}
 	return out
@@ -191,9 +193,24 @@ func (s *screen) content(f frame) []string {
 // pastFaults is how many of the faults that are over stay on the screen.
 const pastFaults = 3
 
+// withoutOldFaults leaves out the faults that are over, except for the last pastFaults.
+func withoutOldFaults(faults []simnode.Fault) (shown []simnode.Fault) {
+	over := 0
+	for _, fault := range slices.Backward(faults) {
+		if fault.Healed {
+			over++
+		}
+		if !fault.Healed || over <= pastFaults {
+			shown = append(shown, fault)
+		}
+	}
+	slices.Reverse(shown)
+	return shown
+}
+
 // bar draws how much of the run is over.
 func bar(elapsed, total time.Duration) string {
-	const width = 30
+	const width = 16
 	full := min(int(width*elapsed/total), width)
 	return "[" + strings.Repeat("#", full) + strings.Repeat(".", width-full) + "]"
 }
@@ -208,4 +225,19 @@ func short(d time.Duration) time.Duration {
 	default:
 		return d.Round(time.Microsecond)
 	}
+}
+
+// terminalColumns is the width that the demo's output fits into.
+const terminalColumns = 80
+
+// wrapWords breaks a text into lines of at most width bytes. A longer word gets a line of its own.
+func wrapWords(text string, width int) (wrapped []string) {
+	for word := range strings.FieldsSeq(text) {
+		if last := len(wrapped) - 1; last >= 0 && len(wrapped[last])+len(word) < width {
+			wrapped[last] += " " + word
+		} else {
+			wrapped = append(wrapped, word)
+		}
+	}
+	return wrapped
 }

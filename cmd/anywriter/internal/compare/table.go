@@ -31,9 +31,12 @@ type Column struct {
 }
 
 // String returns a Markdown table, and what was assumed.
-func (r *Result) String() string {
+func (r *Result) String() string { return markdown(r.Rows()) + "\n" + r.Method() }
+
+// Rows returns the table's cells. The first row is the header, and each row begins with its label.
+func (r *Result) Rows() [][]string {
 	cfg := r.Config
-	rows := [][]string{
+	return [][]string{
 		r.row("", func(c Column) string { return c.Title }),
 		r.row("write capability: nodes that take writes", func(c Column) string { return of(c.Writers, cfg.Nodes) }),
 		r.row("write capability: nodes that the client writes to", func(c Column) string { return strconv.Itoa(c.WritersUsed) }),
@@ -54,7 +57,12 @@ func (r *Result) String() string {
 		r.row("the application had to: reset a pool on a replica", func(c Column) string { return strconv.Itoa(c.Resets) }),
 		r.row("the application had to: check writes of unknown outcome", func(c Column) string { return strconv.Itoa(c.Unknown) }),
 	}
-	return markdown(rows) + fmt.Sprintf("\nEach client began %d writes and %[1]d reads a second for %v, each with a deadline of %v.\n"+
+}
+
+// Method describes the load and the faults.
+func (r *Result) Method() string {
+	cfg := r.Config
+	return fmt.Sprintf("Each client began %d writes and %[1]d reads a second for %v, each with a deadline of %v.\n"+
 		"Node %d lagged by %v for %v. Then node 1 was killed and node 2 frozen, each for %v.\n",
 		int(time.Second/tick), cfg.Duration(), deadline, cfg.Nodes, lag, lagFor, cfg.PromoteAfter+recovery)
 }
