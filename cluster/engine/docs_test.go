@@ -67,7 +67,7 @@ func profileSections() string {
 		b.WriteString(quorumErrors(p))
 		b.WriteString(readGuard(p.ReadGuard))
 		if p.IdleTimeout > 0 {
-			fmt.Fprintf(&b, "- By default an [unused pool](../guides/operating.md#unused-pools) stops probing and closes all connections after %.0f s, "+
+			fmt.Fprintf(&b, "- By default an [unused pool](../guides/pools.md#unused-pools) stops probing and closes all connections after %.0f s, "+
 				"so that the cluster can scale down. `min_idle` overrides that, and `pool_max_conn_idle_time` sets how long the idle connections stay.\n", p.IdleTimeout.Seconds())
 		}
 		if p.SessionLife > 0 {

@@ -52,10 +52,10 @@
 //     NAME/ADDRESS.
 //   - db.client.connection.pending_requests and .timeouts describe the cluster.
 //   - anywriter.node.up, .retries, .replication_lag, .replication_stopped, .lagging and .reserve
-//     describe each node. They mean the same as the Prometheus metrics in the [operating guide].
+//     describe each node. They mean the same as the Prometheus metrics in the [monitoring guide].
 //   - anywriter.hedge.reads, .sent, .won, .denied and .cancelled are [cluster.HedgeStats].
 //   - anywriter.causality.writes, .checks, .behind and .failed are [cluster.CausalityStats].
 //   - anywriter.discovery.failures counts failed requests for the list of nodes.
 //
-// [operating guide]: https://github.com/anywriter/anywriter/blob/main/docs/guides/operating.md
+// [monitoring guide]: https://github.com/anywriter/anywriter/blob/main/docs/guides/monitoring.md
 package otel

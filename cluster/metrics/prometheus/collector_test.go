@@ -106,7 +106,7 @@ func TestScrapeOfPostgreSQL(t *testing.T) {
 }
 
 func TestManualNamesEveryMetric(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/guides/operating.md")
+	page, err := os.ReadFile("../../../docs/guides/monitoring.md")
 	require.NoError(t, err)
 	for name := range NewCollector(fixed{}, "").descs {
 		require.True(t, strings.Contains(string(page), "`"+name+"`"), name)

@@ -9,9 +9,9 @@
 //	http.Handle("/metrics", promhttp.Handler())
 //
 // The collector takes one snapshot of [cluster.Stats] for each scrape. It adds nothing to the cost
-// of a statement and never queries a server. The [operating guide] lists the metrics.
+// of a statement and never queries a server. The [monitoring guide] lists the metrics.
 //
 // The package is a module of its own, so that the driver doesn't depend on the Prometheus client.
 //
-// [operating guide]: https://github.com/anywriter/anywriter/blob/main/docs/guides/operating.md
+// [monitoring guide]: https://github.com/anywriter/anywriter/blob/main/docs/guides/monitoring.md
 package prometheus

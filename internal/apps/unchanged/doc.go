@@ -3,5 +3,5 @@
 //
 // TestOnSimulator checks their outcomes in virtual time. With the flag -measure, TestMeasure runs
 // them beside pgx on real clusters, and prints the tables of "An unchanged program" in
-// docs/benchmarks.md. Open load_test.go first.
+// docs/internals/measurements.md. Open load_test.go first.
 package unchanged

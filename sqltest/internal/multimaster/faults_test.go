@@ -23,7 +23,7 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib"
 )
 
-var withPgx = flag.Bool("multimaster.pgx", false, "also run the faults with pgx and without the fence, for docs/benchmarks.md")
+var withPgx = flag.Bool("multimaster.pgx", false, "also run the faults with pgx and without the fence, for docs/internals/measurements.md")
 
 // faultDuration is three times as long as the nodes need to notice a silent one.
 const faultDuration = 6 * time.Second
