@@ -8,7 +8,8 @@
 // The client uses unsafe only for system calls (unsafe.go), and searches no statement for
 // substrings (substrings.go). In public packages, go doc must show every type (publicapi.go), and
 // comments must have working links and compiled code (packagedoc.go). Each check is a function from
-// parsed files to findings, tested on planted violations.
+// parsed files to findings, tested on planted violations. The manual must quote the client's
+// messages exactly (troubleshooting.go).
 //
 // It never rewrites code and has no exceptions list for single places: a rule
 // that is wrong is changed here. Open tidy_test.go first.

@@ -1,0 +1,114 @@
+package tidy
+
+import (
+	"go/ast"
+	"go/token"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// TroubleshootingPage is the page that explains the client's messages, relative to the module root.
+const TroubleshootingPage = "docs/troubleshooting.md"
+
+// foreignSection is the section of that page whose messages come from other projects' code.
+const foreignSection = "## Errors from the server or the network"
+
+// Troubleshooting compares the text of TroubleshootingPage with the client's code. It finds the
+// page's messages that no string of the client contains, and the warnings that the page lacks. It
+// sees a warning only if its text stands in the call that logs it.
+func Troubleshooting(files []*File, page string) (out []Finding) {
+	messages, linked := quotedMessages(page), linkedByClient(files)
+	var texts []string
+	for _, f := range files {
+		if !f.Test && linked[f.Package] {
+			texts = append(texts, stringsIn(f.Syntax)...)
+			out = append(out, unexplainedWarnings(f, messages)...)
+		}
+	}
+	for _, m := range messages {
+		if !m.occursIn(texts) {
+			out = append(out, Finding{
+				File: TroubleshootingPage, Line: m.line, Rule: "troubleshooting",
+				Text: "the client has no message with the words " + strconv.Quote(m.words),
+			})
+		}
+	}
+	return out
+}
+
+// quotedMessage is a part of an error or a warning, as the page quotes it.
+type quotedMessage struct {
+	line  int
+	words string // "…" stands for any text
+}
+
+func (m quotedMessage) occursIn(texts []string) bool {
+	pattern := strings.ReplaceAll(regexp.QuoteMeta(m.words), "…", ".*")
+	return slices.ContainsFunc(texts, regexp.MustCompile(pattern).MatchString)
+}
+
+var codeSpan = regexp.MustCompile("`([^`]+)`")
+
+// quotedMessages returns the code spans in the page's headings, and in first columns named "message".
+func quotedMessages(page string) (messages []quotedMessage) {
+	var section string
+	var inMessageTable bool
+	for i, line := range strings.Split(page, "\n") {
+		var quoting string
+		switch {
+		case strings.HasPrefix(line, "## "):
+			section = strings.TrimSpace(line)
+		case section == foreignSection:
+		case strings.HasPrefix(line, "### "):
+			quoting = line
+		case strings.HasPrefix(line, "| message |"):
+			inMessageTable = true
+		case !strings.HasPrefix(line, "|"):
+			inMessageTable = false
+		case inMessageTable:
+			quoting, _, _ = strings.Cut(line[1:], "|")
+		}
+		for _, span := range codeSpan.FindAllStringSubmatch(quoting, -1) {
+			messages = append(messages, quotedMessage{line: i + 1, words: span[1]})
+		}
+	}
+	return messages
+}
+
+// stringsIn returns the string literals below a node.
+func stringsIn(root ast.Node) (texts []string) {
+	for n := range ast.Preorder(root) {
+		if literal, ok := n.(*ast.BasicLit); ok && literal.Kind == token.STRING {
+			text, _ := strconv.Unquote(literal.Value) // the parser has checked the literal
+			texts = append(texts, text)
+		}
+	}
+	return texts
+}
+
+func unexplainedWarnings(f *File, messages []quotedMessage) (out []Finding) {
+	for n := range ast.Preorder(f.Syntax) {
+		call, ok := n.(*ast.CallExpr)
+		if !ok || !logsWarning(call) {
+			continue
+		}
+		texts := stringsIn(call)
+		// A single word is the prefix of a text that was made elsewhere.
+		hasOwnText := len(strings.Fields(strings.Join(texts, " "))) > 1
+		if hasOwnText && !slices.ContainsFunc(messages, func(m quotedMessage) bool { return m.occursIn(texts) }) {
+			out = append(out, f.finding(call.Pos(), "troubleshooting", "%s doesn't explain this warning", TroubleshootingPage))
+		}
+	}
+	return out
+}
+
+func logsWarning(call *ast.CallExpr) bool {
+	callee := call.Fun
+	if selector, ok := callee.(*ast.SelectorExpr); ok {
+		callee = selector.Sel
+	}
+	name, ok := callee.(*ast.Ident)
+	return ok && strings.HasPrefix(strings.ToLower(name.Name), "warn")
+}
