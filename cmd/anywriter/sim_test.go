@@ -28,8 +28,7 @@ func TestSimRunsACommand(t *testing.T) {
 		{`anywriter sim --init m/ --init "$PWD/more.sql" -- client 'select * from t order by 1'`, 0, "^more\nten\n$", "^schema: plain SQL, 3 files applied, 0 skipped\n$"},
 		{`anywriter sim --single-writer --init m -- client 'delete from t returning v'`, 0, "^ten\n$", "^schema: plain SQL, 2 files applied, 0 skipped\n$"},
 		{`printf 'a@b\033' | anywriter sim -- sh -c 'tee /dev/fd/2; exit 7'`, 7, "^a@b\033$", "^a@b\033$"},
-		// A late probe would show its node as Suspect.
-		{`anywriter sim -- anywriter sim -- sh -c 'anywriter status "$ANYWRITER_DSN&probe_interval=1m"'`, 0, "(?s)Up.*Up.*Up", "^$"},
+		{`anywriter sim -- anywriter sim -- anywriter status --timeout 1m`, 0, "(?s)Up.*Up.*Up", "^$"},
 		{
 			`PGSERVICE=s PGHOSTADDR=h PGTZ=UTC anywriter sim -- sh -c 'echo $PGSERVICE$PGHOSTADDR$PGTZ $PGUSER@$PGHOST:$PGPORT/$PGDATABASE $DATABASE_URL'`, 0,
 			`^UTC postgres@127.0.0.1:\d{5}/postgres postgres://postgres@127.0.0.1:\d{5}/postgres\?sslmode=disable\n$`, "^$",

@@ -55,12 +55,11 @@ func runStatus(ctx context.Context, args []string, stdout, stderr io.Writer) err
 		return err
 	}
 	defer observer.Close()
-	observer.Settle(ctx, f.timeout)
 	if f.watch || f.http.on() {
+		observer.Settle(ctx, f.timeout)
 		return f.follow(ctx, observer, stdout, stderr)
 	}
-	observer.MeasureLag(ctx, f.timeout)
-	report := observer.Report(ctx, f.timeout)
+	report := observer.Survey(ctx, f.timeout)
 	if ctx.Err() != nil {
 		return errInterrupted
 	}

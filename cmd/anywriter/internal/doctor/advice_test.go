@@ -25,8 +25,7 @@ func execOn(t *testing.T, s *pgtest.Server, sql string) {
 	require.NoError(t, conn.Exec(t.Context(), sql).Close())
 }
 
-// diagnoseServers examines real servers in virtual time. In real time a probe may be late at the
-// moment of the report, which then has only that to say about the node.
+// diagnoseServers examines real servers in virtual time. So the wait for their lag takes no real time.
 func diagnoseServers(t *testing.T, dsns ...string) (text string) {
 	t.Helper()
 	virtualtime.Test(t, func(t *testing.T) { text = diagnose(t, nil, dsns...) })

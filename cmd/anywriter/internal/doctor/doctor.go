@@ -31,8 +31,8 @@ type examination struct {
 	warnings []string // the driver's
 }
 
-// Examine diagnoses the cluster of a parsed configuration. Each of its four steps (the
-// nodes' first answers, their lag, their figures, further questions) takes limit at most.
+// Examine diagnoses the cluster of a parsed configuration. Each step of [status.Observer.Survey] takes
+// limit at most, and so do the further queries.
 func Examine(ctx context.Context, config cluster.Config, limit time.Duration) Diagnosis {
 	e := &examination{config: config}
 	config.Events.Warned = e.warned
@@ -41,9 +41,7 @@ func Examine(ctx context.Context, config cluster.Config, limit time.Duration) Di
 		return BadName(err)
 	}
 	defer e.observer.Close()
-	e.observer.Settle(ctx, limit)
-	e.observer.MeasureLag(ctx, limit)
-	report := e.observer.Report(ctx, limit)
+	report := e.observer.Survey(ctx, limit)
 
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

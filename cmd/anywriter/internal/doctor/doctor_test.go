@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"io"
 	"net"
 	"syscall"
@@ -14,6 +15,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -122,6 +125,36 @@ func TestClusterProblems(t *testing.T) {
 			require.Regexp(t, c.want, diagnose(t, sim.Dial, sim.DSN()+c.params))
 		})
 	}
+}
+
+// diagnoseWithStall examines three nodes. From some time on, the second sends nothing to its clients for a while.
+func diagnoseWithStall(t *testing.T, from, length time.Duration) (text string) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
+		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(2), time.Millisecond, 0)
+		require.NoError(t, err)
+		defer time.AfterFunc(from, func() {
+			time.AfterFunc(length, sim.Partition([]simnode.Endpoint{simnode.AtClients()}, []simnode.Endpoint{simnode.AtNode(2)}))
+		}).Stop()
+		text = diagnose(t, sim.Dial, sim.DSN()+"&max_conns_per_node=4")
+	})
+	return text
+}
+
+// The examination takes about 0.85 s. The short stall makes a probe late, and the long one gets the node cut off.
+func TestOneLateProbeIsNoProblem(t *testing.T) {
+	step := time.Duration(longtest.Count(t, 100, 20, 3)) * time.Millisecond
+	for _, length := range []time.Duration{390 * time.Millisecond, time.Second} {
+		for from := time.Duration(0); from < 900*time.Millisecond; from += step {
+			t.Run(fmt.Sprint(length, " from ", from), func(t *testing.T) {
+				require.Regexp(t, "(?s)3 of 3 nodes.*Problems: 0. Warnings: 0.", diagnoseWithStall(t, from, length))
+			})
+		}
+	}
+}
+
+func TestNodeThatStaysSilentIsAProblem(t *testing.T) {
+	require.Regexp(t, "(?s)2 of 3 nodes.*Problems: 1", diagnoseWithStall(t, 400*time.Millisecond, time.Hour))
 }
 
 func TestNodesOfTwoClusters(t *testing.T) {

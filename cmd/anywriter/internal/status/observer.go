@@ -42,34 +42,67 @@ func (o *Observer) Close() { o.cluster.Close() }
 // settlePoll is too short for a person to notice.
 const settlePoll = 25 * time.Millisecond
 
-// Settle waits until every node has answered or failed, for limit at most.
-func (o *Observer) Settle(ctx context.Context, limit time.Duration) {
+// Survey returns the report for a verdict on the cluster. It waits for the nodes' first answers, for
+// their lag, for late probes and for the servers' figures. Each step takes limit at most.
+func (o *Observer) Survey(ctx context.Context, limit time.Duration) Report {
+	timedOut := o.Settle(ctx, limit)
+	o.MeasureLag(ctx, limit)
+	return o.reportOf(ctx, o.awaitLateProbes(ctx, limit, timedOut), limit)
+}
+
+// Settle waits until every node has answered or failed, for limit at most. It returns the addresses
+// of the nodes that have done neither.
+func (o *Observer) Settle(ctx context.Context, limit time.Duration) (pending []string) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for was := false; ; {
 		_ = o.cluster.WaitDiscovery(ctx) // the report has its error; a node's answer may start it
-		now := settled(o.cluster.Stats().Nodes)
+		pending = unsettled(o.cluster.Stats().Nodes)
+		now := len(pending) == 0
 		if was && now { // twice, because the routing follows the nodes' health
-			return
+			return nil
 		}
 		was = now
 		select {
 		case <-ctx.Done():
-			return
+			return pending
 		case <-time.After(settlePoll):
 		}
 	}
 }
 
-func settled(nodes []cluster.NodeStats) bool {
+// awaitLateProbes returns the first snapshot in which every node is settled, or the last one within limit.
+// One late probe makes a healthy node suspect for a moment. The nodes in timedOut have had their wait.
+func (o *Observer) awaitLateProbes(ctx context.Context, limit time.Duration, timedOut []string) cluster.Stats {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	isAwaited := func(addr string) bool { return !slices.Contains(timedOut, addr) }
+	for {
+		stats := o.cluster.Stats()
+		if !slices.ContainsFunc(unsettled(stats.Nodes), isAwaited) {
+			return stats
+		}
+		select {
+		case <-ctx.Done():
+			return stats
+		case <-time.After(settlePoll):
+		}
+	}
+}
+
+// unsettled returns the addresses of the nodes that are silent or suspect, or that the routing doesn't use yet.
+func unsettled(nodes []cluster.NodeStats) (addrs []string) {
 	mixed := slices.ContainsFunc(nodes, func(n cluster.NodeStats) bool { return errors.As(n.Err, new(*cluster.IdentityError)) })
-	return !slices.ContainsFunc(nodes, func(n cluster.NodeStats) bool {
+	for _, n := range nodes {
 		if full(n) {
-			return false
+			continue
 		}
 		unrouted := Usable(n) && n.Role == cluster.RoleWriter && n.SameAs == "" && !n.GetsWrites && !n.Reserve && !n.Far && !n.Lagging && !mixed
-		return unrouted || Silent(n) || n.State == health.Suspect
-	})
+		if unrouted || Silent(n) || n.State == health.Suspect {
+			addrs = append(addrs, n.Addr)
+		}
+	}
+	return addrs
 }
 
 // NotableLag is more than a healthy subscriber shows, which confirms its position about
@@ -123,9 +156,13 @@ func (o *Observer) awaitRound(ctx context.Context) {
 
 // Report returns the state now. Servers have limit to tell their own figures.
 func (o *Observer) Report(ctx context.Context, limit time.Duration) Report {
+	return o.reportOf(ctx, o.cluster.Stats(), limit)
+}
+
+func (o *Observer) reportOf(ctx context.Context, stats cluster.Stats, limit time.Duration) Report {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	r := Of(o.cluster.Stats(), time.Now())
+	r := Of(stats, time.Now())
 	r.Balancer = o.settings.Balancer
 	var all sync.WaitGroup
 	for i := range r.Nodes {
