@@ -108,8 +108,6 @@ type loadComparison struct {
 	start           time.Time
 	// slots has the most slots that the driver may have had in each phase so far.
 	slots []phaseSlots
-	// loginsBesideHeld is the sum of phase.loginsBesideHeld so far.
-	loginsBesideHeld int
 	// needed has the excuses of each phase so far.
 	needed []excuseSet
 	// log has a line for each phase so far.
@@ -160,12 +158,16 @@ func (p phase) mostSlots() int {
 	return defaultPoolSize + long
 }
 
-// loginsBesideHeld returns how many logins a phase may need if its held handles keep all others from lasting.
-func (p phase) loginsBesideHeld() int {
-	if p.held == 0 {
-		return 0
+// loginsBesideHeld returns the further logins of the phases whose held handles seem to fill the idle places,
+// so that no other handle lasts.
+func loginsBesideHeld(program sqlProgram, phases []phase) allowance[int] {
+	logins := 0
+	for _, p := range phases {
+		if p.held >= max(program.idlePlaces(), 1) {
+			logins += (p.checkouts() - p.held) * int(p.length/leastAge)
+		}
 	}
-	return (p.checkouts() - p.held) * int(p.length/leastAge)
+	return allowance[int]{heldHandlesLookIdle, program.wrapper == hidesResetter, logins}
 }
 
 // mostConns returns how many connections the driver's pool may have at a time.
@@ -212,7 +214,6 @@ func (c *loadComparison) runPhase(t *testing.T, p phase) {
 		require.NoError(t, call.err, "pgx must complete every phase: %v", p)
 	}
 	c.slots = append(c.slots, phaseSlots{p.mostSlots(), time.Now()})
-	c.loginsBesideHeld += p.loginsBesideHeld()
 	referee, own := c.referee.env.primaryUsage(), c.driver.env.primaryUsage()
 	c.log = append(c.log, fmt.Sprintf("%8.3fs  %v  [pgx: %s; anywriter: %s]",
 		began.Sub(c.start).Seconds(), p, referee.describe(began, want), own.describe(began, got)))
@@ -337,7 +338,7 @@ func (c *loadComparison) checkLogins(needed *excuseSet, referee, own usage) {
 	}
 	allowed := 2*referee.logins + ownConns*generations
 	newPools := allowance[int]{handleReplacesPool, c.scenario.program.wrapper == hidesBoth, defaultPoolSize * referee.laterLoginPeriods(unprovenAge)}
-	besideHeld := allowance[int]{heldHandlesLookIdle, c.scenario.program.wrapper == hidesResetter, c.loginsBesideHeld}
+	besideHeld := loginsBesideHeld(c.scenario.program, c.scenario.phases[:len(c.slots)])
 	if !withinBound(needed, own.logins, allowed, newPools, besideHeld) {
 		c.fail("the driver logs in more than twice as often as pgx", "%d logins, and pgx %d; %d are allowed without an excuse", own.logins, referee.logins, allowed)
 	}

@@ -1,6 +1,7 @@
 package differential_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -70,6 +71,12 @@ func simplifications() []func(*sqlProgram) {
 		func(p *sqlProgram) { p.maxIdle = 0 },
 		func(p *sqlProgram) { p.maxOpen = 0 },
 	}
+}
+
+// idlePlaces returns how many idle handles database/sql keeps.
+func (p sqlProgram) idlePlaces() int {
+	const defaultMaxIdle = 2
+	return max(cmp.Or(p.maxIdle, defaultMaxIdle), 0)
 }
 
 // closesConns reports whether the program has asked for the end of connections that work.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"log/slog"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -244,6 +245,7 @@ func openDriverClient(t *testing.T, env *environment, s scenario) (client, error
 		return nil, err
 	}
 	config.DialFunc, config.BeforeConnect, config.Seed = env.dial, env.beforeConnect, s.seed
+	config.Logger = slog.New(&env.outages)
 	if s.databaseSQL {
 		connector := driver.NewConnector(config)
 		db := s.program.open(connector)
