@@ -155,7 +155,7 @@ func TestRaisedConflictsMoveWorkWithoutAKey(t *testing.T) {
 		drivertest.Control(t, s, `create function refuse() returns trigger language plpgsql
 			as $$ begin raise serialization_failure; end $$`)
 	}
-	drivertest.WithoutStalls(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		keyFailures := 0
 		for _, s := range servers {
 			drivertest.Control(t, s, "create trigger refuse before update on t execute function refuse()")

@@ -61,11 +61,19 @@ func proxied(t *testing.T, params ...string) (*sql.DB, *loser) {
 	return drivertest.OpenDSN(t, drivertest.WithParams(strings.Replace(dsn, drivertest.Shared(t).Addr(), proxy.addr(), 1), patientFence(params)...)), proxy
 }
 
+// proxyTo starts a proxy in front of the server at addr, and returns dsn with the proxy's address. A test in
+// drivertest.WithRealServers calls it before, and adds its rules through outside.
+func proxyTo(t testing.TB, dsn, addr string) (string, *faultproxy.Proxy) {
+	t.Helper()
+	proxy := drivertest.StartProxy(t, addr)
+	return strings.Replace(dsn, addr, proxy.Addr().String(), 1), proxy
+}
+
 // throughProxy opens a DB on a server behind a proxy.
 func throughProxy(t testing.TB, dsn, addr string, params ...string) (*sql.DB, *faultproxy.Proxy) {
 	t.Helper()
-	proxy := drivertest.StartProxy(t, addr)
-	db := drivertest.OpenDSN(t, drivertest.WithParams(strings.Replace(dsn, addr, proxy.Addr().String(), 1), patientFence(params)...))
+	dsn, proxy := proxyTo(t, dsn, addr)
+	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, patientFence(params)...))
 	require.NoError(t, db.Ping())
 	seldom := func(param string) bool { return strings.HasPrefix(param, "probe_interval=") }
 	if slices.Contains(params, "commit_fence=table") && !slices.ContainsFunc(params, seldom) {
@@ -84,7 +92,7 @@ func atSync(text string, action faultproxy.Action, place faultproxy.Place) fault
 		Match: func(m faultproxy.Message) bool {
 			has := func(text string) bool { return bytes.Contains(m.Body(), []byte(text)) }
 			switch {
-			case has("select 1/0\x00"), has("select aborted from"): // the examination's last two flushes
+			case has("select 1/0\x00"), has(drivertest.ExaminedText): // the examination's last two flushes
 				seen.Remove(m.Conn)
 			case has(text):
 				seen.Add(m.Conn)

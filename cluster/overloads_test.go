@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -18,14 +17,6 @@ import (
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
-
-// proxyTo starts a proxy in front of a server, and returns a DSN of the proxy. A test in
-// drivertest.WithRealServers calls it before, and adds its rules through outside.
-func proxyTo(t *testing.T, server *pgtest.Server) (string, *faultproxy.Proxy) {
-	t.Helper()
-	proxy := drivertest.StartProxy(t, server.Addr())
-	return strings.Replace(server.DSN(), server.Addr(), proxy.Addr().String(), 1), proxy
-}
 
 // TestOverloadedBuiltIn loses the answer to a call of the application's log(text, text),
 // which inserts a row. The function is created after the pool was opened.
@@ -101,7 +92,7 @@ func TestOverloadedBuiltInWhoseRepetitionFails(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, server, "create table entries (way text)")
 	drivertest.Control(t, server, "create function log(text, text) returns int language sql as 'insert into entries values ($1) returning 1'")
-	dsn, proxy := proxyTo(t, server)
+	dsn, proxy := proxyTo(t, server.DSN(), server.Addr())
 	drivertest.WithRealServers(t, func(t *testing.T, outside func(func() error)) { // the catalog has only half a second
 		db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, "retry_max_attempts=1"))
 		require.NoError(t, db.Ping())

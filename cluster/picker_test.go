@@ -118,7 +118,7 @@ func TestPickerIsOfferedAllNodesOfAMesh(t *testing.T) {
 func TestPickerIsOfferedCitusWorkers(t *testing.T) {
 	t.Parallel()
 	servers := citusNodes(t, 2, true)
-	drivertest.WithoutStalls(t, func(t *testing.T) { // a slow login would lead to the coordinator
+	virtualtime.Test(t, func(t *testing.T) { // a slow login would lead to the coordinator
 		db := drivertest.OpenWith(t, drivertest.Listed(servers), func(cfg *driver.Config) {
 			cfg.Picker = preferNode{servers[1].Addr()}
 		})

@@ -13,6 +13,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // PgBouncer gives a statement up while it waits for a server connection.
@@ -28,7 +29,7 @@ func TestPoolerWaitTimeout(t *testing.T) {
 	} {
 		bouncer := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "1"}})
 		dsn := drivertest.WithParams(drivertest.Patient(bouncer.DSN()), "default_query_exec_mode="+name, "probe_interval=1m", "retry_max_attempts=1")
-		drivertest.WithoutStalls(t, func(t *testing.T) { // after an idle second, a ping would precede the statement
+		virtualtime.Test(t, func(t *testing.T) { // after an idle second, a ping would precede the statement
 			holder, waiter := drivertest.OpenDSN(t, dsn), drivertest.OpenDSN(t, dsn)
 			require.NoError(t, errorOnly(holder.Exec("select 1")))
 			conn, err := waiter.Conn(t.Context())

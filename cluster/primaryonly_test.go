@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // hiddenWrites has a table, and a function and a view that write to it while their
@@ -31,7 +32,7 @@ func TestFunctionsThatOnlyAPrimaryRuns(t *testing.T) {
 	primary := pgtest.Start(t, pgtest.Options{})
 	require.NoError(t, errorOnly(drivertest.OpenDSN(t, primary.DSN()).Exec(hiddenWrites)))
 	standby := primary.Standby(t)
-	drivertest.WithoutStalls(t, func(t *testing.T) { // a slow standby would lose its reads to the primary
+	virtualtime.Test(t, func(t *testing.T) { // a slow standby would lose its reads to the primary
 		db, log := drivertest.OpenRoles(t, drivertest.Listed([]*pgtest.Server{primary, standby}, "read_from=prefer_replicas", "probe_interval=1m"))
 		require.Eventually(t, func() bool {
 			nodes := drivertest.ClusterOf(t, db).Stats().Nodes

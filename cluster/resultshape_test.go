@@ -12,6 +12,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // shapeCase is a text whose columns are fixed by something else.
@@ -154,7 +155,7 @@ func TestColumnsChangeBehindBouncer(t *testing.T) {
 		"'pg_class'::regclass": "pg_class", "'12:30+02'::timetz": "12:30:00+02", "(select c from pg_class c limit 0)": "",
 	} {
 		t.Run(value, func(t *testing.T) {
-			drivertest.WithoutStalls(t, func(t *testing.T) { // after a slow response, the pool would rotate its connection
+			virtualtime.Test(t, func(t *testing.T) { // after a slow response, the pool would rotate its connection
 				db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "max_conns_per_node=1"))
 				exec := func(text string) {
 					_, err := db.ExecContext(t.Context(), text)

@@ -14,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // One handle serves statements on all nodes; a sql.Conn and what happens in it
@@ -22,7 +23,7 @@ func TestAffinity(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	_, dsn := drivertest.Servers(t, 3)
-	drivertest.WithoutStalls(t, func(t *testing.T) { // a late probe or a slow login would shift the shares
+	virtualtime.Test(t, func(t *testing.T) { // a late probe or a slow login would shift the shares
 		db := drivertest.OpenDSN(t, dsn+"&balancer=round_robin")
 		db.SetMaxOpenConns(1)
 		ctx := context.Background()

@@ -174,7 +174,7 @@ func TestNoNeedlessReset(t *testing.T) {
 		"with x as (delete from state_rows returning id) select * from x": 1,
 	}
 	for _, mode := range []string{"auto", "strict"} {
-		dsn, proxy := proxyTo(t, drivertest.Shared(t))
+		dsn, proxy := proxyTo(t, drivertest.SharedDSN(t), drivertest.Shared(t).Addr())
 		drivertest.WithShared(t, func(t *testing.T) { // an idle second would add a ping
 			db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, "session_reset="+mode,
 				"max_conns_per_node=1", "min_idle=1", "probe_interval=1m", "default_query_exec_mode=exec"))

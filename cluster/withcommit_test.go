@@ -34,9 +34,9 @@ func TestRoundTrips(t *testing.T) {
 	require.NoError(t, err)
 	quiet := []string{"probe_interval=1m", "min_idle=1", "max_conns_per_node=1"}
 	fence := drivertest.InstallFence(t, dsn, "fences.trips")
-	plainDSN, plainProxy := proxyTo(t, drivertest.Shared(t))
-	fencedDSN, fencedProxy := proxyTo(t, drivertest.Shared(t))
-	controlDSN, controlProxy := proxyTo(t, drivertest.Shared(t))
+	plainDSN, plainProxy := proxyTo(t, drivertest.SharedDSN(t), drivertest.Shared(t).Addr())
+	fencedDSN, fencedProxy := proxyTo(t, drivertest.SharedDSN(t), drivertest.Shared(t).Addr())
+	controlDSN, controlProxy := proxyTo(t, drivertest.SharedDSN(t), drivertest.Shared(t).Addr())
 	drivertest.WithShared(t, func(t *testing.T) { // an idle second would add a ping
 		plain := drivertest.OpenDSN(t, drivertest.WithParams(plainDSN, quiet...))
 		fenced := drivertest.OpenDSN(t, drivertest.WithParams(fencedDSN, append(fence, quiet...)...))

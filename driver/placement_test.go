@@ -653,7 +653,7 @@ func TestOneOfTwoCopiesGetsAllWork(t *testing.T) {
 	t.Parallel()
 	a, b := pgtest.Start(t, pgtest.Options{}), pgtest.Start(t, pgtest.Options{})
 	// In real time a late probe would keep the work from one copy.
-	drivertest.WithoutStalls(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		open := func(addrs string, params ...string) (ports []string, warnings []string) {
 			db, log := drivertest.OpenRoles(t, drivertest.WithParams("postgres://postgres@"+addrs+"/postgres?sslmode=disable", params...))
 			drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter)

@@ -44,10 +44,11 @@ func (s *ConnSet) Has(conn int64) bool {
 // probeTexts are in a prober's statements, on PostgreSQL and on the simulator.
 var probeTexts = []string{"pg_control_system", "pg_is_in_recovery", "pg_control_checkpoint", "show simnode.role"}
 
-// A prober examines the fence between the two.
 const (
-	examineText  = "pg_get_userbyid(nspowner)"
-	examinedText = "select aborted from"
+	// examineText is in the first statement with which a prober examines a fence table.
+	examineText = "pg_get_userbyid(nspowner)"
+	// ExaminedText is in the last statement of that examination.
+	ExaminedText = "select aborted from"
 )
 
 // WatchProbers makes a proxy note which connections are a prober's. One that has had its
@@ -69,7 +70,7 @@ func WatchProbers(proxy *faultproxy.Proxy, into *ConnSet) {
 				examining.Add(m.Conn)
 			case !examining.Has(m.Conn):
 				into.Remove(m.Conn)
-			case has(examinedText):
+			case has(ExaminedText):
 				examining.Remove(m.Conn)
 			}
 			return false

@@ -13,7 +13,8 @@ import (
 // WithRealServers runs test in virtual time, which stands still while a goroutine waits for a socket.
 // So a busy machine makes no probe late, no timeout expire and no connection old. The servers must be
 // started before, and be controlled through outside, which runs a function in real time. A deadline
-// can't end a statement that a server is running.
+// can't end a statement that a server is running. A test that doesn't control its servers needs only
+// [virtualtime.Test].
 func WithRealServers(t *testing.T, test func(t *testing.T, outside func(func() error))) {
 	calls, results := make(chan func() error), make(chan error)
 	defer close(calls)
@@ -30,14 +31,10 @@ func WithRealServers(t *testing.T, test func(t *testing.T, outside func(func() e
 	})
 }
 
-// WithoutStalls is [WithRealServers] for a test that doesn't control its servers. In real time a busy
-// machine moves a statement to another node, if a probe is late or a connection takes 100 ms.
-func WithoutStalls(t *testing.T, test func(t *testing.T)) { virtualtime.Test(t, test) }
-
 // WithShared is [WithRealServers] for a test that only sends statements to the shared server.
 func WithShared(t *testing.T, test func(t *testing.T)) {
 	Shared(t)
-	WithoutStalls(t, test)
+	virtualtime.Test(t, test)
 }
 
 // RequireNoFault fails a test in real time unless the first node is up. A probe may be late, which a

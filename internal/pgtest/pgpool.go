@@ -136,11 +136,11 @@ func (p *Pgpool) configure(opts PgpoolOptions, servers []*Server) error {
 func (p *Pgpool) waitReady() error {
 	var failed error
 	err := poll(func() bool {
-		log, _ := os.ReadFile(filepath.Join(p.root, "log")) // the next poll reads it again
-		if strings.Contains(string(log), "FATAL") {
+		log := p.Log()
+		if strings.Contains(log, "FATAL") {
 			failed = errors.New("it has ended")
 		}
-		return failed != nil || strings.Contains(string(log), "successfully started")
+		return failed != nil || strings.Contains(log, "successfully started")
 	}, "start of Pgpool-II")
 	if err = errors.Join(err, failed); err != nil {
 		return fmt.Errorf("%w: %s", err, tail(p.Log()))

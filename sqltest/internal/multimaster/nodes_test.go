@@ -15,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // draws is how often work runs to see where it goes. Round robin needs only three.
@@ -82,7 +83,7 @@ func TestOtherServersAreRefused(t *testing.T) {
 			t.Helper()
 			var err error
 			// In real time the first statement waits less than a second for the other server's login.
-			drivertest.WithoutStalls(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				_, err = openDB(t, "anywriter", nodes{addrs: []string{n.addrs[0], other}}.dsn()).Exec("select 1")
 			})
 			require.ErrorAs(t, err, new(*cluster.IdentityError))

@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // ports returns the ports of the servers that get 30 statements.
@@ -124,7 +125,7 @@ func TestMeshHasOneWriter(t *testing.T) {
 	servers := logicalMesh(t, 3)
 	reversed := slices.Clone(servers)
 	slices.Reverse(reversed)
-	drivertest.WithoutStalls(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		open := func(list []*pgtest.Server, params ...string) *sql.DB {
 			db := drivertest.OpenDSN(t, drivertest.Listed(list, params...))
 			drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter, cluster.RoleWriter)

@@ -96,7 +96,7 @@ func TestAddressLeadsToAnotherServer(t *testing.T) {
 	drivertest.Control(t, green, "alter function pg_control_system rename to control")
 	drivertest.Control(t, green, "create function pg_catalog.pg_control_system(out system_identifier int8) language sql as 'select 7'")
 	lead(blue)
-	drivertest.WithoutStalls(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		db, warned := moving(t, &to)
 		require.NoError(t, db.Ping())
 		virtualtime.Sleep(time.Second) // the prober keeps its connection from now on

@@ -18,11 +18,12 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
-// runWithoutStalls is drivertest.WithoutStalls for a subtest.
+// runWithoutStalls is virtualtime.Test for a subtest.
 func runWithoutStalls(t *testing.T, name string, test func(*testing.T)) {
-	t.Run(name, func(t *testing.T) { drivertest.WithoutStalls(t, test) })
+	t.Run(name, func(t *testing.T) { virtualtime.Test(t, test) })
 }
 
 // picksDuring returns how often each node was taken while f ran.

@@ -14,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // logicalServers starts servers that publish the table ledger. The role app may call none of
@@ -82,7 +83,7 @@ func TestSubscriberServesReadsAndNamedWrites(t *testing.T) {
 	provider, subscriber := servers[0], servers[1]
 	subscribe(t, subscriber, provider)
 	execAll(t, subscriber, "select pg_create_logical_replication_slot('cdc', 'pgoutput')::text")
-	drivertest.WithoutStalls(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		db := drivertest.OpenDSN(t, drivertest.Listed(servers, "read_from=prefer_replicas"))
 		require.NoError(t, db.Ping())
 		// The provider gets the reads until the subscriber has answered its first probe.
@@ -246,7 +247,7 @@ func TestSessionBoundToSubscriberDoesNotWrite(t *testing.T) {
 	t.Parallel()
 	servers := logicalServers(t, 2)
 	subscribe(t, servers[1], servers[0])
-	drivertest.WithoutStalls(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		db := drivertest.OpenDSN(t, drivertest.Listed(servers, "read_from=prefer_replicas"))
 		drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly)
 		conn, err := db.Conn(t.Context())

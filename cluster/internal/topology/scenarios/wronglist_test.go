@@ -22,7 +22,7 @@ func TestOtherClusterIsRefused(t *testing.T) {
 	one := drivertest.StartSim(t, simnode.Config{Nodes: 1, Seed: 1})
 	two := drivertest.StartSim(t, simnode.Config{Nodes: 1, Seed: 1})
 	list := fmt.Sprintf("postgres://postgres@%s,%s/postgres?sslmode=disable", one.Node(1).Addr(), two.Node(1).Addr())
-	drivertest.WithoutStalls(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		db, err := sql.Open(driver.Name, drivertest.Patient(list))
 		require.NoError(t, err)
 		defer func() { require.NoError(t, db.Close()) }()
