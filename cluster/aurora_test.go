@@ -59,6 +59,7 @@ func configAt(sim *simnode.Sim, hosts string, params ...string) cluster.Config {
 // openAt opens a cluster, and gives it a second to find its nodes.
 func openAt(t *testing.T, cfg cluster.Config) *cluster.Cluster {
 	t.Helper()
+	longtest.CheckClock(t)
 	c, err := cluster.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	t.Cleanup(c.Close)

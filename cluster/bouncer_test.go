@@ -18,6 +18,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // startBouncer starts a PgBouncer with few server sessions in front of the shared
@@ -248,49 +249,53 @@ func occupy(t *testing.T, b *pgtest.Bouncer, conn *sql.Conn) (release func()) {
 // Behind a pooler that leaves a client its session everything of it works.
 func TestSessionStaysBehindBouncer(t *testing.T) {
 	b := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "session"}})
-	for _, mode := range drivertest.ExecModes {
-		db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "max_conns_per_node=2", "default_query_exec_mode="+mode))
-		conn, err := db.Conn(t.Context())
-		require.NoError(t, err)
-		for _, text := range []string{
-			"set work_mem = '1MB'", "create temp table stays (a int)", "reset all", "insert into stays values (1)",
-			"vacuum stays", "do 'begin commit; end'", "select 1; select 2", "discard all", "select pg_advisory_lock(8)", "select 1",
-		} {
-			_, err := conn.ExecContext(t.Context(), text)
-			require.NoError(t, err, "%s: %s", mode, text)
+	virtualtime.Test(t, func(t *testing.T) {
+		for _, mode := range drivertest.ExecModes {
+			db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "max_conns_per_node=2", "default_query_exec_mode="+mode))
+			conn, err := db.Conn(t.Context())
+			require.NoError(t, err)
+			for _, text := range []string{
+				"set work_mem = '1MB'", "create temp table stays (a int)", "reset all", "insert into stays values (1)",
+				"vacuum stays", "do 'begin commit; end'", "select 1; select 2", "discard all", "select pg_advisory_lock(8)", "select 1",
+			} {
+				_, err := conn.ExecContext(t.Context(), text)
+				require.NoError(t, err, "%s: %s", mode, text)
+			}
+			tx, err := conn.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelSerializable})
+			require.NoError(t, err)
+			_, err = tx.Exec("select 1")
+			require.NoError(t, err)
+			require.NoError(t, tx.Commit())
+			require.NoError(t, conn.Close())
+			drivertest.CheckIdle(t, db)
 		}
-		tx, err := conn.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelSerializable})
-		require.NoError(t, err)
-		_, err = tx.Exec("select 1")
-		require.NoError(t, err)
-		require.NoError(t, tx.Commit())
-		require.NoError(t, conn.Close())
-		drivertest.CheckIdle(t, db)
-	}
+	})
 }
 
 // The statements that another program has prepared in a server session stay there,
 // whatever ours prepares by hand and in whatever mode it works.
 func TestNeighboursNamesStay(t *testing.T) {
 	b := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "1"}})
-	neighbour, err := sql.Open("pgx", b.DSN())
-	require.NoError(t, err)
-	defer neighbour.Close()
-	neighbour.SetMaxOpenConns(1)
-	check := func() {
-		t.Helper()
-		var got int
-		require.NoError(t, neighbour.QueryRow("select $1::int + 5", 1).Scan(&got))
-		require.Equal(t, 6, got)
-	}
-	check()
-	for _, mode := range drivertest.ExecModes {
-		db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "default_query_exec_mode="+mode))
-		for _, text := range []string{"prepare by_hand as select 1", "deallocate by_hand", "set work_mem = '1MB'"} {
-			_, err := db.Exec(text)
-			require.NoError(t, err, "%s: %s", mode, text)
-			drivertest.CheckIdle(t, db) // after the session's reset
-			check()
+	drivertest.WithShared(t, func(t *testing.T) {
+		neighbour, err := sql.Open("pgx", b.DSN())
+		require.NoError(t, err)
+		defer neighbour.Close()
+		neighbour.SetMaxOpenConns(1)
+		check := func() {
+			t.Helper()
+			var got int
+			require.NoError(t, neighbour.QueryRow("select $1::int + 5", 1).Scan(&got))
+			require.Equal(t, 6, got)
 		}
-	}
+		check()
+		for _, mode := range drivertest.ExecModes {
+			db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "default_query_exec_mode="+mode))
+			for _, text := range []string{"prepare by_hand as select 1", "deallocate by_hand", "set work_mem = '1MB'"} {
+				_, err := db.Exec(text)
+				require.NoError(t, err, "%s: %s", mode, text)
+				drivertest.CheckIdle(t, db) // after the session's reset
+				check()
+			}
+		}
+	})
 }

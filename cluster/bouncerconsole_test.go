@@ -12,28 +12,31 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // PgBouncer's console answers none of the driver's own queries, so the error names the remedy.
 func TestBouncerConsoleNeedsPgx(t *testing.T) {
 	bouncer := startBouncer(t, "session")
-	dsn := "postgres://postgres@" + bouncer.Addr() + "/pgbouncer?sslmode=disable&default_query_exec_mode=simple_protocol"
-	var version string
-	for _, params := range []string{"", "&engine=postgres", "&target_session_attrs=read-write"} {
-		db := drivertest.OpenDSN(t, dsn+params)
-		for range 2 {
-			err := db.QueryRowContext(t.Context(), "show version").Scan(&version)
-			require.ErrorContains(t, err, "PgBouncer's admin console", params)
-			require.ErrorContains(t, err, "use plain pgx", params)
-			require.NotContains(t, err.Error(), "without a server", params)
+	virtualtime.Test(t, func(t *testing.T) {
+		dsn := "postgres://postgres@" + bouncer.Addr() + "/pgbouncer?sslmode=disable&default_query_exec_mode=simple_protocol"
+		var version string
+		for _, params := range []string{"", "&engine=postgres", "&target_session_attrs=read-write"} {
+			db := drivertest.OpenDSN(t, dsn+params)
+			for range 2 {
+				err := db.QueryRowContext(t.Context(), "show version").Scan(&version)
+				require.ErrorContains(t, err, "PgBouncer's admin console", params)
+				require.ErrorContains(t, err, "use plain pgx", params)
+				require.NotContains(t, err.Error(), "without a server", params)
+			}
 		}
-	}
 
-	plain, err := sql.Open("pgx", dsn)
-	require.NoError(t, err)
-	defer plain.Close()
-	require.NoError(t, plain.QueryRowContext(t.Context(), "show version").Scan(&version))
-	require.Contains(t, version, "PgBouncer")
+		plain, err := sql.Open("pgx", dsn)
+		require.NoError(t, err)
+		defer plain.Close()
+		require.NoError(t, plain.QueryRowContext(t.Context(), "show version").Scan(&version))
+		require.Contains(t, version, "PgBouncer")
+	})
 }
 
 // Only PgBouncer reserves the name of its console.

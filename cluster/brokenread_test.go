@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -15,6 +16,7 @@ import (
 // TestReadThatBreaksOff: a read whose connection breaks before its first row is tried
 // again, and nobody notices. One whose row has come isn't, and says so.
 func TestReadThatBreaksOff(t *testing.T) {
+	longtest.OverRealSockets(t, "a connection that breaks within a result")
 	for name, c := range map[string]struct {
 		message byte
 		body    string // part of it

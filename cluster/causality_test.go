@@ -239,16 +239,18 @@ func TestCausalityTokenIsSharedAndStored(t *testing.T) {
 
 func TestCausalityIsRefusedWithoutACommonLog(t *testing.T) {
 	t.Parallel()
-	for _, engine := range []string{"pglogical", "spock", "mesh", "independent"} {
-		ctx := driver.WithCausality(t.Context(), new(driver.Token))
-		tx, err := drivertest.OpenShared(t, "engine="+engine, "min_idle=0").BeginTx(ctx, nil)
-		require.NoError(t, err)
-		_, err = tx.Exec("select 1")
-		require.ErrorIs(t, err, driver.ErrNoCausality)
-		require.ErrorContains(t, err, engine)
-		require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
-		require.ErrorIs(t, tx.Commit(), driver.ErrTxAborted)
-	}
+	drivertest.WithShared(t, func(t *testing.T) {
+		for _, engine := range []string{"pglogical", "spock", "mesh", "independent"} {
+			ctx := driver.WithCausality(t.Context(), new(driver.Token))
+			tx, err := drivertest.OpenShared(t, "engine="+engine, "min_idle=0").BeginTx(ctx, nil)
+			require.NoError(t, err)
+			_, err = tx.Exec("select 1")
+			require.ErrorIs(t, err, driver.ErrNoCausality)
+			require.ErrorContains(t, err, engine)
+			require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
+			require.ErrorIs(t, tx.Commit(), driver.ErrTxAborted)
+		}
+	})
 }
 
 func TestCausalityOnAPausedStandby(t *testing.T) {

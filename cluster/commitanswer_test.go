@@ -9,6 +9,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // Only the server's word that COMMIT is complete makes it so: once it has been
@@ -33,29 +34,31 @@ func TestAnswersToCommit(t *testing.T) {
 		"ended without an answer":   {[]pgproto3.BackendMessage{ready}, driver.CommitSent, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &drivertest.Canned{ClusterID: "c1", NodeID: "1", Commit: c.answer}
-			config, err := driver.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable"))
-			require.NoError(t, err)
-			config.DialFunc = s.Dial
-			db := sql.OpenDB(driver.NewConnector(config))
-			tx, err := db.Begin()
-			require.NoError(t, err)
-			_, err = tx.Exec("insert")
-			require.NoError(t, err)
-			err = tx.Commit()
-			if c.want == driver.Committed {
+			virtualtime.Test(t, func(t *testing.T) {
+				s := &drivertest.Canned{ClusterID: "c1", NodeID: "1", Commit: c.answer}
+				config, err := driver.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable"))
 				require.NoError(t, err)
-			} else {
-				require.Error(t, err)
-				require.Equal(t, c.want, driver.OutcomeOf(err), "%v", err)
-			}
-			if c.is != nil {
-				require.ErrorIs(t, err, c.is)
-			}
-			_, err = db.Exec("insert")
-			require.NoError(t, err, "the next one isn't disturbed")
-			require.NoError(t, db.Close())
-			s.Running.Wait()
+				config.DialFunc = s.Dial
+				db := sql.OpenDB(driver.NewConnector(config))
+				tx, err := db.Begin()
+				require.NoError(t, err)
+				_, err = tx.Exec("insert")
+				require.NoError(t, err)
+				err = tx.Commit()
+				if c.want == driver.Committed {
+					require.NoError(t, err)
+				} else {
+					require.Error(t, err)
+					require.Equal(t, c.want, driver.OutcomeOf(err), "%v", err)
+				}
+				if c.is != nil {
+					require.ErrorIs(t, err, c.is)
+				}
+				_, err = db.Exec("insert")
+				require.NoError(t, err, "the next one isn't disturbed")
+				require.NoError(t, db.Close())
+				s.Running.Wait()
+			})
 		})
 	}
 }

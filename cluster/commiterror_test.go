@@ -45,30 +45,32 @@ func commitWays(t *testing.T, db *sql.DB) map[string]func(text string, args ...a
 // TestErrorAtCommit has a deferred trigger fail the commit. A server that commits on others
 // first, as Citus does, reports their faults in the same way. The sequence counts the runs.
 func TestErrorAtCommit(t *testing.T) {
-	control := drivertest.OpenShared(t)
-	require.NoError(t, errorOnly(control.Exec(`drop schema if exists late cascade; create schema late;
+	drivertest.WithShared(t, func(t *testing.T) {
+		control := drivertest.OpenShared(t)
+		require.NoError(t, errorOnly(control.Exec(`drop schema if exists late cascade; create schema late;
 		create table late.t (code text); create sequence late.runs; select nextval('late.runs');
 		create function late.fail() returns trigger language plpgsql as $$ begin
 			perform nextval('late.runs'); raise exception 'too late' using errcode = new.code; end $$;
 		create constraint trigger late after insert on late.t initially deferred for each row execute function late.fail()`)))
-	runs := func() (n int) {
-		require.NoError(t, control.QueryRow("select last_value from late.runs").Scan(&n))
-		return n
-	}
-	for _, mode := range []string{"cache_statement", "exec", "simple_protocol"} {
-		for way, run := range commitWays(t, drivertest.OpenShared(t, "default_query_exec_mode="+mode)) {
-			for code, want := range map[string]driver.Outcome{
-				"XX000": driver.CommitSent, "XX001": driver.CommitSent, "58030": driver.CommitSent,
-				"HV000": driver.CommitSent, "ZZ999": driver.DefinitelyAborted, "45000": driver.DefinitelyAborted,
-				"57014": driver.DefinitelyAborted, "XXA00": driver.CommitSent,
-				"23505": driver.DefinitelyAborted, "P0001": driver.DefinitelyAborted, "22012": driver.DefinitelyAborted,
-			} {
-				before := runs()
-				err := run("insert into late.t values ($1)", code)
-				drivertest.RequireState(t, err, code)
-				assert.Equal(t, want, driver.OutcomeOf(err), "%s, %s: %v", mode, way, err)
-				assert.Equal(t, before+1, runs(), "%s, %s, %s", mode, way, code)
+		runs := func() (n int) {
+			require.NoError(t, control.QueryRow("select last_value from late.runs").Scan(&n))
+			return n
+		}
+		for _, mode := range []string{"cache_statement", "exec", "simple_protocol"} {
+			for way, run := range commitWays(t, drivertest.OpenShared(t, "default_query_exec_mode="+mode)) {
+				for code, want := range map[string]driver.Outcome{
+					"XX000": driver.CommitSent, "XX001": driver.CommitSent, "58030": driver.CommitSent,
+					"HV000": driver.CommitSent, "ZZ999": driver.DefinitelyAborted, "45000": driver.DefinitelyAborted,
+					"57014": driver.DefinitelyAborted, "XXA00": driver.CommitSent,
+					"23505": driver.DefinitelyAborted, "P0001": driver.DefinitelyAborted, "22012": driver.DefinitelyAborted,
+				} {
+					before := runs()
+					err := run("insert into late.t values ($1)", code)
+					drivertest.RequireState(t, err, code)
+					assert.Equal(t, want, driver.OutcomeOf(err), "%s, %s: %v", mode, way, err)
+					assert.Equal(t, before+1, runs(), "%s, %s, %s", mode, way, code)
+				}
 			}
 		}
-	}
+	})
 }

@@ -7,45 +7,48 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 func TestDeprecatedSessionMethodsWork(t *testing.T) {
-	ctx := t.Context()
-	sim, err := simnode.Start(ctx, simnode.Config{Nodes: 1})
-	require.NoError(t, err)
-	defer sim.Close()
-	c, err := New(ctx, sim.DSN()+"&max_conns_per_node=1&acquire_timeout=1m")
-	require.NoError(t, err)
-	defer c.Close()
-	c.KeepIdle(true)
-	s := c.NewSession()
-	defer s.Release()
+	virtualtime.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		sim, err := simnode.Start(ctx, simnode.Config{Nodes: 1})
+		require.NoError(t, err)
+		defer sim.Close()
+		c, err := New(ctx, sim.DSN()+"&max_conns_per_node=1&acquire_timeout=1m")
+		require.NoError(t, err)
+		defer c.Close()
+		c.KeepIdle(true)
+		s := c.NewSession()
+		defer s.Release()
 
-	var rows Rows
-	require.NoError(t, s.QueryInto(ctx, &rows, "select 1", nil))
-	require.True(t, rows.Next())
-	require.NoError(t, rows.Close())
-	require.True(t, c.Busy())
-	s.Revive()
-	require.NotEmpty(t, s.Node(), "a working connection stays")
+		var rows Rows
+		require.NoError(t, s.QueryInto(ctx, &rows, "select 1", nil))
+		require.True(t, rows.Next())
+		require.NoError(t, rows.Close())
+		require.True(t, c.Busy())
+		s.Revive()
+		require.NotEmpty(t, s.Node(), "a working connection stays")
 
-	var room Room
-	defer room.Close()
-	require.False(t, s.StepAside(&room))
-	require.Empty(t, s.Node(), "the only connection is released")
+		var room Room
+		defer room.Close()
+		require.False(t, s.StepAside(&room))
+		require.Empty(t, s.Node(), "the only connection is released")
 
-	txCtx, watch := WatchTx(ctx)
-	watch.Pin()
-	require.NoError(t, s.Begin(txCtx, TxOptions{}))
-	_, err = s.Exec(ctx, "create table t (id int)", nil)
-	require.NoError(t, err)
-	require.ErrorIs(t, watch.Verdict(ctx, nil, s.Rollback()), ErrTxEnded)
-	watch.Wait()
+		txCtx, watch := WatchTx(ctx)
+		watch.Pin()
+		require.NoError(t, s.Begin(txCtx, TxOptions{}))
+		_, err = s.Exec(ctx, "create table t (id int)", nil)
+		require.NoError(t, err)
+		require.ErrorIs(t, watch.Verdict(ctx, nil, s.Rollback()), ErrTxEnded)
+		watch.Wait()
 
-	s.Break(errors.New("panic"))
-	_, err = s.Exec(ctx, "select 1", nil)
-	require.ErrorIs(t, err, ErrSessionLost)
+		s.Break(errors.New("panic"))
+		_, err = s.Exec(ctx, "select 1", nil)
+		require.ErrorIs(t, err, ErrSessionLost)
+	})
 }
 
 func TestDeprecatedAccessorsWork(t *testing.T) {

@@ -135,15 +135,17 @@ func TestSetNodesWithDialFuncHost(t *testing.T) {
 // it, and that the error doesn't show it.
 func TestBadHostWithoutDialFunc(t *testing.T) {
 	t.Parallel()
-	for _, dsn := range []string{
-		"host=shop:europe-west1:main", "host=db1,shop/main", "host=shop:main keepalives_idle=5", "postgres://[shop::1::2]/db",
-	} {
-		_, err := sql.Open("anywriter", dsn)
-		require.ErrorContains(t, err, "needs a DialFunc", dsn)
-		require.NotContains(t, err.Error(), "shop")
-		_, err = driver.Driver{}.Open(dsn)
-		require.ErrorContains(t, err, "needs a DialFunc", dsn)
-		_, err = cluster.Open(t.Context(), drivertest.Config(t, dsn))
-		require.ErrorContains(t, err, "needs a DialFunc", dsn)
-	}
+	virtualtime.Test(t, func(t *testing.T) {
+		for _, dsn := range []string{
+			"host=shop:europe-west1:main", "host=db1,shop/main", "host=shop:main keepalives_idle=5", "postgres://[shop::1::2]/db",
+		} {
+			_, err := sql.Open("anywriter", dsn)
+			require.ErrorContains(t, err, "needs a DialFunc", dsn)
+			require.NotContains(t, err.Error(), "shop")
+			_, err = driver.Driver{}.Open(dsn)
+			require.ErrorContains(t, err, "needs a DialFunc", dsn)
+			_, err = cluster.Open(t.Context(), drivertest.Config(t, dsn))
+			require.ErrorContains(t, err, "needs a DialFunc", dsn)
+		}
+	})
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -130,6 +131,7 @@ func (s *dsqlStandIn) config(t *testing.T, dsn string) cluster.Config {
 
 func (s *dsqlStandIn) openCluster(t *testing.T, dsn string) *cluster.Cluster {
 	t.Helper()
+	longtest.CheckClock(t)
 	c, err := cluster.Open(t.Context(), s.config(t, dsn))
 	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })

@@ -13,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // failing makes a table whose inserts fail with the given codes, one after the
@@ -47,6 +48,7 @@ func repeated(code string, n int) []string {
 // The error of a statement that was tried several times says what became of the
 // attempts before the last.
 func TestEarlierAttemptsOfStatement(t *testing.T) {
+	longtest.NeedsRealTime(t) // an attempt must take time
 	db := drivertest.OpenShared(t)
 	failing(t, db, "chained", "40001", "40P01", "P0001")
 	began := time.Now()
@@ -113,6 +115,7 @@ func TestNoNodeAfterLostReply(t *testing.T) {
 // The doubt about an attempt of an idempotent write stays in the final error,
 // whose cause is the last attempt's.
 func TestDoubtAboutEarlierAttempt(t *testing.T) {
+	longtest.NeedsRealTime(t) // its proxy listens on TCP
 	db, proxy := proxied(t, "min_idle=0")
 	_, err := db.Exec("drop table if exists doubt cascade; create table doubt (id int primary key)")
 	require.NoError(t, err)

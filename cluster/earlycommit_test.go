@@ -13,6 +13,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // earlyCommits are statements that commit the open transaction on CockroachDB.
@@ -77,36 +78,40 @@ func TestEarlyCommitOnCockroachDB(t *testing.T) {
 }
 
 func TestRollbackAfterEarlyCommit(t *testing.T) {
-	tx, err := new(drivertest.Splitter).Open(t).Begin()
-	require.NoError(t, err)
-	for _, text := range []string{"savepoint cockroach_restart", "insert a", earlyCommits[0]} {
-		require.NoError(t, errorOnly(tx.Exec(text)))
-	}
-	err = tx.Rollback()
-	require.Error(t, err)
-	assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%v", err)
+	virtualtime.Test(t, func(t *testing.T) {
+		tx, err := new(drivertest.Splitter).Open(t).Begin()
+		require.NoError(t, err)
+		for _, text := range []string{"savepoint cockroach_restart", "insert a", earlyCommits[0]} {
+			require.NoError(t, errorOnly(tx.Exec(text)))
+		}
+		err = tx.Rollback()
+		require.Error(t, err)
+		assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%v", err)
+	})
 }
 
 // Which RELEASE commits depends on the engine and on the setting force_savepoint_restart.
 func TestReleaseOfOtherSavepoints(t *testing.T) {
-	for name, c := range map[string]struct {
-		param, set, savepoint string
-		calls                 int
-	}{
-		"an ordinary savepoint": {"", "select 2", "s", 2},
-		"another engine":        {"&engine=postgres", "select 2", "cockroach_restart", 2},
-		"forced by the DSN":     {"&options=-c%20force_savepoint_restart%3Don", "select 2", "s", 1},
-		"forced by SET":         {"", "SET FORCE_SAVEPOINT_RESTART = true", "s", 1},
-		"named in a comment":    {"", "set work_mem = '8MB' /* not force_savepoint_restart */", "s", 2},
-	} {
-		server := &drivertest.Splitter{Fail: func(sql string, times int) string {
-			if strings.HasPrefix(sql, "release") && times == 1 {
-				return "EOF"
-			}
-			return ""
-		}}
-		db := server.OpenAs(t, "postgres://u@one:1/db?sslmode=disable"+c.param, func(*driver.Config) {})
-		calls, err := retryTexts(t, db, c.set, "savepoint "+c.savepoint, "insert a", "release "+c.savepoint)
-		assert.Equal(t, c.calls, calls, "%s: %v", name, err)
-	}
+	virtualtime.Test(t, func(t *testing.T) {
+		for name, c := range map[string]struct {
+			param, set, savepoint string
+			calls                 int
+		}{
+			"an ordinary savepoint": {"", "select 2", "s", 2},
+			"another engine":        {"&engine=postgres", "select 2", "cockroach_restart", 2},
+			"forced by the DSN":     {"&options=-c%20force_savepoint_restart%3Don", "select 2", "s", 1},
+			"forced by SET":         {"", "SET FORCE_SAVEPOINT_RESTART = true", "s", 1},
+			"named in a comment":    {"", "set work_mem = '8MB' /* not force_savepoint_restart */", "s", 2},
+		} {
+			server := &drivertest.Splitter{Fail: func(sql string, times int) string {
+				if strings.HasPrefix(sql, "release") && times == 1 {
+					return "EOF"
+				}
+				return ""
+			}}
+			db := server.OpenAs(t, "postgres://u@one:1/db?sslmode=disable"+c.param, func(*driver.Config) {})
+			calls, err := retryTexts(t, db, c.set, "savepoint "+c.savepoint, "insert a", "release "+c.savepoint)
+			assert.Equal(t, c.calls, calls, "%s: %v", name, err)
+		}
+	})
 }

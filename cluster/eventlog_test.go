@@ -14,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // lockedBuffer is a log that several goroutines write to.
@@ -35,6 +36,7 @@ func (b *lockedBuffer) String() string {
 }
 
 func TestEventsAndLog(t *testing.T) {
+	longtest.NeedsRealTime(t) // its proxy listens on TCP
 	proxy := startLoser(t, drivertest.Shared(t).Addr())
 	config, err := driver.ParseConfig(drivertest.Patient(strings.Replace(drivertest.SharedDSN(t), drivertest.Shared(t).Addr(), proxy.addr(), 1)))
 	require.NoError(t, err)
@@ -77,6 +79,7 @@ func TestEventsAndLog(t *testing.T) {
 
 // A sql.Conn's Ping asks its own server, and its loss is no unknown outcome.
 func TestPingOfLostConn(t *testing.T) {
+	longtest.NeedsRealTime(t) // its proxy listens on TCP
 	db, proxy := proxied(t)
 	conn, err := db.Conn(context.Background())
 	require.NoError(t, err)

@@ -360,37 +360,39 @@ func TestExplainFence(t *testing.T) {
 
 // Neither a statement's literals nor arguments, nor a foreign sql.Conn.
 func TestExplainShowsNoSecrets(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	conn, err := db.Conn(t.Context())
-	require.NoError(t, err)
-	defer conn.Close()
-	for _, text := range []string{
-		"set application_name = 'hunter2'", "select 'hunter2'::int", "hunter2", "select hunter2", "'hunter2'",
-		"select 1 as hunter2 into temp hunter2_t", "do $hunter2$ begin raise exception 'hunter2'; end $hunter2$",
-	} {
-		_, err := conn.ExecContext(t.Context(), text)
-		require.NotContains(t, drivertest.Explain(t, conn).String(), "hunter2", text)
-		if err != nil {
-			x, ok := driver.ExplainError(err)
-			require.True(t, ok)
-			require.NotContains(t, x.String(), "hunter2", text)
-			require.NotEmpty(t, x.Class)
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		conn, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		defer conn.Close()
+		for _, text := range []string{
+			"set application_name = 'hunter2'", "select 'hunter2'::int", "hunter2", "select hunter2", "'hunter2'",
+			"select 1 as hunter2 into temp hunter2_t", "do $hunter2$ begin raise exception 'hunter2'; end $hunter2$",
+		} {
+			_, err := conn.ExecContext(t.Context(), text)
+			require.NotContains(t, drivertest.Explain(t, conn).String(), "hunter2", text)
+			if err != nil {
+				x, ok := driver.ExplainError(err)
+				require.True(t, ok)
+				require.NotContains(t, x.String(), "hunter2", text)
+				require.NotEmpty(t, x.Class)
+			}
 		}
-	}
-	_, err = conn.ExecContext(t.Context(), "select $1::int", "hunter2")
-	x, ok := driver.ExplainError(err)
-	require.True(t, ok)
-	require.NotContains(t, x.String(), "hunter2")
+		_, err = conn.ExecContext(t.Context(), "select $1::int", "hunter2")
+		x, ok := driver.ExplainError(err)
+		require.True(t, ok)
+		require.NotContains(t, x.String(), "hunter2")
 
-	_, ok = driver.ExplainError(errors.New("foreign"))
-	require.False(t, ok)
-	_, ok = driver.ExplainError(nil)
-	require.False(t, ok)
-	foreign, err := drivertest.OpenPgx(t).Conn(t.Context())
-	require.NoError(t, err)
-	defer foreign.Close()
-	_, err = driver.Explain(foreign)
-	require.ErrorContains(t, err, "anywriter driver")
+		_, ok = driver.ExplainError(errors.New("foreign"))
+		require.False(t, ok)
+		_, ok = driver.ExplainError(nil)
+		require.False(t, ok)
+		foreign, err := drivertest.OpenPgx(t).Conn(t.Context())
+		require.NoError(t, err)
+		defer foreign.Close()
+		_, err = driver.Explain(foreign)
+		require.ErrorContains(t, err, "anywriter driver")
+	})
 }
 
 func TestExplainTransactionCommandsSentAsText(t *testing.T) {

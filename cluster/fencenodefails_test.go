@@ -26,6 +26,7 @@ import (
 // openFenced installs a fence on a simulated cluster and opens it.
 func openFenced(t *testing.T, sim *simnode.Sim, inMemory bool, seed uint64, events cluster.EventListener) *sql.DB {
 	t.Helper()
+	longtest.CheckClock(t)
 	cfg, err := driver.ParseConfig(drivertest.WithParams(sim.DSN(), "commit_fence=table"))
 	require.NoError(t, err)
 	cfg.Seed, cfg.Events = seed, events

@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -19,6 +20,7 @@ import (
 // a statement can, and runs in them what the driver must take for a write: none of
 // them may fail because of a row that the fence can't write there.
 func TestFenceInReadOnlyTransactions(t *testing.T) {
+	longtest.NeedsRealTime(t) // its subtests share a DB
 	dsn := drivertest.SharedDSN(t)
 	truth := drivertest.OpenPgx(t)
 	for _, text := range []string{
@@ -141,82 +143,86 @@ func TestFenceInReadOnlyTransactionOnSimulator(t *testing.T) {
 // TestFenceInReadOnlySessions does the same where the session's default is
 // read-only.
 func TestFenceInReadOnlySessions(t *testing.T) {
-	dsn := drivertest.SharedDSN(t)
-	_, err := drivertest.OpenPgx(t).Exec("create or replace function public.shut_read() returns int language sql as 'select 1'")
-	require.NoError(t, err)
-	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, drivertest.InstallFence(t, dsn, "fences.shutsessions")...))
-	conn, err := db.Conn(t.Context())
-	require.NoError(t, err)
-	defer conn.Close()
-	exec := func(ctx context.Context, text string) {
-		t.Helper()
-		_, err := conn.ExecContext(ctx, text)
-		require.NoError(t, err, text)
-	}
-	inTx := func(read func(ctx context.Context, tx *sql.Tx) error) {
-		t.Helper()
-		require.NoError(t, driver.RunTx(t.Context(), conn, nil, read))
-	}
-	for _, on := range []string{"set default_transaction_read_only = on", "set session characteristics as transaction read only"} {
-		exec(t.Context(), on)
-		exec(t.Context(), "select shut_read()")
-		inTx(func(ctx context.Context, tx *sql.Tx) error {
-			_, err := tx.ExecContext(ctx, "select shut_read()")
-			return err
-		})
-		inTx(func(ctx context.Context, tx *sql.Tx) error {
-			_, err := tx.ExecContext(driver.WithCommit(ctx), "select shut_read()")
-			return err
-		})
-		status, err := drivertest.ClusterOf(t, db).FenceStatus(t.Context())
+	drivertest.WithShared(t, func(t *testing.T) {
+		dsn := drivertest.SharedDSN(t)
+		_, err := drivertest.OpenPgx(t).Exec("create or replace function public.shut_read() returns int language sql as 'select 1'")
 		require.NoError(t, err)
-		exec(t.Context(), "set default_transaction_read_only = off")
-		exec(t.Context(), "select shut_read()")
-		after, err := drivertest.ClusterOf(t, db).FenceStatus(t.Context())
+		db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, drivertest.InstallFence(t, dsn, "fences.shutsessions")...))
+		conn, err := db.Conn(t.Context())
 		require.NoError(t, err)
-		require.Equal(t, status.Rows+1, after.Rows, "the fence is back")
-	}
+		defer conn.Close()
+		exec := func(ctx context.Context, text string) {
+			t.Helper()
+			_, err := conn.ExecContext(ctx, text)
+			require.NoError(t, err, text)
+		}
+		inTx := func(read func(ctx context.Context, tx *sql.Tx) error) {
+			t.Helper()
+			require.NoError(t, driver.RunTx(t.Context(), conn, nil, read))
+		}
+		for _, on := range []string{"set default_transaction_read_only = on", "set session characteristics as transaction read only"} {
+			exec(t.Context(), on)
+			exec(t.Context(), "select shut_read()")
+			inTx(func(ctx context.Context, tx *sql.Tx) error {
+				_, err := tx.ExecContext(ctx, "select shut_read()")
+				return err
+			})
+			inTx(func(ctx context.Context, tx *sql.Tx) error {
+				_, err := tx.ExecContext(driver.WithCommit(ctx), "select shut_read()")
+				return err
+			})
+			status, err := drivertest.ClusterOf(t, db).FenceStatus(t.Context())
+			require.NoError(t, err)
+			exec(t.Context(), "set default_transaction_read_only = off")
+			exec(t.Context(), "select shut_read()")
+			after, err := drivertest.ClusterOf(t, db).FenceStatus(t.Context())
+			require.NoError(t, err)
+			require.Equal(t, status.Rows+1, after.Rows, "the fence is back")
+		}
+	})
 }
 
 // TestFenceOfReadOnlyRole uses a fence as a role whose transactions begin as
 // read-only: they read without its row, and one that says READ WRITE is fenced.
 func TestFenceOfReadOnlyRole(t *testing.T) {
-	dsn := drivertest.SharedDSN(t)
-	truth := drivertest.OpenPgx(t)
-	params := drivertest.InstallFence(t, dsn, "fences.shutrole")
-	for _, text := range []string{
-		"drop role if exists shut_role", "create role shut_role login superuser",
-		"alter role shut_role set default_transaction_read_only = on",
-		"create or replace function public.shut_read() returns int language sql as 'select 1'",
-		"drop table if exists shut_role_t", "create table shut_role_t (id int)", "delete from fences.shutrole",
-	} {
-		_, err := truth.Exec(text)
+	drivertest.WithShared(t, func(t *testing.T) {
+		dsn := drivertest.SharedDSN(t)
+		truth := drivertest.OpenPgx(t)
+		params := drivertest.InstallFence(t, dsn, "fences.shutrole")
+		for _, text := range []string{
+			"drop role if exists shut_role", "create role shut_role login superuser",
+			"alter role shut_role set default_transaction_read_only = on",
+			"create or replace function public.shut_read() returns int language sql as 'select 1'",
+			"drop table if exists shut_role_t", "create table shut_role_t (id int)", "delete from fences.shutrole",
+		} {
+			_, err := truth.Exec(text)
+			require.NoError(t, err)
+		}
+		db := drivertest.OpenDSN(t, strings.Replace(drivertest.WithParams(dsn, append(params, "fence_owner=postgres")...), "postgres@", "shut_role@", 1))
+		_, err := db.Exec("select shut_read()")
 		require.NoError(t, err)
-	}
-	db := drivertest.OpenDSN(t, strings.Replace(drivertest.WithParams(dsn, append(params, "fence_owner=postgres")...), "postgres@", "shut_role@", 1))
-	_, err := db.Exec("select shut_read()")
-	require.NoError(t, err)
-	run := func(steps ...string) {
-		t.Helper()
-		require.NoError(t, driver.RunTx(t.Context(), db, nil, func(ctx context.Context, tx *sql.Tx) error {
-			for _, step := range steps {
-				if _, err := tx.ExecContext(ctx, step); err != nil {
-					return err
+		run := func(steps ...string) {
+			t.Helper()
+			require.NoError(t, driver.RunTx(t.Context(), db, nil, func(ctx context.Context, tx *sql.Tx) error {
+				for _, step := range steps {
+					if _, err := tx.ExecContext(ctx, step); err != nil {
+						return err
+					}
 				}
-			}
-			return nil
-		}))
-	}
-	run("select shut_read()")
-	count := func() (n int) {
-		require.NoError(t, truth.QueryRow("select count(*) from fences.shutrole").Scan(&n))
-		return n
-	}
-	require.Zero(t, count())
-	run("set transaction read write", "insert into shut_role_t values (1)")
-	require.Equal(t, 1, count())
-	_, err = db.Exec("insert into shut_role_t values (2)")
-	var op *driver.OpError
-	require.ErrorAs(t, err, &op)
-	require.Equal(t, []any{"25006", 1}, []any{op.SQLState, op.Attempts}, "the statement's own")
+				return nil
+			}))
+		}
+		run("select shut_read()")
+		count := func() (n int) {
+			require.NoError(t, truth.QueryRow("select count(*) from fences.shutrole").Scan(&n))
+			return n
+		}
+		require.Zero(t, count())
+		run("set transaction read write", "insert into shut_role_t values (1)")
+		require.Equal(t, 1, count())
+		_, err = db.Exec("insert into shut_role_t values (2)")
+		var op *driver.OpError
+		require.ErrorAs(t, err, &op)
+		require.Equal(t, []any{"25006", 1}, []any{op.SQLState, op.Attempts}, "the statement's own")
+	})
 }

@@ -61,6 +61,7 @@ var fencedWrites = []struct {
 // TestFenceDecides loses the commit, or the answer to it, of each kind of work
 // and compares what the caller is told with the truth.
 func TestFenceDecides(t *testing.T) {
+	longtest.NeedsRealTime(t) // its proxy listens on TCP
 	dsn := drivertest.SharedDSN(t)
 	truth := drivertest.OpenPgx(t)
 	_, err := truth.Exec("drop table if exists fenced cascade; create table fenced (id int primary key)")
@@ -303,16 +304,19 @@ func TestFenceTableMustBeSound(t *testing.T) {
 
 // TestFenceHeals makes the table while the driver is complaining about it.
 func TestFenceHeals(t *testing.T) {
-	dsn := drivertest.SharedDSN(t)
-	_, err := drivertest.OpenPgx(t).Exec("drop schema if exists heals cascade")
-	require.NoError(t, err)
-	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, append(drivertest.FenceParams("heals.t"), "probe_interval=10ms")...))
-	require.ErrorContains(t, db.Ping(), "doesn't exist")
-	drivertest.InstallFence(t, dsn, "heals.t")
-	require.Eventually(t, func() bool { return db.Ping() == nil }, 10*time.Second, 10*time.Millisecond)
+	drivertest.WithShared(t, func(t *testing.T) {
+		dsn := drivertest.SharedDSN(t)
+		_, err := drivertest.OpenPgx(t).Exec("drop schema if exists heals cascade")
+		require.NoError(t, err)
+		db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, append(drivertest.FenceParams("heals.t"), "probe_interval=10ms")...))
+		require.ErrorContains(t, db.Ping(), "doesn't exist")
+		drivertest.InstallFence(t, dsn, "heals.t")
+		require.Eventually(t, func() bool { return db.Ping() == nil }, 10*time.Second, 10*time.Millisecond)
+	})
 }
 
 func TestFencePurge(t *testing.T) {
+	longtest.NeedsRealTime(t) // the server's clock gives the rows their age
 	dsn := drivertest.SharedDSN(t)
 	truth := drivertest.OpenPgx(t)
 	_, err := truth.Exec("drop table if exists purged cascade; create table purged (n int); drop schema if exists purges cascade")

@@ -30,6 +30,7 @@ func TestFenceByIDWhenOriginFails(t *testing.T) {
 }
 
 func failOrigins(t *testing.T, fault func(*simnode.Node) simnode.Undo) {
+	longtest.CheckClock(t)
 	const rounds, writers = 6, 12
 	sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 500 * time.Microsecond, Jitter: 200 * time.Microsecond})
 	cfg, err := driver.ParseConfig(drivertest.WithParams(sim.DSN(), "commit_fence=xid", "fence_resolve_timeout=10s"))

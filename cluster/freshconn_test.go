@@ -90,45 +90,47 @@ func TestFreshConnectionSameNode(t *testing.T) {
 // middle of one.
 func TestFreshConnectionForWrites(t *testing.T) {
 	drivertest.CheckGoroutines(t)
-	for code, want := range map[string]driver.Outcome{
-		"57P05": driver.Committed, "25P03": driver.Committed, "25P04": driver.CommitSent,
-	} {
-		var armed atomic.Bool
-		db := cannedPair(t, func(_ int, sql string) string {
-			if strings.Contains(sql, "insert") && armed.CompareAndSwap(true, false) {
-				return code
+	virtualtime.Test(t, func(t *testing.T) {
+		for code, want := range map[string]driver.Outcome{
+			"57P05": driver.Committed, "25P03": driver.Committed, "25P04": driver.CommitSent,
+		} {
+			var armed atomic.Bool
+			db := cannedPair(t, func(_ int, sql string) string {
+				if strings.Contains(sql, "insert") && armed.CompareAndSwap(true, false) {
+					return code
+				}
+				return ""
+			}, nil)
+			for range 3 {
+				armed.Store(true)
+				_, err := db.Exec("insert")
+				require.Equal(t, want, driver.OutcomeOf(err), "%s: %v", code, err)
 			}
-			return ""
-		}, nil)
-		for range 3 {
 			armed.Store(true)
-			_, err := db.Exec("insert")
-			require.Equal(t, want, driver.OutcomeOf(err), "%s: %v", code, err)
+			tx, err := db.Begin()
+			require.NoError(t, err)
+			_, err = tx.Exec("insert")
+			if want == driver.Committed {
+				require.NoError(t, err, code)
+				require.NoError(t, tx.Commit())
+			} else {
+				require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "%s: %v", code, err)
+				require.NoError(t, tx.Rollback())
+			}
+			// What a sql.Conn has set up before doesn't move with it.
+			conn, err := db.Conn(context.Background())
+			require.NoError(t, err)
+			_, err = conn.ExecContext(context.Background(), "set x = 1")
+			require.NoError(t, err)
+			armed.Store(true)
+			tx, err = conn.BeginTx(context.Background(), nil)
+			require.NoError(t, err)
+			_, err = tx.Exec("insert")
+			require.Error(t, err, code)
+			require.Error(t, tx.Commit())
+			require.NoError(t, conn.Close())
 		}
-		armed.Store(true)
-		tx, err := db.Begin()
-		require.NoError(t, err)
-		_, err = tx.Exec("insert")
-		if want == driver.Committed {
-			require.NoError(t, err, code)
-			require.NoError(t, tx.Commit())
-		} else {
-			require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "%s: %v", code, err)
-			require.NoError(t, tx.Rollback())
-		}
-		// What a sql.Conn has set up before doesn't move with it.
-		conn, err := db.Conn(context.Background())
-		require.NoError(t, err)
-		_, err = conn.ExecContext(context.Background(), "set x = 1")
-		require.NoError(t, err)
-		armed.Store(true)
-		tx, err = conn.BeginTx(context.Background(), nil)
-		require.NoError(t, err)
-		_, err = tx.Exec("insert")
-		require.Error(t, err, code)
-		require.Error(t, tx.Commit())
-		require.NoError(t, conn.Close())
-	}
+	})
 }
 
 // "Fresh" is a connection that was opened after the failure: all that were idle
@@ -173,23 +175,25 @@ func TestFreshConnectionIsNew(t *testing.T) {
 // A node that can't be picked any more isn't insisted on.
 func TestFreshConnectionGivesWay(t *testing.T) {
 	drivertest.CheckGoroutines(t)
-	var first atomic.Int64
-	first.Store(-1)
-	db := cannedPair(t, func(node int, sql string) string {
-		if !strings.Contains(sql, "7") {
+	virtualtime.Test(t, func(t *testing.T) {
+		var first atomic.Int64
+		first.Store(-1)
+		db := cannedPair(t, func(node int, sql string) string {
+			if !strings.Contains(sql, "7") {
+				return ""
+			}
+			if first.CompareAndSwap(-1, int64(node)) {
+				return "57P05"
+			}
+			if first.Load() == int64(node) {
+				return "57P01" // on its way down
+			}
 			return ""
-		}
-		if first.CompareAndSwap(-1, int64(node)) {
-			return "57P05"
-		}
-		if first.Load() == int64(node) {
-			return "57P01" // on its way down
-		}
-		return ""
-	}, nil)
-	var v int
-	require.NoError(t, db.QueryRow("select 7").Scan(&v))
-	require.Equal(t, 7, v)
+		}, nil)
+		var v int
+		require.NoError(t, db.QueryRow("select 7").Scan(&v))
+		require.Equal(t, 7, v)
+	})
 }
 
 // idle_session_timeout of a real server, shorter than the time between probes,

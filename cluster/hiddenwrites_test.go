@@ -319,6 +319,7 @@ func TestHedgeCannotWrite(t *testing.T) {
 }
 
 func TestRepeatedReadOnTheSimulator(t *testing.T) {
+	longtest.NeedsRealTime(t) // the simulator listens on TCP
 	t.Parallel()
 	for _, dsql := range []bool{false, true} {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, DSQL: dsql})

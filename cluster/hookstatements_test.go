@@ -79,28 +79,32 @@ func prepareAnswer(c *cluster.Config) {
 func TestResetKeepsSessionWithLoginHook(t *testing.T) {
 	for name, setup := range sessionSetups {
 		t.Run(name, func(t *testing.T) {
-			p := openOurPool(t, drivertest.SharedDSN(t), prepareAnswer, setup.install)
-			defer p.close()
-			pid := scanned[int](t, p, backendPID)
-			for _, request := range []string{
-				"set work_mem = '2MB'", "set work_mem = '3MB'", "deallocate all", "listen other", "discard all",
-				"prepare other as select 1", "create temp table other ()", "discard plans", "reset all",
-			} {
-				mustExec(t, p, request)
-				require.Equal(t, 42, scanned[int](t, p, setup.check), request)
-				require.Equal(t, pid, scanned[int](t, p, backendPID), request)
-			}
+			drivertest.WithShared(t, func(t *testing.T) {
+				p := openOurPool(t, drivertest.SharedDSN(t), prepareAnswer, setup.install)
+				defer p.close()
+				pid := scanned[int](t, p, backendPID)
+				for _, request := range []string{
+					"set work_mem = '2MB'", "set work_mem = '3MB'", "deallocate all", "listen other", "discard all",
+					"prepare other as select 1", "create temp table other ()", "discard plans", "reset all",
+				} {
+					mustExec(t, p, request)
+					require.Equal(t, 42, scanned[int](t, p, setup.check), request)
+					require.Equal(t, pid, scanned[int](t, p, backendPID), request)
+				}
+			})
 		})
 	}
 }
 
 func TestResetKeepsDriverStatementsWithLoginHook(t *testing.T) {
-	p := openOurPool(t, drivertest.SharedDSN(t), sessionSetups["PREPARE"].install)
-	defer p.close()
-	const preparedAt = "select prepare_time::text from pg_prepared_statements where statement = current_query()"
-	before := scanned[string](t, p, preparedAt)
-	mustExec(t, p, "set work_mem = '2MB'")
-	require.Equal(t, before, scanned[string](t, p, preparedAt))
+	drivertest.WithShared(t, func(t *testing.T) {
+		p := openOurPool(t, drivertest.SharedDSN(t), sessionSetups["PREPARE"].install)
+		defer p.close()
+		const preparedAt = "select prepare_time::text from pg_prepared_statements where statement = current_query()"
+		before := scanned[string](t, p, preparedAt)
+		mustExec(t, p, "set work_mem = '2MB'")
+		require.Equal(t, before, scanned[string](t, p, preparedAt))
+	})
 }
 
 func TestResetKeepsSimulatedSessionWithLoginHook(t *testing.T) {
@@ -120,10 +124,12 @@ func TestResetKeepsSimulatedSessionWithLoginHook(t *testing.T) {
 // It replaces its connection to the pooler instead.
 func TestLoginHookPreparesBehindSessionPooler(t *testing.T) {
 	bouncer := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "session"}})
-	p := openOurPool(t, bouncer.DSN(), sessionSetups["PREPARE"].install)
-	defer p.close()
-	for range 5 {
-		mustExec(t, p, "set work_mem = '2MB'")
-		require.Equal(t, 42, scanned[int](t, p, executeTwice))
-	}
+	virtualtime.Test(t, func(t *testing.T) {
+		p := openOurPool(t, bouncer.DSN(), sessionSetups["PREPARE"].install)
+		defer p.close()
+		for range 5 {
+			mustExec(t, p, "set work_mem = '2MB'")
+			require.Equal(t, 42, scanned[int](t, p, executeTwice))
+		}
+	})
 }

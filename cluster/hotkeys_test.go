@@ -81,6 +81,7 @@ type hotBed struct {
 // more round trip.
 func hot(t testing.TB, rows int, trip time.Duration) *hotBed {
 	t.Helper()
+	longtest.CheckClock(t)
 	dsn := drivertest.SharedDSN(t)
 	control := drivertest.OpenPgx(t)
 	_, err := control.Exec("drop table if exists hot; create table hot (id int primary key, n int) with (fillfactor = 20); " +

@@ -126,15 +126,17 @@ func afterError() faultproxy.Rule {
 
 // A timeout that interrupts the statement itself still proves a rollback.
 func TestCancelBeforeCommit(t *testing.T) {
-	for _, mode := range drivertest.ExecModes {
-		db := drivertest.OpenShared(t, "default_query_exec_mode="+mode)
-		const write = "select pg_cancel_backend(pg_backend_pid()), pg_sleep(60)"
-		for _, text := range []string{write, "select 1; " + write} {
-			_, err := db.Exec(text)
-			drivertest.RequireState(t, err, "57014")
-			assert.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "%s, %s: %v", mode, text, err)
+	drivertest.WithShared(t, func(t *testing.T) {
+		for _, mode := range drivertest.ExecModes {
+			db := drivertest.OpenShared(t, "default_query_exec_mode="+mode)
+			const write = "select pg_cancel_backend(pg_backend_pid()), pg_sleep(60)"
+			for _, text := range []string{write, "select 1; " + write} {
+				_, err := db.Exec(text)
+				drivertest.RequireState(t, err, "57014")
+				assert.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "%s, %s: %v", mode, text, err)
+			}
 		}
-	}
+	})
 }
 
 // A batch may fail after it has committed a prepared transaction.

@@ -53,6 +53,7 @@ func (f *listenerFixture) config(t *testing.T, dsn string) driver.Config {
 
 // open replaces the fixture's DB.
 func (f *listenerFixture) open(t *testing.T, dsn string) {
+	longtest.CheckClock(t)
 	f.use(t, sql.OpenDB(driver.NewConnector(f.config(t, dsn))))
 }
 
@@ -389,6 +390,7 @@ func TestListenerDoesNotHoldUpClose(t *testing.T) {
 
 // The cluster of Driver.Open lives only as long as it has handles.
 func TestListenerBehindAWrapperWithoutConnector(t *testing.T) {
+	longtest.NeedsRealTime(t) // the listener waits for a socket
 	sim := drivertest.StartSim(t, oneSimNode)
 	for _, wrapper := range drivertest.Wrappers() {
 		t.Run(wrapper.Name, func(t *testing.T) {

@@ -28,34 +28,36 @@ func openAsYugabyte(t *testing.T, schema string) *sql.DB {
 
 // YugabyteDB commits a COPY in batches, unless it runs in a transaction.
 func TestFailedCopyOnYugabyte(t *testing.T) {
-	db := openAsYugabyte(t, "ybcopy")
-	pool, table, columns := drivertest.ClusterOf(t, db), pgx.Identifier{"t"}, []string{"id"}
-	duplicate := [][]any{{1}, {2}, {1}}
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := openAsYugabyte(t, "ybcopy")
+		pool, table, columns := drivertest.ClusterOf(t, db), pgx.Identifier{"t"}, []string{"id"}
+		duplicate := [][]any{{1}, {2}, {1}}
 
-	_, err := pool.CopyFrom(t.Context(), table, columns, pgx.CopyFromRows(duplicate))
-	drivertest.RequireState(t, err, "23505")
-	assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "a row is refused: %v", err)
+		_, err := pool.CopyFrom(t.Context(), table, columns, pgx.CopyFromRows(duplicate))
+		drivertest.RequireState(t, err, "23505")
+		assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "a row is refused: %v", err)
 
-	broken := errors.New("the source has failed")
-	_, err = pool.CopyFrom(t.Context(), table, columns, pgx.CopyFromSlice(3, func(i int) ([]any, error) {
-		if i == 2 {
-			return nil, broken
-		}
-		return []any{i}, nil
-	}))
-	require.ErrorIs(t, err, broken)
-	assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%v", err)
+		broken := errors.New("the source has failed")
+		_, err = pool.CopyFrom(t.Context(), table, columns, pgx.CopyFromSlice(3, func(i int) ([]any, error) {
+			if i == 2 {
+				return nil, broken
+			}
+			return []any{i}, nil
+		}))
+		require.ErrorIs(t, err, broken)
+		assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%v", err)
 
-	_, err = db.Exec("copy t from program 'echo 1; echo 1'")
-	assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "COPY as a statement: %v", err)
+		_, err = db.Exec("copy t from program 'echo 1; echo 1'")
+		assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "COPY as a statement: %v", err)
 
-	_, err = pool.CopyFrom(t.Context(), pgx.Identifier{"missing"}, columns, pgx.CopyFromRows(duplicate))
-	assert.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "no row was sent: %v", err)
+		_, err = pool.CopyFrom(t.Context(), pgx.Identifier{"missing"}, columns, pgx.CopyFromRows(duplicate))
+		assert.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "no row was sent: %v", err)
 
-	err = pool.RunTx(t.Context(), nil, func(ctx context.Context, tx pgx.Tx) error {
-		return errorOnly(tx.CopyFrom(ctx, table, columns, pgx.CopyFromRows(duplicate)))
+		err = pool.RunTx(t.Context(), nil, func(ctx context.Context, tx pgx.Tx) error {
+			return errorOnly(tx.CopyFrom(ctx, table, columns, pgx.CopyFromRows(duplicate)))
+		})
+		assert.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "in a transaction: %v", err)
 	})
-	assert.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "in a transaction: %v", err)
 }
 
 // YugabyteDB commits a schema change in a transaction of its own, which no rollback undoes.
@@ -96,21 +98,23 @@ func TestSchemaChangeOnYugabyte(t *testing.T) {
 
 // Retry mustn't run a function again whose transaction a statement has committed.
 func TestRetryAfterCommitAsText(t *testing.T) {
-	for _, commit := range []string{"commit", "commit and chain"} {
-		openAsYugabyte(t, "chained")
-		db, attempts := drivertest.OpenShared(t, "search_path=chained"), 0
-		err := driver.Retry(t.Context(), nil, func(ctx context.Context) error {
-			attempts++
-			tx, err := db.BeginTx(ctx, nil)
-			require.NoError(t, err)
-			defer tx.Rollback()
-			require.NoError(t, errorOnly(tx.Exec("insert into t values ($1)", attempts)))
-			require.NoError(t, errorOnly(tx.Exec(commit)))
-			return errorOnly(tx.Exec("select conflict_once()"))
-		})
-		assert.Equal(t, 1, attempts, commit)
-		assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%s: %v", commit, err)
-	}
+	drivertest.WithShared(t, func(t *testing.T) {
+		for _, commit := range []string{"commit", "commit and chain"} {
+			openAsYugabyte(t, "chained")
+			db, attempts := drivertest.OpenShared(t, "search_path=chained"), 0
+			err := driver.Retry(t.Context(), nil, func(ctx context.Context) error {
+				attempts++
+				tx, err := db.BeginTx(ctx, nil)
+				require.NoError(t, err)
+				defer tx.Rollback()
+				require.NoError(t, errorOnly(tx.Exec("insert into t values ($1)", attempts)))
+				require.NoError(t, errorOnly(tx.Exec(commit)))
+				return errorOnly(tx.Exec("select conflict_once()"))
+			})
+			assert.Equal(t, 1, attempts, commit)
+			assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%s: %v", commit, err)
+		}
+	})
 }
 
 // A transaction that a statement has rolled back is repeated, unless a later write was committed.
@@ -146,7 +150,9 @@ func TestRetryAfterRollbackAsText(t *testing.T) {
 
 // A function that raises 25006 on every node isn't a failover, so RunTx doesn't wait for its end.
 func TestFunctionRefusesWrites(t *testing.T) {
-	attempts, err := runTexts(t, drivertest.OpenShared(t), "select 1", "do 'begin raise read_only_sql_transaction; end'")
-	drivertest.RequireState(t, err, "25006")
-	assert.Equal(t, 1, attempts)
+	drivertest.WithShared(t, func(t *testing.T) {
+		attempts, err := runTexts(t, drivertest.OpenShared(t), "select 1", "do 'begin raise read_only_sql_transaction; end'")
+		drivertest.RequireState(t, err, "25006")
+		assert.Equal(t, 1, attempts)
+	})
 }

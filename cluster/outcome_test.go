@@ -126,6 +126,7 @@ func TestLostReplyOfIdempotentWrite(t *testing.T) {
 }
 
 func TestLostReplyOfSeveralCommands(t *testing.T) {
+	longtest.NeedsRealTime(t) // its proxy listens on TCP
 	db, proxy := proxied(t)
 	_, err := db.Exec("drop table if exists multi cascade; create table multi (v int)")
 	require.NoError(t, err)
@@ -138,6 +139,7 @@ func TestLostReplyOfSeveralCommands(t *testing.T) {
 }
 
 func TestLostReplyInTransaction(t *testing.T) {
+	longtest.NeedsRealTime(t) // its proxy listens on TCP
 	db, proxy := proxied(t)
 	_, err := db.Exec("drop table if exists intx cascade; create table intx (v int)")
 	require.NoError(t, err)
@@ -159,6 +161,7 @@ func TestLostReplyInTransaction(t *testing.T) {
 }
 
 func TestLostReplyOfCommit(t *testing.T) {
+	longtest.OverRealSockets(t, "a lost response")
 	db, proxy := proxied(t)
 	_, err := db.Exec("drop table if exists lostcommit cascade; create table lostcommit (v int)")
 	require.NoError(t, err)
@@ -186,51 +189,56 @@ func TestLostReplyOfCommit(t *testing.T) {
 }
 
 func TestCommitOfFailedTransaction(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	tx, err := db.Begin()
-	require.NoError(t, err)
-	_, err = tx.Exec("select 1/0")
-	var pgErr *pgconn.PgError
-	require.ErrorAs(t, err, &pgErr)
-	require.Equal(t, "22012", pgErr.Code)
-	_, err = tx.Exec("select 1")
-	require.ErrorContains(t, err, "division by zero", "25P02 names the first error")
-	require.ErrorAs(t, err, &pgErr)
-	require.Equal(t, "25P02", pgErr.Code)
-	err = tx.Commit()
-	require.ErrorIs(t, err, driver.ErrTxAborted)
-	require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err))
-	require.False(t, driver.IsRetryable(err))
-	drivertest.CheckIdle(t, db)
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		tx, err := db.Begin()
+		require.NoError(t, err)
+		_, err = tx.Exec("select 1/0")
+		var pgErr *pgconn.PgError
+		require.ErrorAs(t, err, &pgErr)
+		require.Equal(t, "22012", pgErr.Code)
+		_, err = tx.Exec("select 1")
+		require.ErrorContains(t, err, "division by zero", "25P02 names the first error")
+		require.ErrorAs(t, err, &pgErr)
+		require.Equal(t, "25P02", pgErr.Code)
+		err = tx.Commit()
+		require.ErrorIs(t, err, driver.ErrTxAborted)
+		require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err))
+		require.False(t, driver.IsRetryable(err))
+		drivertest.CheckIdle(t, db)
+	})
 }
 
 // A deferred constraint fails after CommandComplete, at the implicit commit.
 func TestLateErrorOfAutocommit(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	_, err := db.Exec(`drop table if exists late cascade; create table late (id int primary key, ref int references late deferrable initially deferred)`)
-	require.NoError(t, err)
-	_, err = db.Exec("insert into late values (1, 99)")
-	require.ErrorContains(t, err, "foreign key")
-	require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err))
-	// The row is read ahead: the error is known before any of it is given out.
-	_, err = db.Query("insert into late values (1, 99) returning id")
-	require.ErrorContains(t, err, "foreign key")
-	// In a session that has been used rows aren't read ahead: it comes last.
-	conn, err := db.Conn(context.Background())
-	require.NoError(t, err)
-	_, err = conn.ExecContext(context.Background(), "select 1")
-	require.NoError(t, err)
-	rows, err := conn.QueryContext(context.Background(), "insert into late values (1, 99) returning id")
-	require.NoError(t, err)
-	require.True(t, rows.Next())
-	require.False(t, rows.Next())
-	require.ErrorContains(t, rows.Err(), "foreign key")
-	require.NoError(t, conn.Close())
-	require.Error(t, db.QueryRow("insert into late values (1, 99) returning id").Scan(new(int)))
-	drivertest.CheckIdle(t, db)
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		_, err := db.Exec(`drop table if exists late cascade; create table late (id int primary key, ref int references late deferrable initially deferred)`)
+		require.NoError(t, err)
+		_, err = db.Exec("insert into late values (1, 99)")
+		require.ErrorContains(t, err, "foreign key")
+		require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err))
+		// The row is read ahead: the error is known before any of it is given out.
+		_, err = db.Query("insert into late values (1, 99) returning id")
+		require.ErrorContains(t, err, "foreign key")
+		// In a session that has been used rows aren't read ahead: it comes last.
+		conn, err := db.Conn(context.Background())
+		require.NoError(t, err)
+		_, err = conn.ExecContext(context.Background(), "select 1")
+		require.NoError(t, err)
+		rows, err := conn.QueryContext(context.Background(), "insert into late values (1, 99) returning id")
+		require.NoError(t, err)
+		require.True(t, rows.Next())
+		require.False(t, rows.Next())
+		require.ErrorContains(t, rows.Err(), "foreign key")
+		require.NoError(t, conn.Close())
+		require.Error(t, db.QueryRow("insert into late values (1, 99) returning id").Scan(new(int)))
+		drivertest.CheckIdle(t, db)
+	})
 }
 
 func TestConflictIsRetried(t *testing.T) {
+	longtest.NeedsRealTime(t) // a backoff must end while other statements run
 	db := drivertest.OpenShared(t, "default_transaction_isolation=serializable", "retry_max_attempts=100")
 	_, err := db.Exec("drop table if exists conf cascade; create table conf (id int primary key, n int); insert into conf values (1, 0)")
 	require.NoError(t, err)
@@ -331,20 +339,22 @@ func TestConflictAfterRows(t *testing.T) {
 // A text that commits several times may have left something behind when it
 // fails; one that is a single implicit transaction can't.
 func TestErrorAfterInnerCommit(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	_, err := db.Exec("drop table if exists inner_commit cascade; create table inner_commit (v int)")
-	require.NoError(t, err)
-	for text, want := range map[string]driver.Outcome{
-		"begin; insert into inner_commit values (1); commit; select 1/0":                           driver.CommitSent,
-		"do $$ begin insert into inner_commit values (2); commit; perform 1/0; end $$":             driver.CommitSent,
-		"insert into inner_commit values (3); select 1/0":                                          driver.DefinitelyAborted,
-		"begin; insert into inner_commit values (4); commit; selec":                                driver.DefinitelyAborted,
-		"/* call */ insert into inner_commit values (5) returning 1/(v-5)":                         driver.DefinitelyAborted,
-		"do $$ begin raise exception 'conflict' using errcode = '40001'; end $$":                   driver.CommitSent,
-		"insert into inner_commit select 1/0 from inner_commit union all select 1/0 from pg_class": driver.DefinitelyAborted,
-	} {
-		_, err = db.Exec(text)
-		require.Error(t, err, text)
-		require.Equal(t, want, driver.OutcomeOf(err), text)
-	}
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		_, err := db.Exec("drop table if exists inner_commit cascade; create table inner_commit (v int)")
+		require.NoError(t, err)
+		for text, want := range map[string]driver.Outcome{
+			"begin; insert into inner_commit values (1); commit; select 1/0":                           driver.CommitSent,
+			"do $$ begin insert into inner_commit values (2); commit; perform 1/0; end $$":             driver.CommitSent,
+			"insert into inner_commit values (3); select 1/0":                                          driver.DefinitelyAborted,
+			"begin; insert into inner_commit values (4); commit; selec":                                driver.DefinitelyAborted,
+			"/* call */ insert into inner_commit values (5) returning 1/(v-5)":                         driver.DefinitelyAborted,
+			"do $$ begin raise exception 'conflict' using errcode = '40001'; end $$":                   driver.CommitSent,
+			"insert into inner_commit select 1/0 from inner_commit union all select 1/0 from pg_class": driver.DefinitelyAborted,
+		} {
+			_, err = db.Exec(text)
+			require.Error(t, err, text)
+			require.Equal(t, want, driver.OutcomeOf(err), text)
+		}
+	})
 }

@@ -132,24 +132,26 @@ var laterCalls = map[string]int{
 }
 
 func TestFunctionsOfLaterVersions(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	var version int
-	require.NoError(t, db.QueryRow("select current_setting('server_version_num')::int / 10000").Scan(&version))
-	conn, err := drivertest.ClusterOf(t, db).Acquire(t.Context())
-	require.NoError(t, err)
-	defer conn.Release()
-	for query, since := range laterCalls {
-		check := func(err error) {
-			assert.Equal(t, version >= since, err == nil, "%s: %v", query, err)
-			assert.Equal(t, version >= since, conn.Explain().Class == "Read", query)
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		var version int
+		require.NoError(t, db.QueryRow("select current_setting('server_version_num')::int / 10000").Scan(&version))
+		conn, err := drivertest.ClusterOf(t, db).Acquire(t.Context())
+		require.NoError(t, err)
+		defer conn.Release()
+		for query, since := range laterCalls {
+			check := func(err error) {
+				assert.Equal(t, version >= since, err == nil, "%s: %v", query, err)
+				assert.Equal(t, version >= since, conn.Explain().Class == "Read", query)
+			}
+			for range 2 { // the second time the statement is cached
+				b := new(pgx.Batch)
+				b.Queue(query)
+				check(conn.SendBatch(t.Context(), b).Close())
+				check(errorOnly(conn.Exec(t.Context(), query)))
+			}
 		}
-		for range 2 { // the second time the statement is cached
-			b := new(pgx.Batch)
-			b.Queue(query)
-			check(conn.SendBatch(t.Context(), b).Close())
-			check(errorOnly(conn.Exec(t.Context(), query)))
-		}
-	}
+	})
 }
 
 // A call of the application's own uuidv7 runs once, whether or not the server has one too.

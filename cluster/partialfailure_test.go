@@ -19,44 +19,46 @@ import (
 // which stays behind as invalid when one of them fails, isn't reported as undone and
 // isn't built a second time.
 func TestConcurrentIndexThatFails(t *testing.T) {
-	db, control := drivertest.OpenShared(t), drivertest.OpenPgx(t)
-	for _, text := range []string{
-		"drop table if exists steps cascade", "create table steps (v int)", "insert into steps values (1), (1)",
-	} {
-		_, err := control.Exec(text)
-		require.NoError(t, err)
-	}
-	invalid := func(name string) (n int) {
-		t.Helper()
-		require.NoError(t, control.QueryRow("select count(*) from pg_index where not indisvalid and indexrelid = to_regclass($1)", name).Scan(&n))
-		return n
-	}
-	for again := range 2 { // the second time with a cached statement
-		name := fmt.Sprintf("steps_%d", again)
-		_, err := db.Exec("create unique index concurrently " + name + " on steps (v)")
+	drivertest.WithShared(t, func(t *testing.T) {
+		db, control := drivertest.OpenShared(t), drivertest.OpenPgx(t)
+		for _, text := range []string{
+			"drop table if exists steps cascade", "create table steps (v int)", "insert into steps values (1), (1)",
+		} {
+			_, err := control.Exec(text)
+			require.NoError(t, err)
+		}
+		invalid := func(name string) (n int) {
+			t.Helper()
+			require.NoError(t, control.QueryRow("select count(*) from pg_index where not indisvalid and indexrelid = to_regclass($1)", name).Scan(&n))
+			return n
+		}
+		for again := range 2 { // the second time with a cached statement
+			name := fmt.Sprintf("steps_%d", again)
+			_, err := db.Exec("create unique index concurrently " + name + " on steps (v)")
+			requireUnknown(t, err, "23505")
+			require.Equal(t, 1, invalid(name))
+		}
+		_, err := db.Exec("reindex index concurrently steps_0")
 		requireUnknown(t, err, "23505")
-		require.Equal(t, 1, invalid(name))
-	}
-	_, err := db.Exec("reindex index concurrently steps_0")
-	requireUnknown(t, err, "23505")
 
-	// What is refused at once has done nothing.
-	for text, state := range map[string]string{
-		"create index concurrently on steps (v":                           "42601",
-		"set default_transaction_read_only = on; vacuum steps":            "25001",
-		"alter table steps detach partition nosuch concurrently, alter v": "42601",
-	} {
-		_, err := db.Exec(text)
-		var op *driver.OpError
-		require.ErrorAs(t, err, &op, text)
-		require.Equal(t, []any{state, driver.DefinitelyAborted}, []any{op.SQLState, op.Outcome}, text)
-	}
-	tx, err := db.Begin()
-	require.NoError(t, err)
-	_, err = tx.Exec("vacuum steps")
-	require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "in a transaction: %v", err)
-	require.NoError(t, tx.Rollback())
-	drivertest.CheckIdle(t, db)
+		// What is refused at once has done nothing.
+		for text, state := range map[string]string{
+			"create index concurrently on steps (v":                           "42601",
+			"set default_transaction_read_only = on; vacuum steps":            "25001",
+			"alter table steps detach partition nosuch concurrently, alter v": "42601",
+		} {
+			_, err := db.Exec(text)
+			var op *driver.OpError
+			require.ErrorAs(t, err, &op, text)
+			require.Equal(t, []any{state, driver.DefinitelyAborted}, []any{op.SQLState, op.Outcome}, text)
+		}
+		tx, err := db.Begin()
+		require.NoError(t, err)
+		_, err = tx.Exec("vacuum steps")
+		require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "in a transaction: %v", err)
+		require.NoError(t, tx.Rollback())
+		drivertest.CheckIdle(t, db)
+	})
 }
 
 func requireUnknown(t *testing.T, err error, state string) {
@@ -118,6 +120,7 @@ func TestConcurrentIndexInDeadlock(t *testing.T) {
 // TestOtherStepsThatFail cuts statements short that wait between their steps for a
 // transaction which still uses what they are about, and looks at what is left.
 func TestOtherStepsThatFail(t *testing.T) {
+	longtest.NeedsRealTime(t) // it polls while a statement runs
 	db, control := drivertest.OpenShared(t), drivertest.OpenPgx(t)
 	for _, text := range []string{
 		"drop table if exists stepsof cascade", "create table stepsof (v int) partition by list (v)",
@@ -156,20 +159,22 @@ func TestOtherStepsThatFail(t *testing.T) {
 // A procedure, a block or a VACUUM that the server refuses for what stands in the text
 // has done nothing, in whatever way the text was sent; one that fails inside may have.
 func TestRefusedBeforeItRan(t *testing.T) {
-	for _, mode := range drivertest.ExecModes {
-		db := drivertest.OpenShared(t, "default_query_exec_mode="+mode)
-		_, err := db.Exec("create or replace procedure stepper(int) language plpgsql as 'begin commit; perform 1 / $1; end'")
-		require.NoError(t, err)
-		for text, want := range map[string]driver.Outcome{
-			"call nosuch()": driver.DefinitelyAborted, "call stepper('a')": driver.DefinitelyAborted,
-			"vacuum (nosuch) pg_class": driver.DefinitelyAborted, "do 'rubbish'": driver.DefinitelyAborted,
-			"call stepper(0)": driver.CommitSent, "do 'begin commit; perform nosuch(); end'": driver.CommitSent,
-		} {
-			for range 2 {
-				_, err := db.Exec(text)
-				require.Equal(t, want, driver.OutcomeOf(err), "%s: %s: %v", mode, text, err)
+	drivertest.WithShared(t, func(t *testing.T) {
+		for _, mode := range drivertest.ExecModes {
+			db := drivertest.OpenShared(t, "default_query_exec_mode="+mode)
+			_, err := db.Exec("create or replace procedure stepper(int) language plpgsql as 'begin commit; perform 1 / $1; end'")
+			require.NoError(t, err)
+			for text, want := range map[string]driver.Outcome{
+				"call nosuch()": driver.DefinitelyAborted, "call stepper('a')": driver.DefinitelyAborted,
+				"vacuum (nosuch) pg_class": driver.DefinitelyAborted, "do 'rubbish'": driver.DefinitelyAborted,
+				"call stepper(0)": driver.CommitSent, "do 'begin commit; perform nosuch(); end'": driver.CommitSent,
+			} {
+				for range 2 {
+					_, err := db.Exec(text)
+					require.Equal(t, want, driver.OutcomeOf(err), "%s: %s: %v", mode, text, err)
+				}
 			}
+			drivertest.CheckIdle(t, db)
 		}
-		drivertest.CheckIdle(t, db)
-	}
+	})
 }

@@ -98,33 +98,35 @@ func TestSetNodesComparesClientCertificates(t *testing.T) {
 		byPgx   bool
 	}{"data source name": {"prefer", false}, "pgx.ParseConfig": {"prefer", true}, "without TLS": {"disable", false}} {
 		t.Run(name, func(t *testing.T) {
-			sslmode, byPgx := c.sslmode, c.byPgx
-			cert, key := drivertest.Certificate(t, "first")
-			dsn := strings.Replace(drivertest.SharedDSN(t), "sslmode=disable", "sslmode="+sslmode, 1) + "&sslcert=" + cert + "&sslkey=" + key
-			newConfig := func() cluster.Config {
-				config := cluster.Config{DSNs: []string{dsn}}
-				if byPgx {
-					conn, err := pgx.ParseConfig(dsn)
-					require.NoError(t, err)
-					config = cluster.Config{Nodes: []cluster.NodeConfig{{Name: drivertest.Shared(t).Addr(), Conn: conn}}}
+			drivertest.WithShared(t, func(t *testing.T) {
+				sslmode, byPgx := c.sslmode, c.byPgx
+				cert, key := drivertest.Certificate(t, "first")
+				dsn := strings.Replace(drivertest.SharedDSN(t), "sslmode=disable", "sslmode="+sslmode, 1) + "&sslcert=" + cert + "&sslkey=" + key
+				newConfig := func() cluster.Config {
+					config := cluster.Config{DSNs: []string{dsn}}
+					if byPgx {
+						conn, err := pgx.ParseConfig(dsn)
+						require.NoError(t, err)
+						config = cluster.Config{Nodes: []cluster.NodeConfig{{Name: drivertest.Shared(t).Addr(), Conn: conn}}}
+					}
+					config.Settings.AcquireTimeout = time.Minute
+					return config
 				}
-				config.Settings.AcquireTimeout = time.Minute
-				return config
-			}
-			c, err := cluster.Open(t.Context(), newConfig())
-			require.NoError(t, err)
-			defer c.Close()
-			var replaced atomic.Bool
-			c.Listen(cluster.EventListener{NodesChanged: func(added, _ []string) { replaced.Store(len(added) > 0) }})
-			require.NoError(t, c.Ping(t.Context()))
-			require.NoError(t, c.SetNodes(t.Context(), newConfig()))
-			require.False(t, replaced.Load())
+				c, err := cluster.Open(t.Context(), newConfig())
+				require.NoError(t, err)
+				defer c.Close()
+				var replaced atomic.Bool
+				c.Listen(cluster.EventListener{NodesChanged: func(added, _ []string) { replaced.Store(len(added) > 0) }})
+				require.NoError(t, c.Ping(t.Context()))
+				require.NoError(t, c.SetNodes(t.Context(), newConfig()))
+				require.False(t, replaced.Load())
 
-			nextCert, nextKey := drivertest.Certificate(t, "second")
-			require.NoError(t, os.Rename(nextCert, cert))
-			require.NoError(t, os.Rename(nextKey, key))
-			require.NoError(t, c.SetNodes(t.Context(), newConfig()))
-			require.Equal(t, sslmode != "disable", replaced.Load())
+				nextCert, nextKey := drivertest.Certificate(t, "second")
+				require.NoError(t, os.Rename(nextCert, cert))
+				require.NoError(t, os.Rename(nextKey, key))
+				require.NoError(t, c.SetNodes(t.Context(), newConfig()))
+				require.Equal(t, sslmode != "disable", replaced.Load())
+			})
 		})
 	}
 }

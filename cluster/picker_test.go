@@ -245,20 +245,22 @@ func TestPickerCannotChooseANodeThatWasNotOffered(t *testing.T) {
 }
 
 func TestPickerConflictsWithTheBalancerKey(t *testing.T) {
-	const dsn = "postgres://app@127.0.0.1:1/db"
-	for _, name := range []string{"p2c", "random"} {
-		parsed, err := cluster.ParseConfig(dsn + "?balancer=" + name)
-		require.NoError(t, err)
-		for _, cfg := range []cluster.Config{
-			parsed,
-			{DSNs: parsed.DSNs},
-			{DSNs: []string{dsn}, Settings: cluster.Settings{Balancer: name}},
-		} {
-			cfg.Picker = alwaysPick(0)
-			_, err := cluster.Open(t.Context(), cfg)
-			require.EqualError(t, err, "anywriter: Config.Picker is set together with balancer="+name+": use one of them")
+	virtualtime.Test(t, func(t *testing.T) {
+		const dsn = "postgres://app@127.0.0.1:1/db"
+		for _, name := range []string{"p2c", "random"} {
+			parsed, err := cluster.ParseConfig(dsn + "?balancer=" + name)
+			require.NoError(t, err)
+			for _, cfg := range []cluster.Config{
+				parsed,
+				{DSNs: parsed.DSNs},
+				{DSNs: []string{dsn}, Settings: cluster.Settings{Balancer: name}},
+			} {
+				cfg.Picker = alwaysPick(0)
+				_, err := cluster.Open(t.Context(), cfg)
+				require.EqualError(t, err, "anywriter: Config.Picker is set together with balancer="+name+": use one of them")
+			}
 		}
-	}
+	})
 }
 
 func TestSetNodesKeepsThePicker(t *testing.T) {

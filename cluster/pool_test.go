@@ -96,6 +96,7 @@ func prepareDouble(ctx context.Context, conn *pgx.Conn) error {
 const patientKeys = "&acquire_timeout=60s&dial_timeout=60s&probe_interval=60s"
 
 func openOurPool(t *testing.T, dsn string, changes ...func(*cluster.Config)) *anyPool {
+	longtest.CheckClock(t)
 	config, err := cluster.ParseConfig(dsn + "&max_conns_per_node=1&min_idle=0" + patientKeys)
 	require.NoError(t, err)
 	traced := new(traceLog)

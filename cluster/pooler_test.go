@@ -15,6 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // pooler is a connection pooler in transaction mode: a client has a server
@@ -186,6 +187,7 @@ func (p *pooler) names() []string {
 // TestTransactionPooler works through a pooler that changes the server session
 // after every transaction, in the modes that are made for that.
 func TestTransactionPooler(t *testing.T) {
+	longtest.NeedsRealTime(t) // its proxy listens on TCP
 	for _, mode := range []string{"exec", "simple_protocol", "cache_describe"} {
 		t.Run(mode, func(t *testing.T) {
 			p, dsn := startPooler(t)
@@ -218,6 +220,7 @@ func TestTransactionPooler(t *testing.T) {
 // the process number of its logins, or, where that isn't looked at, when a statement
 // is missing that a flush before had prepared.
 func TestDefaultsBehindTransactionPooler(t *testing.T) {
+	longtest.NeedsRealTime(t) // its proxy listens on TCP
 	_, dsn := startPooler(t)
 	poolerWork(t, drivertest.OpenDSN(t, dsn))
 

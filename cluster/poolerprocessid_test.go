@@ -13,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // smallProcess is a connection whose BackendKeyData has the process ID 1.
@@ -30,23 +31,25 @@ func (s smallProcess) Read(b []byte) (int, error) {
 // process ID. The pooler is recognised even if that happens at the first login.
 func TestPoolerWithSmallProcessID(t *testing.T) {
 	b := startBouncerOf(t, "transaction", 1)
-	neighbour, err := sql.Open("pgx", b.DSN())
-	require.NoError(t, err)
-	defer neighbour.Close()
-	_, err = neighbour.Exec("prepare theirs as select 1")
-	require.NoError(t, err)
-	db := drivertest.OpenWith(t, b.DSN(), func(c *driver.Config) {
-		c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-			if err != nil {
-				return nil, err
+	virtualtime.Test(t, func(t *testing.T) {
+		neighbour, err := sql.Open("pgx", b.DSN())
+		require.NoError(t, err)
+		defer neighbour.Close()
+		_, err = neighbour.Exec("prepare theirs as select 1")
+		require.NoError(t, err)
+		db := drivertest.OpenWith(t, b.DSN(), func(c *driver.Config) {
+			c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+				if err != nil {
+					return nil, err
+				}
+				return smallProcess{conn}, nil
 			}
-			return smallProcess{conn}, nil
-		}
+		})
+		_, err = db.Exec("prepare ours as select 1")
+		require.NoError(t, err)
+		drivertest.CheckIdle(t, db) // after the session's reset
+		_, err = neighbour.Exec("execute theirs")
+		require.NoError(t, err)
 	})
-	_, err = db.Exec("prepare ours as select 1")
-	require.NoError(t, err)
-	drivertest.CheckIdle(t, db) // after the session's reset
-	_, err = neighbour.Exec("execute theirs")
-	require.NoError(t, err)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -256,6 +257,7 @@ func afterSchemaChange(t *testing.T, dsn string) {
 
 // behindBouncer lets two programs take turns in one server session.
 func behindBouncer(t *testing.T, server *pgtest.Server) {
+	longtest.CheckClock(t)
 	bouncer := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "1"}})
 	for range 2 {
 		p, err := cluster.New(t.Context(), bouncer.DSN()+patientKeys)

@@ -24,56 +24,58 @@ import (
 func TestRaisedConnectionError(t *testing.T) {
 	for _, mode := range []string{"cache_statement", "exec", "simple_protocol"} {
 		t.Run(mode, func(t *testing.T) {
-			db := drivertest.OpenShared(t, "default_query_exec_mode="+mode)
-			for _, text := range []string{
-				"drop table if exists raised cascade", "create table raised (v int)",
-				`create or replace function raise08() returns trigger language plpgsql as $$ begin
+			drivertest.WithShared(t, func(t *testing.T) {
+				db := drivertest.OpenShared(t, "default_query_exec_mode="+mode)
+				for _, text := range []string{
+					"drop table if exists raised cascade", "create table raised (v int)",
+					`create or replace function raise08() returns trigger language plpgsql as $$ begin
 					raise exception 'a foreign server is gone' using errcode = tg_argv[0]; end $$`,
-				"create trigger now before insert on raised for each row when (new.v < 2) execute function raise08('08006')",
-				"create constraint trigger late after insert on raised deferrable initially deferred for each row when (new.v = 2) execute function raise08('08003')",
-			} {
-				_, err := db.Exec(text)
-				require.NoError(t, err)
-			}
-			insert := func(v int) error {
-				_, err := db.Exec("insert into raised values ($1)", v)
-				return err
-			}
-			inTx := func() error {
-				tx, err := db.Begin()
-				require.NoError(t, err)
-				defer tx.Rollback()
-				_, err = tx.Exec("insert into raised values (1)")
-				return err
-			}
-			late := func() error {
-				tx, err := db.Begin()
-				require.NoError(t, err)
-				defer tx.Rollback()
-				_, err = tx.Exec("insert into raised values (2)")
-				require.NoError(t, err)
-				return tx.Commit()
-			}
-			for range 20 { // many times what opens a breaker
-				var op *driver.OpError
-				err := inTx()
-				require.ErrorAs(t, err, &op)
-				require.Equal(t, []any{"08006", driver.DefinitelyAborted, 1}, []any{op.SQLState, op.Outcome, op.Attempts})
-				require.False(t, driver.IsRetryable(err))
-				for state, err := range map[string]error{"08006": insert(1), "08003": insert(2), "08003 at COMMIT": late()} {
-					var unknown *driver.OutcomeUnknownError
-					require.ErrorAs(t, err, &unknown, state)
-					require.Equal(t, []any{state[:5], 1}, []any{unknown.SQLState, unknown.Attempts})
-					require.False(t, driver.IsRetryable(err))
-					require.NotContains(t, err.Error(), "Citus")
-					require.NotContains(t, err.Error(), "hasn't committed")
+					"create trigger now before insert on raised for each row when (new.v < 2) execute function raise08('08006')",
+					"create constraint trigger late after insert on raised deferrable initially deferred for each row when (new.v = 2) execute function raise08('08003')",
+				} {
+					_, err := db.Exec(text)
+					require.NoError(t, err)
 				}
-			}
-			require.NoError(t, insert(3))
-			var rows int
-			require.NoError(t, db.QueryRow("select count(*) from raised").Scan(&rows))
-			require.Equal(t, 1, rows)
-			drivertest.CheckIdle(t, db)
+				insert := func(v int) error {
+					_, err := db.Exec("insert into raised values ($1)", v)
+					return err
+				}
+				inTx := func() error {
+					tx, err := db.Begin()
+					require.NoError(t, err)
+					defer tx.Rollback()
+					_, err = tx.Exec("insert into raised values (1)")
+					return err
+				}
+				late := func() error {
+					tx, err := db.Begin()
+					require.NoError(t, err)
+					defer tx.Rollback()
+					_, err = tx.Exec("insert into raised values (2)")
+					require.NoError(t, err)
+					return tx.Commit()
+				}
+				for range 20 { // many times what opens a breaker
+					var op *driver.OpError
+					err := inTx()
+					require.ErrorAs(t, err, &op)
+					require.Equal(t, []any{"08006", driver.DefinitelyAborted, 1}, []any{op.SQLState, op.Outcome, op.Attempts})
+					require.False(t, driver.IsRetryable(err))
+					for state, err := range map[string]error{"08006": insert(1), "08003": insert(2), "08003 at COMMIT": late()} {
+						var unknown *driver.OutcomeUnknownError
+						require.ErrorAs(t, err, &unknown, state)
+						require.Equal(t, []any{state[:5], 1}, []any{unknown.SQLState, unknown.Attempts})
+						require.False(t, driver.IsRetryable(err))
+						require.NotContains(t, err.Error(), "Citus")
+						require.NotContains(t, err.Error(), "hasn't committed")
+					}
+				}
+				require.NoError(t, insert(3))
+				var rows int
+				require.NoError(t, db.QueryRow("select count(*) from raised").Scan(&rows))
+				require.Equal(t, 1, rows)
+				drivertest.CheckIdle(t, db)
+			})
 		})
 	}
 }
@@ -133,8 +135,10 @@ func TestForeignCommitLost(t *testing.T) {
 }
 
 func TestWarningOfAnotherStatementLeavesNoDoubt(t *testing.T) {
-	db := drivertest.OpenShared(t, "max_conns_per_node=1")
-	require.NoError(t, errorOnly(db.Exec("do $$ begin raise warning 'in doubt' using errcode = '08007'; end $$")))
-	err := errorOnly(db.Exec("select 1 / 0 for update"))
-	require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), err)
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t, "max_conns_per_node=1")
+		require.NoError(t, errorOnly(db.Exec("do $$ begin raise warning 'in doubt' using errcode = '08007'; end $$")))
+		err := errorOnly(db.Exec("select 1 / 0 for update"))
+		require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), err)
+	})
 }

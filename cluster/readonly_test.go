@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // A write in a transaction that its own caller made read-only fails at once,
@@ -44,32 +45,34 @@ func TestReadOnlyByChoice(t *testing.T) {
 func TestReadOnlyNodeIsLeft(t *testing.T) {
 	t.Parallel()
 	nodes, dsn := drivertest.Servers(t, 2)
-	for _, s := range nodes {
-		control, err := sql.Open("pgx", s.DSN())
-		require.NoError(t, err)
-		_, err = control.Exec("create table places (v int)")
-		require.NoError(t, err)
-		if s == nodes[0] {
-			_, err = control.Exec("alter system set default_transaction_read_only = on")
+	virtualtime.Test(t, func(t *testing.T) {
+		for _, s := range nodes {
+			control, err := sql.Open("pgx", s.DSN())
 			require.NoError(t, err)
-			_, err = control.Exec("select pg_reload_conf()")
+			_, err = control.Exec("create table places (v int)")
 			require.NoError(t, err)
-			require.Eventually(t, func() bool {
-				var on string
-				return control.QueryRow("show default_transaction_read_only").Scan(&on) == nil && on == "on"
-			}, 20*time.Second, time.Millisecond)
+			if s == nodes[0] {
+				_, err = control.Exec("alter system set default_transaction_read_only = on")
+				require.NoError(t, err)
+				_, err = control.Exec("select pg_reload_conf()")
+				require.NoError(t, err)
+				require.Eventually(t, func() bool {
+					var on string
+					return control.QueryRow("show default_transaction_read_only").Scan(&on) == nil && on == "on"
+				}, 20*time.Second, time.Millisecond)
+			}
+			require.NoError(t, control.Close())
 		}
-		require.NoError(t, control.Close())
-	}
-	db := drivertest.OpenDSN(t, dsn+"&balancer=round_robin")
-	for i := range 40 {
-		_, err := db.Exec("insert into places values ($1)", i)
+		db := drivertest.OpenDSN(t, dsn+"&balancer=round_robin")
+		for i := range 40 {
+			_, err := db.Exec("insert into places values ($1)", i)
+			require.NoError(t, err)
+		}
+		control, err := sql.Open("pgx", nodes[1].DSN())
 		require.NoError(t, err)
-	}
-	control, err := sql.Open("pgx", nodes[1].DSN())
-	require.NoError(t, err)
-	defer control.Close()
-	var n int
-	require.NoError(t, control.QueryRow("select count(*) from places").Scan(&n))
-	require.Equal(t, 40, n)
+		defer control.Close()
+		var n int
+		require.NoError(t, control.QueryRow("select count(*) from places").Scan(&n))
+		require.Equal(t, 40, n)
+	})
 }

@@ -76,10 +76,12 @@ func TestResultsChangeBehindBouncer(t *testing.T) {
 			continue // a name belongs to one server session
 		}
 		t.Run(c.name, func(t *testing.T) {
-			db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "max_conns_per_node=1"))
-			for i := range 9 {
-				checkShape(t, db, c, i*2%3)
-			}
+			virtualtime.Test(t, func(t *testing.T) {
+				db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "max_conns_per_node=1"))
+				for i := range 9 {
+					checkShape(t, db, c, i*2%3)
+				}
+			})
 		})
 	}
 }
@@ -125,24 +127,26 @@ func checkShape(t *testing.T, db *sql.DB, c shapeCase, round int) {
 // A server that sends a row with another number of values than it has described gets
 // an error, and the connection goes on.
 func TestRowThatDoesntFit(t *testing.T) {
-	server := &drivertest.Canned{ClusterID: "1", NodeID: "1", Rows: map[string][][]byte{
-		"select narrow": {}, "select wide": {{0, 0, 0, 7}, {0, 0, 0, 7}},
-	}}
-	config, err := driver.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable"))
-	require.NoError(t, err)
-	config.DialFunc = server.Dial
-	db := sql.OpenDB(driver.NewConnector(config))
-	defer server.Running.Wait()
-	defer db.Close()
-	for _, text := range []string{"select narrow", "select wide"} {
-		for range 2 {
-			var v int
-			err = db.QueryRow(text).Scan(&v)
-			require.ErrorContains(t, err, "for 1 columns", text)
-			require.NoError(t, db.QueryRow("select 7").Scan(&v))
-			require.Equal(t, 7, v)
+	virtualtime.Test(t, func(t *testing.T) {
+		server := &drivertest.Canned{ClusterID: "1", NodeID: "1", Rows: map[string][][]byte{
+			"select narrow": {}, "select wide": {{0, 0, 0, 7}, {0, 0, 0, 7}},
+		}}
+		config, err := driver.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable"))
+		require.NoError(t, err)
+		config.DialFunc = server.Dial
+		db := sql.OpenDB(driver.NewConnector(config))
+		defer server.Running.Wait()
+		defer db.Close()
+		for _, text := range []string{"select narrow", "select wide"} {
+			for range 2 {
+				var v int
+				err = db.QueryRow(text).Scan(&v)
+				require.ErrorContains(t, err, "for 1 columns", text)
+				require.NoError(t, db.QueryRow("select 7").Scan(&v))
+				require.Equal(t, 7, v)
+			}
 		}
-	}
+	})
 }
 
 // TestColumnsChangeBehindBouncer: a column that had a type which is read in binary form

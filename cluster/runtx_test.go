@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -20,6 +21,7 @@ import (
 // openSimulated opens a cluster of three simulated nodes, for virtual time.
 func openSimulated(t *testing.T, params string) (*simnode.Sim, *cluster.Cluster) {
 	t.Helper()
+	longtest.CheckClock(t)
 	sim, err := simnode.Start(t.Context(), simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, sim.Close()) })

@@ -464,30 +464,32 @@ func TestClosureEndsTheTransaction(t *testing.T) {
 // A conflict after the closure has committed by a statement isn't tried again:
 // the first half would be done twice.
 func TestConflictAfterCommitAsText(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	failing(t, db, "halves", "P0002", "40001") // the sequence counts the first row below as well
-	_, err := db.Exec("alter sequence halves_count restart; drop table if exists first_half; create table first_half (v int)")
-	require.NoError(t, err)
-	runs := 0
-	err = driver.RunTx(t.Context(), db, nil, func(ctx context.Context, tx *sql.Tx) error {
-		runs++
-		if _, err := tx.ExecContext(ctx, "insert into first_half values (1)"); err != nil {
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		failing(t, db, "halves", "P0002", "40001") // the sequence counts the first row below as well
+		_, err := db.Exec("alter sequence halves_count restart; drop table if exists first_half; create table first_half (v int)")
+		require.NoError(t, err)
+		runs := 0
+		err = driver.RunTx(t.Context(), db, nil, func(ctx context.Context, tx *sql.Tx) error {
+			runs++
+			if _, err := tx.ExecContext(ctx, "insert into first_half values (1)"); err != nil {
+				return err
+			}
+			if _, err := tx.ExecContext(ctx, "commit"); err != nil {
+				return err
+			}
+			_, _ = tx.ExecContext(ctx, "insert into halves values (1)") // P0002
+			_, err := tx.ExecContext(ctx, "insert into halves values (1)")
 			return err
-		}
-		if _, err := tx.ExecContext(ctx, "commit"); err != nil {
-			return err
-		}
-		_, _ = tx.ExecContext(ctx, "insert into halves values (1)") // P0002
-		_, err := tx.ExecContext(ctx, "insert into halves values (1)")
-		return err
+		})
+		require.Equal(t, 1, runs)
+		require.ErrorIs(t, err, driver.ErrTxEnded)
+		require.Equal(t, driver.CommitSent, driver.OutcomeOf(err))
+		var halves int
+		require.NoError(t, db.QueryRow("select count(*) from first_half").Scan(&halves))
+		require.Equal(t, 1, halves)
+		drivertest.CheckIdle(t, db)
 	})
-	require.Equal(t, 1, runs)
-	require.ErrorIs(t, err, driver.ErrTxEnded)
-	require.Equal(t, driver.CommitSent, driver.OutcomeOf(err))
-	var halves int
-	require.NoError(t, db.QueryRow("select count(*) from first_half").Scan(&halves))
-	require.Equal(t, 1, halves)
-	drivertest.CheckIdle(t, db)
 }
 
 // On a sql.Conn a lost connection ends RunTx at once: nothing can follow.

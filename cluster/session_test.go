@@ -63,65 +63,71 @@ func TestAffinity(t *testing.T) {
 }
 
 func TestEmptyTransactionTakesNoConnection(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	require.NoError(t, db.Ping())
-	picks := drivertest.ClusterOf(t, db).Stats().Nodes[0].Picks
-	for range 5 {
-		tx, err := db.BeginTx(context.Background(), &sql.TxOptions{Isolation: sql.LevelSerializable, ReadOnly: true})
-		require.NoError(t, err)
-		require.NoError(t, tx.Commit())
-		tx, err = db.Begin()
-		require.NoError(t, err)
-		require.NoError(t, tx.Rollback())
-	}
-	require.Equal(t, picks, drivertest.ClusterOf(t, db).Stats().Nodes[0].Picks)
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		require.NoError(t, db.Ping())
+		picks := drivertest.ClusterOf(t, db).Stats().Nodes[0].Picks
+		for range 5 {
+			tx, err := db.BeginTx(context.Background(), &sql.TxOptions{Isolation: sql.LevelSerializable, ReadOnly: true})
+			require.NoError(t, err)
+			require.NoError(t, tx.Commit())
+			tx, err = db.Begin()
+			require.NoError(t, err)
+			require.NoError(t, tx.Rollback())
+		}
+		require.Equal(t, picks, drivertest.ClusterOf(t, db).Stats().Nodes[0].Picks)
+	})
 }
 
 func TestFirstStatementFails(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	for _, bad := range []string{"selec 1", "select 1/0", "select * from nothing_here"} {
-		tx, err := db.Begin()
-		require.NoError(t, err)
-		_, err = tx.Exec(bad)
-		require.Error(t, err)
-		_, err = tx.Exec("select 1")
-		require.ErrorContains(t, err, "25P02", bad)
-		require.ErrorIs(t, tx.Commit(), driver.ErrTxAborted, bad)
-	}
-	drivertest.CheckIdle(t, db)
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		for _, bad := range []string{"selec 1", "select 1/0", "select * from nothing_here"} {
+			tx, err := db.Begin()
+			require.NoError(t, err)
+			_, err = tx.Exec(bad)
+			require.Error(t, err)
+			_, err = tx.Exec("select 1")
+			require.ErrorContains(t, err, "25P02", bad)
+			require.ErrorIs(t, tx.Commit(), driver.ErrTxAborted, bad)
+		}
+		drivertest.CheckIdle(t, db)
+	})
 }
 
 // Several commands and Raw send the pending BEGIN by itself first.
 func TestBeginAlone(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	ctx := context.Background()
-	_, err := db.Exec("drop table if exists alone cascade; create table alone (v int)")
-	require.NoError(t, err)
-	tx, err := db.Begin()
-	require.NoError(t, err)
-	_, err = tx.Exec("insert into alone values (1); insert into alone values (2)")
-	require.NoError(t, err)
-	require.NoError(t, tx.Rollback())
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		ctx := context.Background()
+		_, err := db.Exec("drop table if exists alone cascade; create table alone (v int)")
+		require.NoError(t, err)
+		tx, err := db.Begin()
+		require.NoError(t, err)
+		_, err = tx.Exec("insert into alone values (1); insert into alone values (2)")
+		require.NoError(t, err)
+		require.NoError(t, tx.Rollback())
 
-	conn, err := db.Conn(ctx)
-	require.NoError(t, err)
-	tx, err = conn.BeginTx(ctx, nil)
-	require.NoError(t, err)
-	require.NoError(t, conn.Raw(func(dc any) error {
-		pc, err := dc.(driver.PgxConn).PgxConn(ctx)
-		if err != nil {
+		conn, err := db.Conn(ctx)
+		require.NoError(t, err)
+		tx, err = conn.BeginTx(ctx, nil)
+		require.NoError(t, err)
+		require.NoError(t, conn.Raw(func(dc any) error {
+			pc, err := dc.(driver.PgxConn).PgxConn(ctx)
+			if err != nil {
+				return err
+			}
+			_, err = pc.CopyFrom(ctx, pgx.Identifier{"alone"}, []string{"v"}, pgx.CopyFromRows([][]any{{7}, {8}}))
 			return err
-		}
-		_, err = pc.CopyFrom(ctx, pgx.Identifier{"alone"}, []string{"v"}, pgx.CopyFromRows([][]any{{7}, {8}}))
-		return err
-	}))
-	var n int
-	require.NoError(t, tx.QueryRow("select count(*) from alone").Scan(&n))
-	require.Equal(t, 2, n)
-	require.NoError(t, tx.Rollback())
-	require.NoError(t, conn.QueryRowContext(ctx, "select count(*) from alone").Scan(&n))
-	require.Zero(t, n)
-	require.NoError(t, conn.Close())
+		}))
+		var n int
+		require.NoError(t, tx.QueryRow("select count(*) from alone").Scan(&n))
+		require.Equal(t, 2, n)
+		require.NoError(t, tx.Rollback())
+		require.NoError(t, conn.QueryRowContext(ctx, "select count(*) from alone").Scan(&n))
+		require.Zero(t, n)
+		require.NoError(t, conn.Close())
+	})
 }
 
 // A rollback after a cancelled context keeps the server connection.
@@ -146,6 +152,7 @@ func TestRollbackKeepsConnection(t *testing.T) {
 
 // A sql.Conn that loses its server connection after use doesn't move.
 func TestLostSession(t *testing.T) {
+	longtest.OverRealSockets(t, "a session that the server ends")
 	db := drivertest.OpenShared(t)
 	ctx := context.Background()
 	conn, err := db.Conn(ctx)
@@ -169,33 +176,36 @@ func TestLostSession(t *testing.T) {
 
 // conn.Exec("BEGIN") must not let the next write go elsewhere, nor be retried.
 func TestHandMadeTransaction(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	ctx := context.Background()
-	conn, err := db.Conn(ctx)
-	require.NoError(t, err)
-	_, err = conn.ExecContext(ctx, "drop table if exists hand cascade; create table hand (v int)")
-	require.NoError(t, err)
-	_, err = conn.ExecContext(ctx, "BEGIN")
-	require.NoError(t, err)
-	_, err = conn.ExecContext(ctx, "insert into hand values (1)")
-	require.NoError(t, err)
-	_, err = drivertest.OpenPgx(t).Exec("select pg_terminate_backend($1)", drivertest.BackendPID(t, conn))
-	require.NoError(t, err)
-	_, err = conn.ExecContext(ctx, "insert into hand values (2)")
-	require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "%v", err)
-	require.NoError(t, conn.Close())
-	// Left open, it is thrown away with its connection.
-	_, err = db.Exec("begin")
-	require.NoError(t, err)
-	_, err = db.Exec("insert into hand values (3)")
-	require.NoError(t, err)
-	var n int
-	require.NoError(t, db.QueryRow("select count(*) from hand").Scan(&n))
-	require.Equal(t, 1, n)
-	drivertest.CheckIdle(t, db)
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		ctx := context.Background()
+		conn, err := db.Conn(ctx)
+		require.NoError(t, err)
+		_, err = conn.ExecContext(ctx, "drop table if exists hand cascade; create table hand (v int)")
+		require.NoError(t, err)
+		_, err = conn.ExecContext(ctx, "BEGIN")
+		require.NoError(t, err)
+		_, err = conn.ExecContext(ctx, "insert into hand values (1)")
+		require.NoError(t, err)
+		_, err = drivertest.OpenPgx(t).Exec("select pg_terminate_backend($1)", drivertest.BackendPID(t, conn))
+		require.NoError(t, err)
+		_, err = conn.ExecContext(ctx, "insert into hand values (2)")
+		require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "%v", err)
+		require.NoError(t, conn.Close())
+		// Left open, it is thrown away with its connection.
+		_, err = db.Exec("begin")
+		require.NoError(t, err)
+		_, err = db.Exec("insert into hand values (3)")
+		require.NoError(t, err)
+		var n int
+		require.NoError(t, db.QueryRow("select count(*) from hand").Scan(&n))
+		require.Equal(t, 1, n)
+		drivertest.CheckIdle(t, db)
+	})
 }
 
 func TestContextErrors(t *testing.T) {
+	longtest.OverRealSockets(t, "a deadline during a statement")
 	db := drivertest.OpenShared(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()

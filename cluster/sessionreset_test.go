@@ -111,36 +111,40 @@ func TestSessionState(t *testing.T) {
 	for _, mode := range modes {
 		for name, s := range leftStates {
 			t.Run(mode+"/"+name, func(t *testing.T) {
-				db := drivertest.OpenShared(t, "session_reset="+mode, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")
-				require.Equal(t, s.clean, show(t, db, s.check), "before")
-				before := drivertest.BackendPID(t, db)
-				leaveState(t, db, s.do)
-				got := show(t, db, s.check)
-				if slices.Contains(strings.Fields(s.stays), mode) {
-					require.NotEqual(t, s.clean, got)
-					require.Equal(t, before, drivertest.BackendPID(t, db))
-					return
-				}
-				require.Equal(t, s.clean, got)
-				require.Equal(t, s.anew, before != drivertest.BackendPID(t, db), "whether the connection was replaced")
+				drivertest.WithShared(t, func(t *testing.T) {
+					db := drivertest.OpenShared(t, "session_reset="+mode, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")
+					require.Equal(t, s.clean, show(t, db, s.check), "before")
+					before := drivertest.BackendPID(t, db)
+					leaveState(t, db, s.do)
+					got := show(t, db, s.check)
+					if slices.Contains(strings.Fields(s.stays), mode) {
+						require.NotEqual(t, s.clean, got)
+						require.Equal(t, before, drivertest.BackendPID(t, db))
+						return
+					}
+					require.Equal(t, s.clean, got)
+					require.Equal(t, s.anew, before != drivertest.BackendPID(t, db), "whether the connection was replaced")
+				})
 			})
 		}
 	}
 	for name, s := range leftStates {
 		t.Run("Raw/"+name, func(t *testing.T) {
-			db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")
-			conn, err := db.Conn(t.Context())
-			require.NoError(t, err)
-			require.NoError(t, drivertest.WithPgx(t, conn, func(pc *pgx.Conn) error {
-				for _, text := range strings.Split(s.do, ";;") {
-					_, _ = pc.Exec(t.Context(), text) // some are meant to fail
+			drivertest.WithShared(t, func(t *testing.T) {
+				db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")
+				conn, err := db.Conn(t.Context())
+				require.NoError(t, err)
+				require.NoError(t, drivertest.WithPgx(t, conn, func(pc *pgx.Conn) error {
+					for _, text := range strings.Split(s.do, ";;") {
+						_, _ = pc.Exec(t.Context(), text) // some are meant to fail
+					}
+					return nil
+				}))
+				require.NoError(t, conn.Close())
+				if name != "LOAD" { // nothing sees what Raw has loaded
+					require.Equal(t, s.clean, show(t, db, s.check))
 				}
-				return nil
-			}))
-			require.NoError(t, conn.Close())
-			if name != "LOAD" { // nothing sees what Raw has loaded
-				require.Equal(t, s.clean, show(t, db, s.check))
-			}
+			})
 		})
 	}
 }
@@ -227,6 +231,7 @@ func TestAfterConnectSettingsStay(t *testing.T) {
 // What pgx itself has prepared on a connection given to Raw doesn't outlive the
 // reset, and pgx knows that; nor do notifications that nobody has read.
 func TestRawTwice(t *testing.T) {
+	longtest.NeedsRealTime(t) // a deadline ends a read
 	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
 	other := drivertest.OpenPgx(t)
 	ctx := context.Background()
@@ -269,20 +274,22 @@ func TestRawTwice(t *testing.T) {
 // A function of the application's own may change the session without the text
 // showing it: only session_reset=strict undoes that.
 func TestStrictResetSeesUnknownFunctions(t *testing.T) {
-	for mode, want := range map[string]string{"auto": "66s", "strict": "0", "off": "66s"} {
-		db := drivertest.OpenShared(t, "session_reset="+mode, "max_conns_per_node=1", "min_idle=1")
-		_, err := db.Exec(`create or replace function leave_setting() returns text language sql as
+	drivertest.WithShared(t, func(t *testing.T) {
+		for mode, want := range map[string]string{"auto": "66s", "strict": "0", "off": "66s"} {
+			db := drivertest.OpenShared(t, "session_reset="+mode, "max_conns_per_node=1", "min_idle=1")
+			_, err := db.Exec(`create or replace function leave_setting() returns text language sql as
 			$$ select set_config('statement_timeout', '66s', false) $$`)
-		require.NoError(t, err)
-		_, err = db.Exec("select leave_setting()")
-		require.NoError(t, err)
-		var got string
-		require.NoError(t, db.QueryRow("select current_setting('statement_timeout')").Scan(&got))
-		if got == "66000ms" || got == "66s" || got == "1min 6s" {
-			got = "66s"
+			require.NoError(t, err)
+			_, err = db.Exec("select leave_setting()")
+			require.NoError(t, err)
+			var got string
+			require.NoError(t, db.QueryRow("select current_setting('statement_timeout')").Scan(&got))
+			if got == "66000ms" || got == "66s" || got == "1min 6s" {
+				got = "66s"
+			}
+			require.Equal(t, want, got, mode)
 		}
-		require.Equal(t, want, got, mode)
-	}
+	})
 }
 
 // With session_reset=off statements in a row meet the same server session, as
@@ -301,19 +308,21 @@ func TestOffMeetsTheSameSession(t *testing.T) {
 }
 
 func TestRawIsReset(t *testing.T) {
-	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
-	ctx := context.Background()
-	conn, err := db.Conn(ctx)
-	require.NoError(t, err)
-	require.NoError(t, conn.Raw(func(dc any) error {
-		pc, err := dc.(driver.PgxConn).PgxConn(ctx)
-		if err == nil {
-			_, err = pc.Exec(ctx, "set statement_timeout = '44s'")
-		}
-		return err
-	}))
-	require.NoError(t, conn.Close())
-	var got string
-	require.NoError(t, db.QueryRow("select current_setting('statement_timeout')").Scan(&got))
-	require.Equal(t, "0", got)
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
+		ctx := context.Background()
+		conn, err := db.Conn(ctx)
+		require.NoError(t, err)
+		require.NoError(t, conn.Raw(func(dc any) error {
+			pc, err := dc.(driver.PgxConn).PgxConn(ctx)
+			if err == nil {
+				_, err = pc.Exec(ctx, "set statement_timeout = '44s'")
+			}
+			return err
+		}))
+		require.NoError(t, conn.Close())
+		var got string
+		require.NoError(t, db.QueryRow("select current_setting('statement_timeout')").Scan(&got))
+		require.Equal(t, "0", got)
+	})
 }

@@ -99,117 +99,125 @@ func TestStaleStatementsHeal(t *testing.T) {
 // An error that isn't about types is reported after one more try, which leaves
 // nothing behind, and a procedure that commits inside isn't called again.
 func TestStaleRetryIsHarmless(t *testing.T) {
-	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")
-	_, err := db.Exec(`drop table if exists stale_count; create table stale_count (n int);
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")
+		_, err := db.Exec(`drop table if exists stale_count; create table stale_count (n int);
 		create or replace procedure stale_commits(bad bool) language plpgsql as $$
 		begin insert into stale_count values (1); commit;
 		if bad then raise exception using errcode = '42804'; end if; end $$;
 		create or replace function stale_fails(bad bool) returns int language plpgsql as $$
 		begin insert into stale_count values (2);
 		if bad then raise exception using errcode = '42804'; end if; return 1; end $$`)
-	require.NoError(t, err)
-	for _, text := range []string{"call stale_commits($1)", "select stale_fails($1)"} {
-		_, err = db.Exec(text, false)
 		require.NoError(t, err)
-		_, err = db.Exec(text, true)
-		require.ErrorContains(t, err, "42804", text)
-	}
-	counts := map[int]int{}
-	rows, err := db.Query("select n, count(*) from stale_count group by n")
-	require.NoError(t, err)
-	defer rows.Close()
-	for rows.Next() {
-		var n, count int
-		require.NoError(t, rows.Scan(&n, &count))
-		counts[n] = count
-	}
-	require.Equal(t, map[int]int{1: 2, 2: 1}, counts)
+		for _, text := range []string{"call stale_commits($1)", "select stale_fails($1)"} {
+			_, err = db.Exec(text, false)
+			require.NoError(t, err)
+			_, err = db.Exec(text, true)
+			require.ErrorContains(t, err, "42804", text)
+		}
+		counts := map[int]int{}
+		rows, err := db.Query("select n, count(*) from stale_count group by n")
+		require.NoError(t, err)
+		defer rows.Close()
+		for rows.Next() {
+			var n, count int
+			require.NoError(t, rows.Scan(&n, &count))
+			counts[n] = count
+		}
+		require.Equal(t, map[int]int{1: 2, 2: 1}, counts)
+	})
 }
 
 // Statements of the connection that a checkout changed behind the cache's back
 // work again: DEALLOCATE ALL and DISCARD ALL, and a table whose columns change.
 func TestStaleStatements(t *testing.T) {
-	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
-	other := drivertest.OpenPgx(t)
-	_, err := db.Exec("drop table if exists stale cascade; create table stale (a int); insert into stale values (1)")
-	require.NoError(t, err)
-	read := func() []string { return drivertest.ReadRows(t, db, "select * from stale") }
-	read()
-	for _, drop := range []string{"deallocate all", "discard all"} {
-		_, err = db.Exec(drop)
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
+		other := drivertest.OpenPgx(t)
+		_, err := db.Exec("drop table if exists stale cascade; create table stale (a int); insert into stale values (1)")
 		require.NoError(t, err)
+		read := func() []string { return drivertest.ReadRows(t, db, "select * from stale") }
 		read()
-	}
-	_, err = other.Exec("alter table stale add b text default 'x'")
-	require.NoError(t, err)
-	require.Len(t, read(), 4, "0A000 'cached plan must not change result type' is healed")
-	drivertest.CheckIdle(t, db)
-
-	// As the first statement of a transaction too; later it is reported.
-	_, err = other.Exec("alter table stale add c text default 'y'")
-	require.NoError(t, err)
-	tx, err := db.Begin()
-	require.NoError(t, err)
-	rows, err := tx.Query("select * from stale")
-	require.NoError(t, err)
-	names, err := rows.Columns()
-	require.NoError(t, err)
-	require.Equal(t, []string{"a", "b", "c"}, names)
-	require.NoError(t, rows.Close())
-	_, err = other.Exec("insert into stale values (2)")
-	require.NoError(t, err)
-	require.NoError(t, tx.Commit())
-
-	conn, err := db.Conn(context.Background())
-	require.NoError(t, err)
-	defer conn.Close()
-	require.NoError(t, conn.Raw(func(dc any) error {
-		pc, err := dc.(driver.PgxConn).PgxConn(context.Background())
-		if err == nil {
-			_, err = pc.Exec(context.Background(), "deallocate all") // unseen by the cache
+		for _, drop := range []string{"deallocate all", "discard all"} {
+			_, err = db.Exec(drop)
+			require.NoError(t, err)
+			read()
 		}
-		return err
-	}))
-	again, err := conn.QueryContext(context.Background(), "select * from stale")
-	require.NoError(t, err, "26000 is healed")
-	require.NoError(t, again.Close())
+		_, err = other.Exec("alter table stale add b text default 'x'")
+		require.NoError(t, err)
+		require.Len(t, read(), 4, "0A000 'cached plan must not change result type' is healed")
+		drivertest.CheckIdle(t, db)
+
+		// As the first statement of a transaction too; later it is reported.
+		_, err = other.Exec("alter table stale add c text default 'y'")
+		require.NoError(t, err)
+		tx, err := db.Begin()
+		require.NoError(t, err)
+		rows, err := tx.Query("select * from stale")
+		require.NoError(t, err)
+		names, err := rows.Columns()
+		require.NoError(t, err)
+		require.Equal(t, []string{"a", "b", "c"}, names)
+		require.NoError(t, rows.Close())
+		_, err = other.Exec("insert into stale values (2)")
+		require.NoError(t, err)
+		require.NoError(t, tx.Commit())
+
+		conn, err := db.Conn(context.Background())
+		require.NoError(t, err)
+		defer conn.Close()
+		require.NoError(t, conn.Raw(func(dc any) error {
+			pc, err := dc.(driver.PgxConn).PgxConn(context.Background())
+			if err == nil {
+				_, err = pc.Exec(context.Background(), "deallocate all") // unseen by the cache
+			}
+			return err
+		}))
+		again, err := conn.QueryContext(context.Background(), "select * from stale")
+		require.NoError(t, err, "26000 is healed")
+		require.NoError(t, again.Close())
+	})
 }
 
 func TestStatementCacheEvicts(t *testing.T) {
-	db := drivertest.OpenShared(t, "statement_cache_capacity=5", "max_conns_per_node=1", "min_idle=1")
-	for i := range 40 {
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t, "statement_cache_capacity=5", "max_conns_per_node=1", "min_idle=1")
+		for i := range 40 {
+			var n int
+			require.NoError(t, db.QueryRow(fmt.Sprintf("select %d + $1::int", i), 1).Scan(&n))
+			require.Equal(t, i+1, n)
+		}
 		var n int
-		require.NoError(t, db.QueryRow(fmt.Sprintf("select %d + $1::int", i), 1).Scan(&n))
-		require.Equal(t, i+1, n)
-	}
-	var n int
-	require.NoError(t, db.QueryRow("select count(*) from pg_prepared_statements").Scan(&n))
-	require.LessOrEqual(t, n, 7)
+		require.NoError(t, db.QueryRow("select count(*) from pg_prepared_statements").Scan(&n))
+		require.LessOrEqual(t, n, 7)
+	})
 }
 
 // Somebody else changes the type of a column: the statement that was prepared
 // for the old type fails once at most, and not for as long as its connection
 // lives.
 func TestParameterTypeChanges(t *testing.T) {
-	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
-	other := drivertest.OpenPgx(t)
-	_, err := other.Exec("drop table if exists retyped cascade; create table retyped (v int)")
-	require.NoError(t, err)
-	insert := func(v any) error {
-		_, err := db.Exec("insert into retyped values ($1)", v)
-		return err
-	}
-	require.NoError(t, insert(1))
-	_, err = other.Exec("alter table retyped alter v type text")
-	require.NoError(t, err)
-	_ = insert("word") // can't be an int
-	require.NoError(t, insert("word"))
-	_, err = other.Exec("alter table retyped alter v type int using length(v)")
-	require.NoError(t, err)
-	_ = insert(2)
-	require.NoError(t, insert(2))
-	_, err = other.Exec("drop table retyped; create table retyped (v bool)")
-	require.NoError(t, err)
-	_ = insert(true)
-	require.NoError(t, insert(true))
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
+		other := drivertest.OpenPgx(t)
+		_, err := other.Exec("drop table if exists retyped cascade; create table retyped (v int)")
+		require.NoError(t, err)
+		insert := func(v any) error {
+			_, err := db.Exec("insert into retyped values ($1)", v)
+			return err
+		}
+		require.NoError(t, insert(1))
+		_, err = other.Exec("alter table retyped alter v type text")
+		require.NoError(t, err)
+		_ = insert("word") // can't be an int
+		require.NoError(t, insert("word"))
+		_, err = other.Exec("alter table retyped alter v type int using length(v)")
+		require.NoError(t, err)
+		_ = insert(2)
+		require.NoError(t, insert(2))
+		_, err = other.Exec("drop table retyped; create table retyped (v bool)")
+		require.NoError(t, err)
+		_ = insert(true)
+		require.NoError(t, insert(true))
+	})
 }

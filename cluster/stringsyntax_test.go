@@ -75,8 +75,10 @@ func TestCommandsBetweenStrings(t *testing.T) {
 
 // Data that would be a command under other settings doesn't disturb a transaction.
 func TestCommandInString(t *testing.T) {
-	err := driver.RunTx(t.Context(), drivertest.OpenShared(t), nil, func(ctx context.Context, tx *sql.Tx) error {
-		return errorOnly(tx.ExecContext(ctx, `select txid_current(), 'a\', '; commit; --'`))
+	drivertest.WithShared(t, func(t *testing.T) {
+		err := driver.RunTx(t.Context(), drivertest.OpenShared(t), nil, func(ctx context.Context, tx *sql.Tx) error {
+			return errorOnly(tx.ExecContext(ctx, `select txid_current(), 'a\', '; commit; --'`))
+		})
+		require.NoError(t, err)
 	})
-	require.NoError(t, err)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -92,6 +93,7 @@ func (p *syncPair) until(t *testing.T, sql, want string) {
 // open opens the primary as a cluster.
 func (p *syncPair) open(t *testing.T, params string) *cluster.Cluster {
 	t.Helper()
+	longtest.CheckClock(t)
 	config, err := cluster.ParseConfig(p.primary.DSN() + "&acquire_timeout=20s" + params)
 	require.NoError(t, err)
 	config.BeforeConnect = func(_ context.Context, config *pgx.ConnConfig) error {

@@ -17,33 +17,35 @@ import (
 // The server ends the session in the middle of a result: the rows report it,
 // nothing is given out twice, and the node isn't blamed.
 func TestFatalInTheMiddleOfRows(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	control := drivertest.OpenPgx(t)
-	for _, query := range []string{
-		"select g, pg_backend_pid(), repeat('x', 1000) from generate_series(1, 100000) g",
-		"select g, pg_backend_pid(), repeat('x', 1000) from generate_series(1, 100000) g where $1::int = 1",
-	} {
-		var args []any
-		if strings.Contains(query, "$1") {
-			args = []any{1}
-		}
-		rows, err := db.Query(query, args...)
-		require.NoError(t, err)
-		count, backend := 0, 0
-		for rows.Next() {
-			var g int
-			require.NoError(t, rows.Scan(&g, &backend, new(sql.RawBytes)))
-			if count++; count == 10 {
-				drivertest.Terminate(t, control, backend)
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		control := drivertest.OpenPgx(t)
+		for _, query := range []string{
+			"select g, pg_backend_pid(), repeat('x', 1000) from generate_series(1, 100000) g",
+			"select g, pg_backend_pid(), repeat('x', 1000) from generate_series(1, 100000) g where $1::int = 1",
+		} {
+			var args []any
+			if strings.Contains(query, "$1") {
+				args = []any{1}
 			}
-			require.Equal(t, count, g, "no row comes twice")
+			rows, err := db.Query(query, args...)
+			require.NoError(t, err)
+			count, backend := 0, 0
+			for rows.Next() {
+				var g int
+				require.NoError(t, rows.Scan(&g, &backend, new(sql.RawBytes)))
+				if count++; count == 10 {
+					drivertest.Terminate(t, control, backend)
+				}
+				require.Equal(t, count, g, "no row comes twice")
+			}
+			err = rows.Err()
+			require.Error(t, err) // the farewell, or the end of the connection before it
+			require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "it was a read")
+			require.NoError(t, db.Ping())
 		}
-		err = rows.Err()
-		require.Error(t, err) // the farewell, or the end of the connection before it
-		require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "it was a read")
-		require.NoError(t, db.Ping())
-	}
-	drivertest.CheckIdle(t, db)
+		drivertest.CheckIdle(t, db)
+	})
 }
 
 // One terminated session is no reason to leave a node alone.

@@ -14,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // TestTransactionTimeouts holds that a transaction which the server has ended for its
@@ -58,19 +59,21 @@ func TestTransactionTimeouts(t *testing.T) {
 }
 
 func TestTransactionTimeoutInAStatement(t *testing.T) {
-	var runs atomic.Int64
-	db := cannedPair(t, func(_ int, sql string) string {
-		if !strings.Contains(sql, "7") {
-			return ""
+	virtualtime.Test(t, func(t *testing.T) {
+		var runs atomic.Int64
+		db := cannedPair(t, func(_ int, sql string) string {
+			if !strings.Contains(sql, "7") {
+				return ""
+			}
+			runs.Add(1)
+			return "25P04"
+		}, nil)
+		for way, run := range commitWays(t, db) {
+			if way == "autocommit" || way == "RunTx" {
+				runs.Store(0)
+				drivertest.RequireState(t, run("select 7"), "25P04")
+				assert.EqualValues(t, 1, runs.Load(), way)
+			}
 		}
-		runs.Add(1)
-		return "25P04"
-	}, nil)
-	for way, run := range commitWays(t, db) {
-		if way == "autocommit" || way == "RunTx" {
-			runs.Store(0)
-			drivertest.RequireState(t, run("select 7"), "25P04")
-			assert.EqualValues(t, 1, runs.Load(), way)
-		}
-	}
+	})
 }

@@ -101,15 +101,17 @@ func TestHintedNode(t *testing.T) {
 }
 
 func TestOpenRefusesBadConfigs(t *testing.T) {
-	_, err := Open(t.Context(), Config{})
-	require.ErrorContains(t, err, "DSNs or Nodes")
-	_, err = Open(t.Context(), Config{Nodes: []NodeConfig{{Name: "x"}}})
-	require.ErrorContains(t, err, "Conn")
-	_, err = Open(t.Context(), Config{DSNs: []string{"postgres://u@h/db"}, Settings: Settings{Balancer: "dice"}})
-	require.ErrorContains(t, err, "p2c")
-	_, err = Open(t.Context(), Config{DSNs: []string{"postgres://u:secret@h:x/db"}})
-	require.Error(t, err)
-	require.NotContains(t, err.Error(), "secret")
+	virtualtime.Test(t, func(t *testing.T) {
+		_, err := Open(t.Context(), Config{})
+		require.ErrorContains(t, err, "DSNs or Nodes")
+		_, err = Open(t.Context(), Config{Nodes: []NodeConfig{{Name: "x"}}})
+		require.ErrorContains(t, err, "Conn")
+		_, err = Open(t.Context(), Config{DSNs: []string{"postgres://u@h/db"}, Settings: Settings{Balancer: "dice"}})
+		require.ErrorContains(t, err, "p2c")
+		_, err = Open(t.Context(), Config{DSNs: []string{"postgres://u:secret@h:x/db"}})
+		require.Error(t, err)
+		require.NotContains(t, err.Error(), "secret")
+	})
 }
 
 func TestTransactionState(t *testing.T) {

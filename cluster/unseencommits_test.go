@@ -329,21 +329,23 @@ func TestRawWriteCountsForTheContextOfItsCheckout(t *testing.T) {
 // A copy of a connection's configuration has its tracer. The race detector is the judge.
 func TestConnectionFromACopiedConfig(t *testing.T) {
 	t.Parallel()
-	pool := drivertest.ClusterOf(t, drivertest.OpenShared(t, "max_conns_per_node=1"))
-	var config *pgx.ConnConfig
-	require.NoError(t, pool.AcquireFunc(t.Context(), func(c *cluster.Conn) error { config = c.Conn().Config(); return nil }))
-	own, err := pgx.ConnectConfig(t.Context(), config)
-	require.NoError(t, err)
-	defer own.Close(t.Context())
-	var all sync.WaitGroup
-	defer all.Wait()
-	for _, exec := range []func(context.Context, string, ...any) (pgconn.CommandTag, error){own.Exec, pool.Exec} {
-		all.Go(func() { // ends after its statements
-			for range 100 {
-				assert.NoError(t, errorOnly(exec(t.Context(), "select 1")))
-			}
-		})
-	}
+	drivertest.WithShared(t, func(t *testing.T) {
+		pool := drivertest.ClusterOf(t, drivertest.OpenShared(t, "max_conns_per_node=1"))
+		var config *pgx.ConnConfig
+		require.NoError(t, pool.AcquireFunc(t.Context(), func(c *cluster.Conn) error { config = c.Conn().Config(); return nil }))
+		own, err := pgx.ConnectConfig(t.Context(), config)
+		require.NoError(t, err)
+		defer own.Close(t.Context())
+		var all sync.WaitGroup
+		defer all.Wait()
+		for _, exec := range []func(context.Context, string, ...any) (pgconn.CommandTag, error){own.Exec, pool.Exec} {
+			all.Go(func() { // ends after its statements
+				for range 100 {
+					assert.NoError(t, errorOnly(exec(t.Context(), "select 1")))
+				}
+			})
+		}
+	})
 }
 
 // The goroutine asks for the raw connection only after the call that acquired it has failed.

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -44,6 +45,7 @@ func TestConflictAfterRowsInAUsedSession(t *testing.T) {
 
 // Another attempt would wait again, because the victim still holds its session's lock.
 func TestDeadlockOfSessionLocksIsReported(t *testing.T) {
+	longtest.NeedsRealTime(t) // its statements wait for each other
 	t.Parallel()
 	db := drivertest.OpenDSN(t, pgtest.Start(t, pgtest.Options{Settings: map[string]string{"deadlock_timeout": "50ms"}}).DSN())
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)

@@ -33,11 +33,11 @@ func TestRoundTrips(t *testing.T) {
 	_, err := drivertest.OpenPgx(t).Exec("drop table if exists trips cascade; create table trips (n int); insert into trips values (0)")
 	require.NoError(t, err)
 	quiet := []string{"probe_interval=1m", "min_idle=1", "max_conns_per_node=1"}
-	fence := drivertest.InstallFence(t, dsn, "fences.trips")
 	plainDSN, plainProxy := proxyTo(t, drivertest.SharedDSN(t), drivertest.Shared(t).Addr())
 	fencedDSN, fencedProxy := proxyTo(t, drivertest.SharedDSN(t), drivertest.Shared(t).Addr())
 	controlDSN, controlProxy := proxyTo(t, drivertest.SharedDSN(t), drivertest.Shared(t).Addr())
 	drivertest.WithShared(t, func(t *testing.T) { // an idle second would add a ping
+		fence := drivertest.InstallFence(t, dsn, "fences.trips")
 		plain := drivertest.OpenDSN(t, drivertest.WithParams(plainDSN, quiet...))
 		fenced := drivertest.OpenDSN(t, drivertest.WithParams(fencedDSN, append(fence, quiet...)...))
 		std, err := sql.Open("pgx", controlDSN)
@@ -96,9 +96,14 @@ func TestRoundTrips(t *testing.T) {
 
 // TestWithCommit tries what an application may do with the hint.
 func TestWithCommit(t *testing.T) {
-	for name, params := range map[string][]string{"plain": nil, "fenced": drivertest.InstallFence(t, drivertest.SharedDSN(t), "fences.ride")} {
-		t.Run(name, func(t *testing.T) { testWithCommit(t, drivertest.OpenShared(t, params...)) })
-	}
+	t.Run("plain", func(t *testing.T) {
+		drivertest.WithShared(t, func(t *testing.T) { testWithCommit(t, drivertest.OpenShared(t)) })
+	})
+	t.Run("fenced", func(t *testing.T) {
+		drivertest.WithShared(t, func(t *testing.T) {
+			testWithCommit(t, drivertest.OpenShared(t, drivertest.InstallFence(t, drivertest.SharedDSN(t), "fences.ride")...))
+		})
+	})
 }
 
 func testWithCommit(t *testing.T, db *sql.DB) {
@@ -203,50 +208,54 @@ func testWithCommit(t *testing.T, db *sql.DB) {
 
 // TestWithCommitInRunTx returns an error from a closure that has committed.
 func TestWithCommitInRunTx(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	_, err := db.Exec("drop table if exists ridetx cascade; create table ridetx (id int primary key)")
-	require.NoError(t, err)
-	insert := func(ctx context.Context, tx *sql.Tx) error {
-		_, err := tx.ExecContext(driver.WithCommit(ctx), "insert into ridetx values (1)")
-		return err
-	}
-	require.NoError(t, driver.RunTx(t.Context(), db, nil, insert))
-	second := errors.New("something else went wrong")
-	_, err = db.Exec("delete from ridetx")
-	require.NoError(t, err)
-	runs := 0
-	err = driver.RunTx(t.Context(), db, nil, func(ctx context.Context, tx *sql.Tx) error {
-		runs++
-		require.NoError(t, insert(ctx, tx))
-		return second
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		_, err := db.Exec("drop table if exists ridetx cascade; create table ridetx (id int primary key)")
+		require.NoError(t, err)
+		insert := func(ctx context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(driver.WithCommit(ctx), "insert into ridetx values (1)")
+			return err
+		}
+		require.NoError(t, driver.RunTx(t.Context(), db, nil, insert))
+		second := errors.New("something else went wrong")
+		_, err = db.Exec("delete from ridetx")
+		require.NoError(t, err)
+		runs := 0
+		err = driver.RunTx(t.Context(), db, nil, func(ctx context.Context, tx *sql.Tx) error {
+			runs++
+			require.NoError(t, insert(ctx, tx))
+			return second
+		})
+		require.ErrorIs(t, err, second)
+		require.Equal(t, driver.Committed, driver.OutcomeOf(err), "%v", err)
+		require.Equal(t, 1, runs)
 	})
-	require.ErrorIs(t, err, second)
-	require.Equal(t, driver.Committed, driver.OutcomeOf(err), "%v", err)
-	require.Equal(t, 1, runs)
 }
 
 // TestWithCommitThenCancelled cancels the context of a transaction that has been
 // committed already: database/sql then reports the context's end, but RunTx knows
 // better.
 func TestWithCommitThenCancelled(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	_, err := db.Exec("drop table if exists ridecancel cascade; create table ridecancel (id int primary key)")
-	require.NoError(t, err)
-	for id := range 5 {
-		ctx, cancel := context.WithCancel(t.Context())
-		runs := 0
-		err = driver.RunTx(ctx, db, nil, func(ctx context.Context, tx *sql.Tx) error {
-			runs++
-			_, err := tx.ExecContext(driver.WithCommit(ctx), "insert into ridecancel values ($1)", id)
-			cancel()
-			return err
-		})
-		require.Equal(t, driver.Committed, driver.OutcomeOf(err), "%v", err)
-		require.Equal(t, 1, runs)
-	}
-	var n int
-	require.NoError(t, db.QueryRow("select count(*) from ridecancel").Scan(&n))
-	require.Equal(t, 5, n)
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		_, err := db.Exec("drop table if exists ridecancel cascade; create table ridecancel (id int primary key)")
+		require.NoError(t, err)
+		for id := range 5 {
+			ctx, cancel := context.WithCancel(t.Context())
+			runs := 0
+			err = driver.RunTx(ctx, db, nil, func(ctx context.Context, tx *sql.Tx) error {
+				runs++
+				_, err := tx.ExecContext(driver.WithCommit(ctx), "insert into ridecancel values ($1)", id)
+				cancel()
+				return err
+			})
+			require.Equal(t, driver.Committed, driver.OutcomeOf(err), "%v", err)
+			require.Equal(t, 1, runs)
+		}
+		var n int
+		require.NoError(t, db.QueryRow("select count(*) from ridecancel").Scan(&n))
+		require.Equal(t, 5, n)
+	})
 }
 
 // TestWithCommitLost loses the answer to a statement with which COMMIT

@@ -46,6 +46,7 @@ func TestBankOverTCP(t *testing.T) {
 // conserved, nothing acknowledged lost, nothing applied twice, no operation failed
 // that could have run elsewhere.
 func bank(t *testing.T, sim *simnode.Sim, inMemory bool, seed uint64, duration time.Duration, replay string) {
+	longtest.CheckClock(t)
 	ctx, cancel := context.WithTimeout(context.Background(), duration+time.Minute)
 	defer cancel()
 	dsn, timeout := sim.DSN(), time.Duration(0)

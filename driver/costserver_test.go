@@ -19,6 +19,8 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // instant is a server for measuring what a client costs. A connection to it is
@@ -302,6 +304,7 @@ func (instantAddr) String() string  { return "instant" }
 // as many idle connections kept as costGoroutines need.
 func openInstant(t testing.TB) (ours, theirs *sql.DB) {
 	t.Helper()
+	longtest.CheckClock(t)
 	var s instant
 	// Probes are rare, so that they aren't counted as the operations' cost.
 	config, err := driver.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable&probe_interval=1m"))
@@ -321,18 +324,20 @@ func openInstant(t testing.TB) (ours, theirs *sql.DB) {
 
 func TestInstantServer(t *testing.T) {
 	drivertest.CheckGoroutines(t)
-	ours, theirs := openInstant(t)
-	ctx := context.Background()
-	for _, db := range []*sql.DB{ours, theirs} {
-		for _, op := range costOps {
-			require.NoError(t, op.prepare(t, db)(ctx), op.name)
+	virtualtime.Test(t, func(t *testing.T) {
+		ours, theirs := openInstant(t)
+		ctx := context.Background()
+		for _, db := range []*sql.DB{ours, theirs} {
+			for _, op := range costOps {
+				require.NoError(t, op.prepare(t, db)(ctx), op.name)
+			}
+			var v int
+			require.NoError(t, db.QueryRow("select v from known where id = $1", 3).Scan(&v))
+			require.Equal(t, 7, v)
+			ctx, cancel := context.WithCancel(ctx)
+			cancel()
+			_, err := db.ExecContext(ctx, "insert into written values ($1)", 3)
+			require.ErrorIs(t, err, context.Canceled)
 		}
-		var v int
-		require.NoError(t, db.QueryRow("select v from known where id = $1", 3).Scan(&v))
-		require.Equal(t, 7, v)
-		ctx, cancel := context.WithCancel(ctx)
-		cancel()
-		_, err := db.ExecContext(ctx, "insert into written values ($1)", 3)
-		require.ErrorIs(t, err, context.Canceled)
-	}
+	})
 }

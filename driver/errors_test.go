@@ -178,23 +178,27 @@ func TestRefusalsAreThoseOfPgx(t *testing.T) {
 
 	for _, fence := range []string{"commit_fence=off", "commit_fence=xid"} {
 		t.Run("wrapped/"+fence, func(t *testing.T) {
-			db := drivertest.OpenShared(t, fence)
-			for name, err := range collectRefusals(ctx, db, drivertest.ClusterOf(t, db)) {
-				assert.EqualError(t, err, want[name].Error(), name)
-				var op *driver.OpError
-				require.ErrorAs(t, err, &op, name)
-				assert.NotEmpty(t, op.Node, name)
-			}
+			drivertest.WithShared(t, func(t *testing.T) {
+				db := drivertest.OpenShared(t, fence)
+				for name, err := range collectRefusals(t.Context(), db, drivertest.ClusterOf(t, db)) {
+					assert.EqualError(t, err, want[name].Error(), name)
+					var op *driver.OpError
+					require.ErrorAs(t, err, &op, name)
+					assert.NotEmpty(t, op.Node, name)
+				}
+			})
 		})
 		t.Run("pgx/"+fence, func(t *testing.T) {
-			db := drivertest.OpenShared(t, fence, "errors=pgx")
-			for name, err := range collectRefusals(ctx, db, drivertest.ClusterOf(t, db)) {
-				assert.EqualError(t, err, want[name].Error(), name)
-				if _, bare := want[name].(*pgconn.PgError); bare {
-					assert.IsType(t, want[name], err, name)
+			drivertest.WithShared(t, func(t *testing.T) {
+				db := drivertest.OpenShared(t, fence, "errors=pgx")
+				for name, err := range collectRefusals(t.Context(), db, drivertest.ClusterOf(t, db)) {
+					assert.EqualError(t, err, want[name].Error(), name)
+					if _, bare := want[name].(*pgconn.PgError); bare {
+						assert.IsType(t, want[name], err, name)
+					}
+					assert.ErrorAs(t, err, new(*pgconn.PgError), name)
 				}
-				assert.ErrorAs(t, err, new(*pgconn.PgError), name)
-			}
+			})
 		})
 	}
 }
@@ -207,17 +211,19 @@ func openWithPgxErrors(t *testing.T) *sql.DB {
 
 // The driver suspects its cached description after 22P02, and runs the statement again if it can.
 func TestBadArgumentOfACachedStatement(t *testing.T) {
-	conn, err := drivertest.ClusterOf(t, openWithPgxErrors(t)).Acquire(t.Context())
-	require.NoError(t, err)
-	defer conn.Release()
-	read := func(texts ...string) error {
-		rows, _ := conn.Query(t.Context(), "select unnest($1::text[])::int", texts)
-		return errorOf(pgx.CollectRows(rows, pgx.RowTo[int]))
-	}
-	for _, texts := range [][]string{{"x"}, {"1", "2", "x"}} {
-		require.NoError(t, read("1"))
-		assert.IsType(t, new(pgconn.PgError), read(texts...), texts)
-	}
+	drivertest.WithShared(t, func(t *testing.T) {
+		conn, err := drivertest.ClusterOf(t, openWithPgxErrors(t)).Acquire(t.Context())
+		require.NoError(t, err)
+		defer conn.Release()
+		read := func(texts ...string) error {
+			rows, _ := conn.Query(t.Context(), "select unnest($1::text[])::int", texts)
+			return errorOf(pgx.CollectRows(rows, pgx.RowTo[int]))
+		}
+		for _, texts := range [][]string{{"x"}, {"1", "2", "x"}} {
+			require.NoError(t, read("1"))
+			assert.IsType(t, new(pgconn.PgError), read(texts...), texts)
+		}
+	})
 }
 
 func TestRetriedStatementNamesItsNode(t *testing.T) {
@@ -230,50 +236,56 @@ func TestRetriedStatementNamesItsNode(t *testing.T) {
 }
 
 func TestOtherErrorsStayWrapped(t *testing.T) {
-	db := openWithPgxErrors(t)
-	for query, want := range map[string]driver.Outcome{
-		"select conflict()":                                                        driver.DefinitelyAborted,
-		"select (select 1 union select 2)":                                         driver.DefinitelyAborted,
-		"insert into emails values (5, 5); commit; " + takenEmail:                  driver.CommitSent,
-		"do $$ begin insert into emails values (6, 6); commit; raise 'no'; end $$": driver.CommitSent,
-	} {
-		_, err := db.Exec(query)
-		assert.ErrorContains(t, err, "(node ", query)
-		assert.Equal(t, want, driver.OutcomeOf(err), query)
-	}
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := openWithPgxErrors(t)
+		for query, want := range map[string]driver.Outcome{
+			"select conflict()":                                                        driver.DefinitelyAborted,
+			"select (select 1 union select 2)":                                         driver.DefinitelyAborted,
+			"insert into emails values (5, 5); commit; " + takenEmail:                  driver.CommitSent,
+			"do $$ begin insert into emails values (6, 6); commit; raise 'no'; end $$": driver.CommitSent,
+		} {
+			_, err := db.Exec(query)
+			assert.ErrorContains(t, err, "(node ", query)
+			assert.Equal(t, want, driver.OutcomeOf(err), query)
+		}
+	})
 }
 
 func TestUnwrappedErrorAfterAConflict(t *testing.T) {
-	db, runs := openWithPgxErrors(t), 0
-	err := driver.RunTx(t.Context(), db, nil, func(_ context.Context, tx *sql.Tx) error {
-		runs++
-		if runs == 1 {
-			return errorOf(tx.Exec("select conflict()"))
-		}
-		return errorOf(tx.Exec(takenEmail))
+	drivertest.WithShared(t, func(t *testing.T) {
+		db, runs := openWithPgxErrors(t), 0
+		err := driver.RunTx(t.Context(), db, nil, func(_ context.Context, tx *sql.Tx) error {
+			runs++
+			if runs == 1 {
+				return errorOf(tx.Exec("select conflict()"))
+			}
+			return errorOf(tx.Exec(takenEmail))
+		})
+		assert.IsType(t, new(pgconn.PgError), err)
+		assert.Equal(t, 2, runs)
 	})
-	assert.IsType(t, new(pgconn.PgError), err)
-	assert.Equal(t, 2, runs)
 }
 
 func TestRetryReportsACommitBeforeAnUnwrappedError(t *testing.T) {
-	const write = "update emails set late = late"
-	db, errOwn := openWithPgxErrors(t), errors.New("own")
-	for name, commit := range map[string]func(context.Context) error{
-		"statement": func(ctx context.Context) error { return errorOf(db.ExecContext(ctx, write)) },
-		"pool":      func(ctx context.Context) error { return errorOf(drivertest.ClusterOf(t, db).Exec(ctx, write)) },
-		"RunTx": func(ctx context.Context) error {
-			return driver.RunTx(ctx, db, nil, func(_ context.Context, tx *sql.Tx) error { return errorOf(tx.Exec(write)) })
-		},
-	} {
-		err := driver.Retry(t.Context(), nil, func(ctx context.Context) error {
-			require.NoError(t, commit(ctx))
-			return fmt.Errorf("sign up: %w", errorOf(db.Exec(takenEmail)))
-		})
-		assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), name)
-		drivertest.RequireState(t, err, "23505")
+	drivertest.WithShared(t, func(t *testing.T) {
+		const write = "update emails set late = late"
+		db, errOwn := openWithPgxErrors(t), errors.New("own")
+		for name, commit := range map[string]func(context.Context) error{
+			"statement": func(ctx context.Context) error { return errorOf(db.ExecContext(ctx, write)) },
+			"pool":      func(ctx context.Context) error { return errorOf(drivertest.ClusterOf(t, db).Exec(ctx, write)) },
+			"RunTx": func(ctx context.Context) error {
+				return driver.RunTx(ctx, db, nil, func(_ context.Context, tx *sql.Tx) error { return errorOf(tx.Exec(write)) })
+			},
+		} {
+			err := driver.Retry(t.Context(), nil, func(ctx context.Context) error {
+				require.NoError(t, commit(ctx))
+				return fmt.Errorf("sign up: %w", errorOf(db.Exec(takenEmail)))
+			})
+			assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), name)
+			drivertest.RequireState(t, err, "23505")
 
-		err = driver.Retry(t.Context(), nil, func(ctx context.Context) error { return cmp.Or(commit(ctx), errOwn) })
-		assert.Same(t, errOwn, err, name)
-	}
+			err = driver.Retry(t.Context(), nil, func(ctx context.Context) error { return cmp.Or(commit(ctx), errOwn) })
+			assert.Same(t, errOwn, err, name)
+		}
+	})
 }

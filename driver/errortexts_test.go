@@ -19,6 +19,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -220,6 +221,7 @@ type provoking struct {
 
 func newProvoking(t *testing.T) *provoking {
 	t.Helper()
+	longtest.CheckClock(t)
 	p := &provoking{sim: drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: 100 * time.Microsecond})}
 	var err error
 	p.cfg, err = driver.ParseConfig(p.sim.DSN())

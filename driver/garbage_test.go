@@ -13,9 +13,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 func TestAClosedDBIsFreedThoughItsCallbackRefersToIt(t *testing.T) {
+	longtest.NeedsRealTime(t) // it waits for the garbage collector
 	closed := func() weak.Pointer[sql.DB] {
 		var db *sql.DB
 		cfg, err := driver.ParseConfig("postgres://app@127.0.0.1/app")

@@ -21,6 +21,7 @@ import (
 // the DB under it, and then counts what is left: no lease, no goroutine, no
 // socket.
 func TestNothingLeaks(t *testing.T) {
+	longtest.NeedsRealTime(t) // timers must expire during statements
 	drivertest.SharedDSN(t)
 	for _, maxOpen := range []int{0, 8} {
 		drivertest.CheckGoroutines(t)

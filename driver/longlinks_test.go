@@ -11,6 +11,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -18,6 +19,7 @@ import (
 // openDefaults opens a pool on an in-memory cluster, with the defaults but for keys.
 func openDefaults(t *testing.T, sim *simnode.Sim, keys string) *sql.DB {
 	t.Helper()
+	longtest.CheckClock(t)
 	cfg, err := driver.ParseConfig(sim.DSN() + keys)
 	require.NoError(t, err)
 	cfg.DialFunc = sim.Dial

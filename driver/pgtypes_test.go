@@ -101,42 +101,44 @@ func TestTypedArgumentsAsStdlib(t *testing.T) {
 
 // Every scan target gets what it gets from pgx's stdlib.
 func TestScanTargetsAsStdlib(t *testing.T) {
-	m := pgtype.NewMap()
-	targets := map[string][]func() any{
-		"7::int4":                            {func() any { return new(pgtype.Int4) }, func() any { return new(int8) }, func() any { return new(string) }, func() any { return new(*int) }, func() any { return new(sql.Null[int16]) }},
-		"null::int4":                         {func() any { return new(pgtype.Int4) }, func() any { return new(*int) }, func() any { return new(int) }, func() any { return new(sql.NullInt32) }},
-		"1.50::numeric":                      {func() any { return new(pgtype.Numeric) }, func() any { return new(float64) }, func() any { return new(string) }},
-		"'2024-02-29 12:00+03'::timestamptz": {func() any { return new(pgtype.Timestamptz) }, func() any { return new(time.Time) }, func() any { return new(sql.NullTime) }, func() any { return new(string) }},
-		"'infinity'::timestamptz":            {func() any { return new(pgtype.Timestamptz) }, func() any { return new(time.Time) }},
-		"'2024-02-29'::date":                 {func() any { return new(pgtype.Date) }, func() any { return new(time.Time) }},
-		"'f81d4fae-7dec-11d0-a765-00a0c91e6bf6'::uuid": {func() any { return new(pgtype.UUID) }, func() any { return new(string) }, func() any { return new([]byte) }},
-		"'{\"a\":1}'::jsonb":                           {func() any { return new([]byte) }, func() any { return new(json.RawMessage) }, func() any { return new(string) }},
-		"'1 day 02:03'::interval":                      {func() any { return new(pgtype.Interval) }, func() any { return new(string) }},
-		"'[1,5)'::int4range":                           {func() any { return new(pgtype.Range[pgtype.Int4]) }, func() any { return new(string) }},
-		"'10.0.0.1/8'::inet":                           {func() any { return new(string) }},
-		"'{1,2,NULL}'::int4[]":                         {func() any { return m.SQLScanner(&[]*int32{}) }, func() any { return m.SQLScanner(&[]int32{}) }, func() any { return new(string) }},
-		"'\\x00ff'::bytea":                             {func() any { return new([]byte) }, func() any { return new(string) }},
-		"B'1010'::varbit":                              {func() any { return new(pgtype.Bits) }},
-		"'happy'::text":                                {func() any { return new(pgtype.Text) }, func() any { return new(sql.NullString) }, func() any { return new(int) }},
-	}
-	for _, mode := range drivertest.ExecModes {
-		ours := drivertest.OpenShared(t, "acquire_timeout=10s", "default_query_exec_mode="+mode)
-		theirs, err := sql.Open("pgx", drivertest.WithParams(drivertest.SharedDSN(t), "default_query_exec_mode="+mode))
-		require.NoError(t, err)
-		for expression, into := range targets {
-			for i, target := range into {
-				query := "select " + expression + " where $1::int = 1"
-				a, b := target(), target()
-				want, got := attemptRow(theirs, query, 1, a), attemptRow(ours, query, 1, b)
-				if want == "refused" || reflect.TypeOf(a).Kind() != reflect.Pointer {
-					require.Equal(t, want == "refused", got == "refused", "%s: %s into target %d", mode, expression, i)
-					continue
-				}
-				require.Equal(t, a, b, "%s: %s into target %d", mode, expression, i)
-			}
+	drivertest.WithShared(t, func(t *testing.T) {
+		m := pgtype.NewMap()
+		targets := map[string][]func() any{
+			"7::int4":                            {func() any { return new(pgtype.Int4) }, func() any { return new(int8) }, func() any { return new(string) }, func() any { return new(*int) }, func() any { return new(sql.Null[int16]) }},
+			"null::int4":                         {func() any { return new(pgtype.Int4) }, func() any { return new(*int) }, func() any { return new(int) }, func() any { return new(sql.NullInt32) }},
+			"1.50::numeric":                      {func() any { return new(pgtype.Numeric) }, func() any { return new(float64) }, func() any { return new(string) }},
+			"'2024-02-29 12:00+03'::timestamptz": {func() any { return new(pgtype.Timestamptz) }, func() any { return new(time.Time) }, func() any { return new(sql.NullTime) }, func() any { return new(string) }},
+			"'infinity'::timestamptz":            {func() any { return new(pgtype.Timestamptz) }, func() any { return new(time.Time) }},
+			"'2024-02-29'::date":                 {func() any { return new(pgtype.Date) }, func() any { return new(time.Time) }},
+			"'f81d4fae-7dec-11d0-a765-00a0c91e6bf6'::uuid": {func() any { return new(pgtype.UUID) }, func() any { return new(string) }, func() any { return new([]byte) }},
+			"'{\"a\":1}'::jsonb":                           {func() any { return new([]byte) }, func() any { return new(json.RawMessage) }, func() any { return new(string) }},
+			"'1 day 02:03'::interval":                      {func() any { return new(pgtype.Interval) }, func() any { return new(string) }},
+			"'[1,5)'::int4range":                           {func() any { return new(pgtype.Range[pgtype.Int4]) }, func() any { return new(string) }},
+			"'10.0.0.1/8'::inet":                           {func() any { return new(string) }},
+			"'{1,2,NULL}'::int4[]":                         {func() any { return m.SQLScanner(&[]*int32{}) }, func() any { return m.SQLScanner(&[]int32{}) }, func() any { return new(string) }},
+			"'\\x00ff'::bytea":                             {func() any { return new([]byte) }, func() any { return new(string) }},
+			"B'1010'::varbit":                              {func() any { return new(pgtype.Bits) }},
+			"'happy'::text":                                {func() any { return new(pgtype.Text) }, func() any { return new(sql.NullString) }, func() any { return new(int) }},
 		}
-		require.NoError(t, theirs.Close())
-	}
+		for _, mode := range drivertest.ExecModes {
+			ours := drivertest.OpenShared(t, "acquire_timeout=10s", "default_query_exec_mode="+mode)
+			theirs, err := sql.Open("pgx", drivertest.WithParams(drivertest.SharedDSN(t), "default_query_exec_mode="+mode))
+			require.NoError(t, err)
+			for expression, into := range targets {
+				for i, target := range into {
+					query := "select " + expression + " where $1::int = 1"
+					a, b := target(), target()
+					want, got := attemptRow(theirs, query, 1, a), attemptRow(ours, query, 1, b)
+					if want == "refused" || reflect.TypeOf(a).Kind() != reflect.Pointer {
+						require.Equal(t, want == "refused", got == "refused", "%s: %s into target %d", mode, expression, i)
+						continue
+					}
+					require.Equal(t, a, b, "%s: %s into target %d", mode, expression, i)
+				}
+			}
+			require.NoError(t, theirs.Close())
+		}
+	})
 }
 
 type pair struct {
@@ -147,50 +149,52 @@ type pair struct {
 // Types that AfterConnect registers on a connection's TypeMap are known to
 // arguments, to scans and to ColumnTypes.
 func TestAfterConnectTypes(t *testing.T) {
-	_, err := drivertest.OpenShared(t).Exec(`drop type if exists hook_pair, hook_mood cascade; drop domain if exists hook_small;
+	drivertest.WithShared(t, func(t *testing.T) {
+		_, err := drivertest.OpenShared(t).Exec(`drop type if exists hook_pair, hook_mood cascade; drop domain if exists hook_small;
 		create type hook_pair as (n int4, s text); create type hook_mood as enum ('sad', 'happy');
 		create domain hook_small as int4 check (value < 100)`)
-	require.NoError(t, err)
-	names := []string{"hook_pair", "_hook_pair", "hook_mood", "_hook_mood", "hook_small"}
-	for _, mode := range []string{"cache_statement", "cache_describe", "describe_exec"} {
-		dsn := drivertest.WithParams(drivertest.SharedDSN(t), "default_query_exec_mode="+mode)
-		db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
-			c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
-				types, err := conn.LoadTypes(ctx, names)
-				conn.TypeMap().RegisterTypes(types)
-				return err
-			}
-		})
-		rows, err := db.Query("select $1::hook_pair, $2::hook_pair[], $3::hook_mood, $4::hook_small",
-			pair{7, "a,\"b"}, []pair{{1, "x"}, {2, "y"}}, "happy", 42)
-		require.NoError(t, err, mode)
-		types, err := rows.ColumnTypes()
 		require.NoError(t, err)
-		require.Equal(t, "HOOK_PAIR", types[0].DatabaseTypeName())
-		require.Equal(t, "HOOK_MOOD", types[2].DatabaseTypeName())
-		require.True(t, rows.Next())
-		var mood, single, several string
-		var small int
-		require.NoError(t, rows.Scan(&single, &several, &mood, &small))
-		require.Equal(t, []any{"happy", 42}, []any{mood, small})
-		require.NoError(t, rows.Close())
+		names := []string{"hook_pair", "_hook_pair", "hook_mood", "_hook_mood", "hook_small"}
+		for _, mode := range []string{"cache_statement", "cache_describe", "describe_exec"} {
+			dsn := drivertest.WithParams(drivertest.SharedDSN(t), "default_query_exec_mode="+mode)
+			db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
+				c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+					types, err := conn.LoadTypes(ctx, names)
+					conn.TypeMap().RegisterTypes(types)
+					return err
+				}
+			})
+			rows, err := db.Query("select $1::hook_pair, $2::hook_pair[], $3::hook_mood, $4::hook_small",
+				pair{7, "a,\"b"}, []pair{{1, "x"}, {2, "y"}}, "happy", 42)
+			require.NoError(t, err, mode)
+			types, err := rows.ColumnTypes()
+			require.NoError(t, err)
+			require.Equal(t, "HOOK_PAIR", types[0].DatabaseTypeName())
+			require.Equal(t, "HOOK_MOOD", types[2].DatabaseTypeName())
+			require.True(t, rows.Next())
+			var mood, single, several string
+			var small int
+			require.NoError(t, rows.Scan(&single, &several, &mood, &small))
+			require.Equal(t, []any{"happy", 42}, []any{mood, small})
+			require.NoError(t, rows.Close())
 
-		conn, err := db.Conn(context.Background())
-		require.NoError(t, err)
-		var p pair
-		var ps []pair
-		require.NoError(t, conn.Raw(func(dc any) error {
-			pc, err := dc.(driver.PgxConn).PgxConn(context.Background())
-			if err != nil {
-				return err
-			}
-			return pc.QueryRow(context.Background(), "select $1::hook_pair, $2::hook_pair[]", pair{7, "z"}, []pair{{1, "x"}}).Scan(&p, &ps)
-		}))
-		require.Equal(t, pair{7, "z"}, p)
-		require.Equal(t, []pair{{1, "x"}}, ps)
-		require.NoError(t, conn.Close())
-	}
-	// Without the hook the server's types aren't known.
-	_, err = drivertest.OpenShared(t).Query("select $1::hook_pair", pair{7, "a"})
-	require.Error(t, err)
+			conn, err := db.Conn(context.Background())
+			require.NoError(t, err)
+			var p pair
+			var ps []pair
+			require.NoError(t, conn.Raw(func(dc any) error {
+				pc, err := dc.(driver.PgxConn).PgxConn(context.Background())
+				if err != nil {
+					return err
+				}
+				return pc.QueryRow(context.Background(), "select $1::hook_pair, $2::hook_pair[]", pair{7, "z"}, []pair{{1, "x"}}).Scan(&p, &ps)
+			}))
+			require.Equal(t, pair{7, "z"}, p)
+			require.Equal(t, []pair{{1, "x"}}, ps)
+			require.NoError(t, conn.Close())
+		}
+		// Without the hook the server's types aren't known.
+		_, err = drivertest.OpenShared(t).Query("select $1::hook_pair", pair{7, "a"})
+		require.Error(t, err)
+	})
 }

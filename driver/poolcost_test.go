@@ -15,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 type costConn interface {
@@ -78,6 +79,7 @@ func poolOps[C costConn](p costPool[C]) []poolOp {
 
 // instantPools returns the same operations on both pools, against the server without cost.
 func instantPools(t testing.TB) (ours, theirs []poolOp) {
+	longtest.CheckClock(t)
 	var s instant
 	const dsn = "postgres://u@one:1/db?sslmode=disable"
 	c, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{drivertest.Patient(dsn + "&probe_interval=1m")}, DialFunc: s.dial})
@@ -120,13 +122,15 @@ func BenchmarkPool(b *testing.B) {
 // pgconn.Batch: a transaction, whose BEGIN shares a flush with the first statement, and a batch.
 // pgxpool sends a batch through a pipeline, which reuses its memory.
 func TestPoolAllocations(t *testing.T) {
-	if longtest.Race {
-		t.Skip("the race detector allocates")
-	}
-	ours, theirs := instantPools(t)
-	for i, op := range ours {
-		got, want := allocations(t, gang{1, op.run}), allocations(t, gang{1, theirs[i].run})
-		want += map[string]float64{"transaction of one statement": 1, "batch of four": 8}[op.name]
-		require.LessOrEqual(t, math.Floor(got), math.Floor(want), op.name)
-	}
+	virtualtime.Test(t, func(t *testing.T) {
+		if longtest.Race {
+			t.Skip("the race detector allocates")
+		}
+		ours, theirs := instantPools(t)
+		for i, op := range ours {
+			got, want := allocations(t, gang{1, op.run}), allocations(t, gang{1, theirs[i].run})
+			want += map[string]float64{"transaction of one statement": 1, "batch of four": 8}[op.name]
+			require.LessOrEqual(t, math.Floor(got), math.Floor(want), op.name)
+		}
+	})
 }

@@ -38,49 +38,51 @@ func bulk(ctx context.Context, pc *pgx.Conn) error {
 // TestBulkThroughRaw uses CopyFrom and SendBatch outside a transaction, and as
 // the first thing inside one, whose BEGIN is sent before.
 func TestBulkThroughRaw(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	other := drivertest.OpenPgx(t)
-	_, err := db.Exec("drop table if exists bulk; create table bulk (id int primary key, v text)")
-	require.NoError(t, err)
-	rows := func() (n int) {
-		require.NoError(t, other.QueryRow("select count(*) from bulk").Scan(&n))
-		return n
-	}
-	ctx := t.Context()
-	conn, err := db.Conn(ctx)
-	require.NoError(t, err)
-	defer conn.Close()
-	work := func(pc *pgx.Conn) error { return bulk(ctx, pc) }
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		other := drivertest.OpenPgx(t)
+		_, err := db.Exec("drop table if exists bulk; create table bulk (id int primary key, v text)")
+		require.NoError(t, err)
+		rows := func() (n int) {
+			require.NoError(t, other.QueryRow("select count(*) from bulk").Scan(&n))
+			return n
+		}
+		ctx := t.Context()
+		conn, err := db.Conn(ctx)
+		require.NoError(t, err)
+		defer conn.Close()
+		work := func(pc *pgx.Conn) error { return bulk(ctx, pc) }
 
-	require.NoError(t, drivertest.WithPgx(t, conn, work))
-	require.Equal(t, 5, rows())
-	_, err = other.Exec("delete from bulk")
-	require.NoError(t, err)
+		require.NoError(t, drivertest.WithPgx(t, conn, work))
+		require.Equal(t, 5, rows())
+		_, err = other.Exec("delete from bulk")
+		require.NoError(t, err)
 
-	for _, commit := range []bool{false, true} {
+		for _, commit := range []bool{false, true} {
+			tx, err := conn.BeginTx(ctx, nil)
+			require.NoError(t, err)
+			require.NoError(t, drivertest.WithPgx(t, conn, work))
+			require.Zero(t, rows(), "nothing is visible before the commit")
+			_, err = tx.Exec("insert into bulk values (6, 'f')")
+			require.NoError(t, err)
+			if !commit {
+				require.NoError(t, tx.Rollback())
+				require.Zero(t, rows())
+				continue
+			}
+			require.NoError(t, tx.Commit())
+			require.Equal(t, 6, rows())
+		}
+
+		// What fails through Raw fails the transaction.
 		tx, err := conn.BeginTx(ctx, nil)
 		require.NoError(t, err)
-		require.NoError(t, drivertest.WithPgx(t, conn, work))
-		require.Zero(t, rows(), "nothing is visible before the commit")
-		_, err = tx.Exec("insert into bulk values (6, 'f')")
+		_, err = tx.Exec("insert into bulk values (7, 'g')")
 		require.NoError(t, err)
-		if !commit {
-			require.NoError(t, tx.Rollback())
-			require.Zero(t, rows())
-			continue
-		}
-		require.NoError(t, tx.Commit())
+		require.ErrorContains(t, drivertest.WithPgx(t, conn, work), "23505")
+		require.ErrorIs(t, tx.Commit(), driver.ErrTxAborted)
 		require.Equal(t, 6, rows())
-	}
-
-	// What fails through Raw fails the transaction.
-	tx, err := conn.BeginTx(ctx, nil)
-	require.NoError(t, err)
-	_, err = tx.Exec("insert into bulk values (7, 'g')")
-	require.NoError(t, err)
-	require.ErrorContains(t, drivertest.WithPgx(t, conn, work), "23505")
-	require.ErrorIs(t, tx.Commit(), driver.ErrTxAborted)
-	require.Equal(t, 6, rows())
-	require.NoError(t, conn.Close())
-	drivertest.CheckIdle(t, db)
+		require.NoError(t, conn.Close())
+		drivertest.CheckIdle(t, db)
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest"
 )
@@ -70,17 +71,19 @@ func TestBouncerInFrontOfNode(t *testing.T) {
 	pooler := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{
 		Backend: sim.Node(1).Addr(), Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "3"},
 	})
-	db := drivertest.OpenDSN(t, drivertest.Patient(pooler.DSN()))
-	var running sync.WaitGroup
-	for i := range 12 {
-		running.Go(func() { // ends after its rounds
-			for j := range 20 {
-				var got int
-				if err := db.QueryRow("select $1::int", 100*i+j).Scan(&got); err != nil || got != 100*i+j {
-					t.Errorf("%d for %d: %v", got, 100*i+j, err)
+	virtualtime.Test(t, func(t *testing.T) {
+		db := drivertest.OpenDSN(t, drivertest.Patient(pooler.DSN()))
+		var running sync.WaitGroup
+		for i := range 12 {
+			running.Go(func() { // ends after its rounds
+				for j := range 20 {
+					var got int
+					if err := db.QueryRow("select $1::int", 100*i+j).Scan(&got); err != nil || got != 100*i+j {
+						t.Errorf("%d for %d: %v", got, 100*i+j, err)
+					}
 				}
-			}
-		})
-	}
-	running.Wait()
+			})
+		}
+		running.Wait()
+	})
 }

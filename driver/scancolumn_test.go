@@ -18,10 +18,12 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // Each value is scanned into each destination, with the result of pgx's stdlib.
 func TestScanColumnAgreesWithPgx(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
 	type (
 		label  string
 		moment time.Time
@@ -66,6 +68,7 @@ func TestScanColumnAgreesWithPgx(t *testing.T) {
 }
 
 func TestScanColumnInEachKindOfResult(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
 	db := drivertest.OpenShared(t)
 	_, err := db.Exec("drop table if exists scanned; create table scanned (list int[])")
 	require.NoError(t, err)
@@ -95,6 +98,7 @@ func TestScanColumnInEachKindOfResult(t *testing.T) {
 
 // The bytes of a row are the connection's, and other calls come between Next and Scan.
 func TestScanColumnAfterOtherCalls(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
 	db := drivertest.OpenShared(t)
 	_, err := db.Exec("drop table if exists scanned; create table scanned (list int[])")
 	require.NoError(t, err)
@@ -119,6 +123,7 @@ type panickingScanner struct{}
 func (panickingScanner) Scan(any) error { panic("scanner") }
 
 func TestScanColumnRecoversAPanic(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
 	db := drivertest.OpenShared(t)
 	for _, dest := range []any{panickingScanner{}, new([]panickingScanner)} {
 		var panicked *cluster.PanicError
@@ -128,6 +133,7 @@ func TestScanColumnRecoversAPanic(t *testing.T) {
 }
 
 func TestScanColumnBehindWrappers(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
 	for _, f := range []forwards{forwardsAll, forwardsAll &^ forwardsValid} {
 		config := drivertest.Config(t, drivertest.SharedDSN(t))
 		db := closeLater(t, sql.OpenDB(wrap(driver.NewConnector(config), f)))

@@ -40,6 +40,7 @@ func (c *stalling) Write(b []byte) (int, error) {
 // openSeeded opens the driver without a key or a seed of its own.
 func openSeeded(t *testing.T, sim *simnode.Sim, wrap func(net.Conn) net.Conn, params ...string) *sql.DB {
 	t.Helper()
+	longtest.CheckClock(t)
 	cfg, err := driver.ParseConfig(drivertest.WithParams(sim.DSN(), params...))
 	require.NoError(t, err)
 	cfg.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -144,6 +145,7 @@ func TestSeedsDifferAndSpreadTheLoad(t *testing.T) {
 }
 
 func TestSeedRepeatsTheNodesInFrontOfPostgres(t *testing.T) {
+	longtest.NeedsRealTime(t) // the simulator listens on TCP
 	run := func() string {
 		sim := drivertest.StartSim(t, simnode.Config{Seed: 5, Postgres: drivertest.SharedDSN(t)})
 		db, err := sql.Open("anywriter", drivertest.WithParams(sim.DSN(), "probe_interval=1m")) // a late probe would move work

@@ -206,46 +206,54 @@ func (w openWrapper) Open(name string) (sqldriver.Conn, error) {
 func init() { sql.Register("anywriter-with-path", openWrapper{byExec("set search_path = app")}) }
 
 func TestWrapperSettingsHoldAfterOpen(t *testing.T) {
-	db, err := sql.Open("anywriter-with-path", drivertest.Patient(drivertest.SharedDSN(t)))
-	require.NoError(t, err)
-	defer db.Close()
-	requireEverywhere(t, db, showPath, "app")
+	drivertest.WithShared(t, func(t *testing.T) {
+		db, err := sql.Open("anywriter-with-path", drivertest.Patient(drivertest.SharedDSN(t)))
+		require.NoError(t, err)
+		defer db.Close()
+		requireEverywhere(t, db, showPath, "app")
+	})
 }
 
 func TestWrapperSettingsHoldWithoutOptionalMethods(t *testing.T) {
-	for _, hidden := range []forwards{forwardsValid, forwardsReset, forwardsValid | forwardsReset} {
-		connector, _ := newConnector(t, drivertest.WithParams(drivertest.SharedDSN(t), "max_conns_per_node=2"))
-		db := openWithSetup(t, wrap(connector, forwardsAll&^hidden), byQuery("select set_config('search_path', 'app', false)"))
-		requireEverywhere(t, db, showPath, "app")
-	}
+	drivertest.WithShared(t, func(t *testing.T) {
+		for _, hidden := range []forwards{forwardsValid, forwardsReset, forwardsValid | forwardsReset} {
+			connector, _ := newConnector(t, drivertest.WithParams(drivertest.SharedDSN(t), "max_conns_per_node=2"))
+			db := openWithSetup(t, wrap(connector, forwardsAll&^hidden), byQuery("select set_config('search_path', 'app', false)"))
+			requireEverywhere(t, db, showPath, "app")
+		}
+	})
 }
 
 func TestWrapperSettingsHoldOnRawConnections(t *testing.T) {
-	connector, _ := newConnector(t, drivertest.SharedDSN(t))
-	db := openWithSetup(t, connector, byExec("set search_path = app"))
-	for range 3 {
-		conn, err := db.Conn(t.Context())
-		require.NoError(t, err)
-		var path string
-		assert.NoError(t, driver.WithPgx(t.Context(), conn, func(pc *pgx.Conn) error { return pc.QueryRow(t.Context(), showPath).Scan(&path) }))
-		require.NoError(t, conn.Close())
-		require.Equal(t, "app", path)
-	}
+	drivertest.WithShared(t, func(t *testing.T) {
+		connector, _ := newConnector(t, drivertest.SharedDSN(t))
+		db := openWithSetup(t, connector, byExec("set search_path = app"))
+		for range 3 {
+			conn, err := db.Conn(t.Context())
+			require.NoError(t, err)
+			var path string
+			assert.NoError(t, driver.WithPgx(t.Context(), conn, func(pc *pgx.Conn) error { return pc.QueryRow(t.Context(), showPath).Scan(&path) }))
+			require.NoError(t, conn.Close())
+			require.Equal(t, "app", path)
+		}
+	})
 }
 
 // database/sql opens a connection on its own goroutine for a caller that waits.
 func TestWrapperSettingsHoldOnHandlesForWaiters(t *testing.T) {
-	connector, _ := newConnector(t, drivertest.SharedDSN(t))
-	db := openWithSetup(t, connector, byExec("set search_path = app"))
-	db.SetMaxOpenConns(1)
-	conn, err := db.Conn(t.Context())
-	require.NoError(t, err)
-	var waiter sync.WaitGroup
-	waiter.Go(func() { assert.Equal(t, "app", valueOf(t, db, showPath)) }) // ends with the statement
-	require.Eventually(t, func() bool { return db.Stats().WaitCount == 1 }, time.Minute, time.Millisecond)
-	require.Error(t, conn.Raw(func(any) error { return sqldriver.ErrBadConn }))
-	waiter.Wait()
-	require.Equal(t, "app", valueOf(t, db, showPath))
+	drivertest.WithShared(t, func(t *testing.T) {
+		connector, _ := newConnector(t, drivertest.SharedDSN(t))
+		db := openWithSetup(t, connector, byExec("set search_path = app"))
+		db.SetMaxOpenConns(1)
+		conn, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		var waiter sync.WaitGroup
+		waiter.Go(func() { assert.Equal(t, "app", valueOf(t, db, showPath)) }) // ends with the statement
+		require.Eventually(t, func() bool { return db.Stats().WaitCount == 1 }, time.Minute, time.Millisecond)
+		require.Error(t, conn.Raw(func(any) error { return sqldriver.ErrBadConn }))
+		waiter.Wait()
+		require.Equal(t, "app", valueOf(t, db, showPath))
+	})
 }
 
 // All users share one server connection, whose login hook has made a setting too.
@@ -291,16 +299,18 @@ func TestWrapperSettingsReachNoOtherHandle(t *testing.T) {
 
 // The same text has other parameter types in each schema.
 func TestWrapperSettingsHaveTheirOwnStatements(t *testing.T) {
-	server := drivertest.Shared(t)
-	connector, _ := newConnector(t, drivertest.WithParams(server.DSN(), "max_conns_per_node=1"))
-	for _, c := range []struct{ schema, column, want string }{{"setup_real", "real", "0.12345679"}, {"setup_double", "float8", "0.123456789"}} {
-		drivertest.Control(t, server, fmt.Sprintf("create schema %s create table t (v %s)", c.schema, c.column))
-		defer drivertest.Control(t, server, "drop schema "+c.schema+" cascade")
-		db := openWithSetup(t, connector, byExec("set search_path = "+c.schema))
-		_, err := db.Exec("insert into t values ($1)", 0.123456789)
-		require.NoError(t, err)
-		require.Equal(t, c.want, valueOf(t, db, "select v::text from t"))
-	}
+	drivertest.WithShared(t, func(t *testing.T) {
+		server := drivertest.Shared(t)
+		connector, _ := newConnector(t, drivertest.WithParams(server.DSN(), "max_conns_per_node=1"))
+		for _, c := range []struct{ schema, column, want string }{{"setup_real", "real", "0.12345679"}, {"setup_double", "float8", "0.123456789"}} {
+			drivertest.Control(t, server, fmt.Sprintf("create schema %s create table t (v %s)", c.schema, c.column))
+			defer drivertest.Control(t, server, "drop schema "+c.schema+" cascade")
+			db := openWithSetup(t, connector, byExec("set search_path = "+c.schema))
+			_, err := db.Exec("insert into t values ($1)", 0.123456789)
+			require.NoError(t, err)
+			require.Equal(t, c.want, valueOf(t, db, "select v::text from t"))
+		}
+	})
 }
 
 func TestUsersSettingsAreNoWrapperSettings(t *testing.T) {
@@ -329,12 +339,14 @@ func TestUsersSettingsAreNoWrapperSettings(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for want, setup := range map[string]setupFunc{defaultPath: inOrder(), "app": byExec("set search_path = app")} {
-				connector, _ := newConnector(t, drivertest.SharedDSN(t))
-				db := openWithSetup(t, connector, setup)
-				firstUse(t, db)
-				requireEverywhere(t, db, showPath, want)
-			}
+			drivertest.WithShared(t, func(t *testing.T) {
+				for want, setup := range map[string]setupFunc{defaultPath: inOrder(), "app": byExec("set search_path = app")} {
+					connector, _ := newConnector(t, drivertest.SharedDSN(t))
+					db := openWithSetup(t, connector, setup)
+					firstUse(t, db)
+					requireEverywhere(t, db, showPath, want)
+				}
+			})
 		})
 	}
 }
@@ -382,59 +394,65 @@ func TestWrapperStateThatIsNotKept(t *testing.T) {
 }
 
 func TestWrapperWritesAreNotRepeated(t *testing.T) {
-	server := drivertest.Shared(t)
-	drivertest.Control(t, server, "create table public.setup_audit (note text)")
-	defer drivertest.Control(t, server, "drop table public.setup_audit")
-	connector, _ := newConnector(t, server.DSN())
-	db := openWithSetup(t, connector, inOrder(
-		byExec("insert into public.setup_audit values ('alone')"),
-		byExec("set search_path = app; insert into public.setup_audit values ('with SET')"),
-		byExec("insert into public.setup_audit select set_config('app.note', 'with set_config', false)"),
-	))
-	db.SetMaxIdleConns(3)
-	for range 2 {
-		requireEverywhere(t, db, showPath, "app")
-		drivertest.ClusterOf(t, db).Reset()
-	}
-	require.Equal(t, 3, db.Stats().OpenConnections)
-	require.Equal(t, "9", valueOf(t, db, "select count(*) from public.setup_audit"))
+	drivertest.WithShared(t, func(t *testing.T) {
+		server := drivertest.Shared(t)
+		drivertest.Control(t, server, "create table public.setup_audit (note text)")
+		defer drivertest.Control(t, server, "drop table public.setup_audit")
+		connector, _ := newConnector(t, server.DSN())
+		db := openWithSetup(t, connector, inOrder(
+			byExec("insert into public.setup_audit values ('alone')"),
+			byExec("set search_path = app; insert into public.setup_audit values ('with SET')"),
+			byExec("insert into public.setup_audit select set_config('app.note', 'with set_config', false)"),
+		))
+		db.SetMaxIdleConns(3)
+		for range 2 {
+			requireEverywhere(t, db, showPath, "app")
+			drivertest.ClusterOf(t, db).Reset()
+		}
+		require.Equal(t, 3, db.Stats().OpenConnections)
+		require.Equal(t, "9", valueOf(t, db, "select count(*) from public.setup_audit"))
+	})
 }
 
 func TestWrapperSettingThatFails(t *testing.T) {
-	server := drivertest.Shared(t)
-	connector, _ := newConnector(t, server.DSN())
-	role := "setup_rotated"
-	db := openWithSetup(t, connector, func(ctx context.Context, conn sqldriver.Conn) error {
-		return inOrder(byExec("set search_path = app"), byExec("set role "+role))(ctx, conn)
-	})
-	drivertest.RequireState(t, db.Ping(), "22023")
-	require.Equal(t, defaultPath, valueOf(t, openWithSetup(t, connector, inOrder()), showPath))
+	drivertest.WithShared(t, func(t *testing.T) {
+		server := drivertest.Shared(t)
+		connector, _ := newConnector(t, server.DSN())
+		role := "setup_rotated"
+		db := openWithSetup(t, connector, func(ctx context.Context, conn sqldriver.Conn) error {
+			return inOrder(byExec("set search_path = app"), byExec("set role "+role))(ctx, conn)
+		})
+		drivertest.RequireState(t, db.Ping(), "22023")
+		require.Equal(t, defaultPath, valueOf(t, openWithSetup(t, connector, inOrder()), showPath))
 
-	drivertest.Control(t, server, "create role setup_rotated")
-	require.Equal(t, role, valueOf(t, db, "select current_user"))
-	drivertest.Control(t, server, "drop role setup_rotated")
-	role = "pg_monitor"
-	drivertest.ClusterOf(t, db).Reset()
-	_, err := db.Exec("select 1")
-	drivertest.RequireState(t, err, "22023")
-	require.True(t, cluster.OutcomeOf(err).SafeToRepeat())
-	require.ErrorContains(t, err, "the settings that a wrapper has made")
-	require.Equal(t, role, valueOf(t, db, "select current_user"), "the handle must be replaced")
+		drivertest.Control(t, server, "create role setup_rotated")
+		require.Equal(t, role, valueOf(t, db, "select current_user"))
+		drivertest.Control(t, server, "drop role setup_rotated")
+		role = "pg_monitor"
+		drivertest.ClusterOf(t, db).Reset()
+		_, err := db.Exec("select 1")
+		drivertest.RequireState(t, err, "22023")
+		require.True(t, cluster.OutcomeOf(err).SafeToRepeat())
+		require.ErrorContains(t, err, "the settings that a wrapper has made")
+		require.Equal(t, role, valueOf(t, db, "select current_user"), "the handle must be replaced")
+	})
 }
 
 // A write that the wrapper has forbidden says nothing about the node.
 func TestWrapperMakesSessionsReadOnly(t *testing.T) {
-	connector, _ := newConnector(t, drivertest.SharedDSN(t))
-	db := openWithSetup(t, connector, byExec("select set_config($1, 'on', false)", "default_transaction_read_only"))
-	for range 3 {
-		_, err := db.Exec("create table setup_forbidden ()")
-		drivertest.RequireState(t, err, "25006")
-		var refused *cluster.OpError
-		require.ErrorAs(t, err, &refused)
-		require.Equal(t, 1, refused.Attempts)
-		require.NoError(t, db.Ping())
-	}
-	require.Equal(t, cluster.RoleWriter, drivertest.ClusterOf(t, db).Stats().Nodes[0].Role)
+	drivertest.WithShared(t, func(t *testing.T) {
+		connector, _ := newConnector(t, drivertest.SharedDSN(t))
+		db := openWithSetup(t, connector, byExec("select set_config($1, 'on', false)", "default_transaction_read_only"))
+		for range 3 {
+			_, err := db.Exec("create table setup_forbidden ()")
+			drivertest.RequireState(t, err, "25006")
+			var refused *cluster.OpError
+			require.ErrorAs(t, err, &refused)
+			require.Equal(t, 1, refused.Attempts)
+			require.NoError(t, db.Ping())
+		}
+		require.Equal(t, cluster.RoleWriter, drivertest.ClusterOf(t, db).Stats().Nodes[0].Role)
+	})
 }
 
 // Each DB finds its own table, although the pooler has fewer sessions than there are clients.
@@ -463,6 +481,7 @@ func TestWrapperSettingsHoldBehindBouncer(t *testing.T) {
 }
 
 func TestUnsentStatementFreesThePoolersSession(t *testing.T) {
+	longtest.NeedsRealTime(t) // a deadline must end a wait for the pooler
 	bouncer := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "1"}})
 	connector, _ := newConnector(t, bouncer.DSN())
 	conn, err := openWithSetup(t, connector, byExec("set search_path = app")).Conn(t.Context())
@@ -611,11 +630,13 @@ func TestOnlySetIsRepeatedAfterALostResponse(t *testing.T) {
 
 // A plan may have the value of a parameter, if a function that reads it is declared immutable.
 func TestWrapperSettingsHaveTheirOwnPlans(t *testing.T) {
-	server := drivertest.Shared(t)
-	drivertest.Control(t, server, "create function public.setup_tenant() returns text immutable language sql as $$ select current_setting('app.tenant') $$")
-	defer drivertest.Control(t, server, "drop function public.setup_tenant")
-	connector, _ := newConnector(t, drivertest.WithParams(server.DSN(), "max_conns_per_node=1"))
-	for _, tenant := range []string{"a", "b", "a"} {
-		require.Equal(t, tenant, valueOf(t, openWithSetup(t, connector, byExec("set app.tenant = "+tenant)), "select public.setup_tenant()"))
-	}
+	drivertest.WithShared(t, func(t *testing.T) {
+		server := drivertest.Shared(t)
+		drivertest.Control(t, server, "create function public.setup_tenant() returns text immutable language sql as $$ select current_setting('app.tenant') $$")
+		defer drivertest.Control(t, server, "drop function public.setup_tenant")
+		connector, _ := newConnector(t, drivertest.WithParams(server.DSN(), "max_conns_per_node=1"))
+		for _, tenant := range []string{"a", "b", "a"} {
+			require.Equal(t, tenant, valueOf(t, openWithSetup(t, connector, byExec("set app.tenant = "+tenant)), "select public.setup_tenant()"))
+		}
+	})
 }

@@ -67,6 +67,7 @@ func (*dsqlCluster) TracePrepareEnd(context.Context, *pgx.Conn, pgx.TracePrepare
 // open returns a DB that isn't told its engine. With fenced it installs the commit fence first.
 func (c *dsqlCluster) open(t *testing.T, fenced bool) *sql.DB {
 	t.Helper()
+	longtest.CheckClock(t)
 	dsn := c.DSN()
 	if fenced {
 		dsn = drivertest.WithParams(dsn, "commit_fence=table")

@@ -123,141 +123,149 @@ func tracedWork(t *testing.T, db *sql.DB) {
 // Tracers are told the same queries, arguments, tags and failures as by pgx's
 // stdlib, in all modes.
 func TestTracers(t *testing.T) {
-	dsn := drivertest.SharedDSN(t)
-	for _, mode := range []string{"cache_statement", "cache_describe", "describe_exec", "exec", "simple_protocol"} {
-		mine, theirs := &traceLog{}, &traceLog{}
-		ours := drivertest.OpenWith(t, drivertest.WithParams(dsn, "session_reset=off", "max_conns_per_node=1", "default_query_exec_mode="+mode),
-			func(c *driver.Config) { c.Nodes[0].Conn.Tracer = mine })
-		tracedWork(t, ours)
-		config, err := pgx.ParseConfig(drivertest.WithParams(dsn, "default_query_exec_mode="+mode))
-		require.NoError(t, err)
-		config.Tracer = theirs
-		control := stdlib.OpenDB(*config)
-		control.SetMaxOpenConns(1)
-		tracedWork(t, control)
-		require.NoError(t, control.Close())
-		want := theirs.take()
-		require.Contains(t, strings.Join(want, "\n"), "update traced set n = n + $1[1] = UPDATE 4")
-		require.Equal(t, want, mine.take(), mode)
-		require.Zero(t, mine.open, "every start has an end")
-		require.Positive(t, mine.connects)
-		require.Equal(t, theirs.prepares > 0, mine.prepares > 0, mode)
-	}
+	drivertest.WithShared(t, func(t *testing.T) {
+		dsn := drivertest.SharedDSN(t)
+		for _, mode := range []string{"cache_statement", "cache_describe", "describe_exec", "exec", "simple_protocol"} {
+			mine, theirs := &traceLog{}, &traceLog{}
+			ours := drivertest.OpenWith(t, drivertest.WithParams(dsn, "session_reset=off", "max_conns_per_node=1", "default_query_exec_mode="+mode),
+				func(c *driver.Config) { c.Nodes[0].Conn.Tracer = mine })
+			tracedWork(t, ours)
+			config, err := pgx.ParseConfig(drivertest.WithParams(dsn, "default_query_exec_mode="+mode))
+			require.NoError(t, err)
+			config.Tracer = theirs
+			control := stdlib.OpenDB(*config)
+			control.SetMaxOpenConns(1)
+			tracedWork(t, control)
+			require.NoError(t, control.Close())
+			want := theirs.take()
+			require.Contains(t, strings.Join(want, "\n"), "update traced set n = n + $1[1] = UPDATE 4")
+			require.Equal(t, want, mine.take(), mode)
+			require.Zero(t, mine.open, "every start has an end")
+			require.Positive(t, mine.connects)
+			require.Equal(t, theirs.prepares > 0, mine.prepares > 0, mode)
+		}
+	})
 }
 
 // COMMIT that travels with the last statement is told too, and so are BEGIN
 // before Raw and the ROLLBACK after a failed transaction.
 func TestTracersOfTransactions(t *testing.T) {
-	rec := &traceLog{}
-	db := drivertest.OpenWith(t, drivertest.SharedDSN(t), func(c *driver.Config) { c.Nodes[0].Conn.Tracer = rec })
-	ctx := context.Background()
-	tx, err := db.Begin()
-	require.NoError(t, err)
-	_, err = tx.ExecContext(driver.WithCommit(ctx), "select 1")
-	require.NoError(t, err)
-	require.NoError(t, tx.Commit())
-	require.Equal(t, []string{"begin[] = BEGIN", "commit[] = COMMIT", "select 1[] = SELECT 1"}, rec.take())
+	drivertest.WithShared(t, func(t *testing.T) {
+		rec := &traceLog{}
+		db := drivertest.OpenWith(t, drivertest.SharedDSN(t), func(c *driver.Config) { c.Nodes[0].Conn.Tracer = rec })
+		ctx := context.Background()
+		tx, err := db.Begin()
+		require.NoError(t, err)
+		_, err = tx.ExecContext(driver.WithCommit(ctx), "select 1")
+		require.NoError(t, err)
+		require.NoError(t, tx.Commit())
+		require.Equal(t, []string{"begin[] = BEGIN", "commit[] = COMMIT", "select 1[] = SELECT 1"}, rec.take())
 
-	conn, err := db.Conn(ctx)
-	require.NoError(t, err)
-	tx, err = conn.BeginTx(ctx, nil)
-	require.NoError(t, err)
-	require.NoError(t, conn.Raw(func(dc any) error {
-		pc, err := dc.(driver.PgxConn).PgxConn(ctx)
-		if err == nil {
-			_, err = pc.Exec(ctx, "select 2")
-		}
-		return err
-	}))
-	_, err = tx.Exec("select 1/0")
-	require.Error(t, err)
-	require.ErrorIs(t, tx.Commit(), driver.ErrTxAborted)
-	require.NoError(t, conn.Close())
-	require.Equal(t, []string{"begin[] = BEGIN", "select 2[] = SELECT 1", "select 1/0[] = error", "commit[] = error"}, rec.take())
-	require.Zero(t, rec.open)
+		conn, err := db.Conn(ctx)
+		require.NoError(t, err)
+		tx, err = conn.BeginTx(ctx, nil)
+		require.NoError(t, err)
+		require.NoError(t, conn.Raw(func(dc any) error {
+			pc, err := dc.(driver.PgxConn).PgxConn(ctx)
+			if err == nil {
+				_, err = pc.Exec(ctx, "select 2")
+			}
+			return err
+		}))
+		_, err = tx.Exec("select 1/0")
+		require.Error(t, err)
+		require.ErrorIs(t, tx.Commit(), driver.ErrTxAborted)
+		require.NoError(t, conn.Close())
+		require.Equal(t, []string{"begin[] = BEGIN", "select 2[] = SELECT 1", "select 1/0[] = error", "commit[] = error"}, rec.take())
+		require.Zero(t, rec.open)
+	})
 }
 
 // Notices of statements reach OnNotice of the node's configuration, and
 // notifications WaitForNotification of the connection that Raw gives.
 func TestNoticesAndNotifications(t *testing.T) {
-	var mu sync.Mutex
-	var notices []string
-	db := drivertest.OpenWith(t, drivertest.SharedDSN(t), func(c *driver.Config) {
-		c.Nodes[0].Conn.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
-			mu.Lock()
-			defer mu.Unlock()
-			notices = append(notices, n.Message)
-		}
-	})
-	_, err := db.Exec("do $$ begin raise notice 'hear %', 7; end $$")
-	require.NoError(t, err)
-	mu.Lock()
-	require.Equal(t, []string{"hear 7"}, notices)
-	mu.Unlock()
-
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	conn, err := db.Conn(ctx)
-	require.NoError(t, err)
-	defer conn.Close()
-	require.NoError(t, conn.Raw(func(dc any) error {
-		pc, err := dc.(driver.PgxConn).PgxConn(ctx)
-		if err != nil {
-			return err
-		}
-		if _, err = pc.Exec(ctx, "listen parity"); err != nil {
-			return err
-		}
-		if _, err = db.Exec("select pg_notify('parity', 'news')"); err != nil { // on another connection
-			return err
-		}
-		n, err := pc.WaitForNotification(ctx)
-		if err == nil {
-			require.Equal(t, "news", n.Payload)
-		}
-		return err
-	}))
-}
-
-// SendBatch and large objects on the pinned connection are part of the
-// sql.Tx around them.
-func TestRawInTransaction(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	ctx := context.Background()
-	_, err := db.Exec("drop table if exists raw_tx; create table raw_tx (n int)")
-	require.NoError(t, err)
-	conn, err := db.Conn(ctx)
-	require.NoError(t, err)
-	defer conn.Close()
-	var object uint32
-	for _, commit := range []bool{false, true} {
-		tx, err := conn.BeginTx(ctx, nil)
+	drivertest.WithShared(t, func(t *testing.T) {
+		var mu sync.Mutex
+		var notices []string
+		db := drivertest.OpenWith(t, drivertest.SharedDSN(t), func(c *driver.Config) {
+			c.Nodes[0].Conn.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
+				mu.Lock()
+				defer mu.Unlock()
+				notices = append(notices, n.Message)
+			}
+		})
+		_, err := db.Exec("do $$ begin raise notice 'hear %', 7; end $$")
 		require.NoError(t, err)
+		mu.Lock()
+		require.Equal(t, []string{"hear 7"}, notices)
+		mu.Unlock()
+
+		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+		defer cancel()
+		conn, err := db.Conn(ctx)
+		require.NoError(t, err)
+		defer conn.Close()
 		require.NoError(t, conn.Raw(func(dc any) error {
 			pc, err := dc.(driver.PgxConn).PgxConn(ctx)
 			if err != nil {
 				return err
 			}
-			b := &pgx.Batch{}
-			b.Queue("insert into raw_tx values ($1)", 1)
-			b.Queue("insert into raw_tx values ($1)", 2)
-			if err := pc.SendBatch(ctx, b).Close(); err != nil {
+			if _, err = pc.Exec(ctx, "listen parity"); err != nil {
 				return err
 			}
-			return pc.QueryRow(ctx, "select lo_from_bytea(0, $1)", []byte("large")).Scan(&object)
+			if _, err = db.Exec("select pg_notify('parity', 'news')"); err != nil { // on another connection
+				return err
+			}
+			n, err := pc.WaitForNotification(ctx)
+			if err == nil {
+				require.Equal(t, "news", n.Payload)
+			}
+			return err
 		}))
-		var n int
-		require.NoError(t, tx.QueryRow("select count(*) from raw_tx").Scan(&n))
-		require.Equal(t, 2, n)
-		if commit {
-			require.NoError(t, tx.Commit())
-		} else {
-			require.NoError(t, tx.Rollback())
+	})
+}
+
+// SendBatch and large objects on the pinned connection are part of the
+// sql.Tx around them.
+func TestRawInTransaction(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		ctx := context.Background()
+		_, err := db.Exec("drop table if exists raw_tx; create table raw_tx (n int)")
+		require.NoError(t, err)
+		conn, err := db.Conn(ctx)
+		require.NoError(t, err)
+		defer conn.Close()
+		var object uint32
+		for _, commit := range []bool{false, true} {
+			tx, err := conn.BeginTx(ctx, nil)
+			require.NoError(t, err)
+			require.NoError(t, conn.Raw(func(dc any) error {
+				pc, err := dc.(driver.PgxConn).PgxConn(ctx)
+				if err != nil {
+					return err
+				}
+				b := &pgx.Batch{}
+				b.Queue("insert into raw_tx values ($1)", 1)
+				b.Queue("insert into raw_tx values ($1)", 2)
+				if err := pc.SendBatch(ctx, b).Close(); err != nil {
+					return err
+				}
+				return pc.QueryRow(ctx, "select lo_from_bytea(0, $1)", []byte("large")).Scan(&object)
+			}))
+			var n int
+			require.NoError(t, tx.QueryRow("select count(*) from raw_tx").Scan(&n))
+			require.Equal(t, 2, n)
+			if commit {
+				require.NoError(t, tx.Commit())
+			} else {
+				require.NoError(t, tx.Rollback())
+			}
+			require.NoError(t, conn.QueryRowContext(ctx, "select count(*) from raw_tx").Scan(&n))
+			require.Equal(t, map[bool]int{true: 2, false: 0}[commit], n)
+			var objects int
+			require.NoError(t, conn.QueryRowContext(ctx, "select count(*) from pg_largeobject_metadata where oid = $1", object).Scan(&objects))
+			require.Equal(t, map[bool]int{true: 1, false: 0}[commit], objects)
 		}
-		require.NoError(t, conn.QueryRowContext(ctx, "select count(*) from raw_tx").Scan(&n))
-		require.Equal(t, map[bool]int{true: 2, false: 0}[commit], n)
-		var objects int
-		require.NoError(t, conn.QueryRowContext(ctx, "select count(*) from pg_largeobject_metadata where oid = $1", object).Scan(&objects))
-		require.Equal(t, map[bool]int{true: 1, false: 0}[commit], objects)
-	}
+	})
 }

@@ -114,47 +114,51 @@ func scansAndRollbacks(t *testing.T, pool tracedPool) {
 }
 
 func TestTracersSeeFailedScansAndRollbacks(t *testing.T) {
-	dsn := drivertest.SharedDSN(t)
-	_, err := drivertest.OpenPgx(t).Exec("create table if not exists traced_scans (v text)")
-	require.NoError(t, err)
-	mine, theirs := newCallLog(), newCallLog()
-	config, err := pgxpool.ParseConfig(dsn)
-	require.NoError(t, err)
-	config.ConnConfig.Tracer = theirs
-	control, err := pgxpool.NewWithConfig(t.Context(), config)
-	require.NoError(t, err)
-	defer control.Close()
-	scansAndRollbacks(t, control)
-	require.Contains(t, theirs.events, "select 'a' for caller: scan failed true, failed true")
+	drivertest.WithShared(t, func(t *testing.T) {
+		dsn := drivertest.SharedDSN(t)
+		_, err := drivertest.OpenPgx(t).Exec("create table if not exists traced_scans (v text)")
+		require.NoError(t, err)
+		mine, theirs := newCallLog(), newCallLog()
+		config, err := pgxpool.ParseConfig(dsn)
+		require.NoError(t, err)
+		config.ConnConfig.Tracer = theirs
+		control, err := pgxpool.NewWithConfig(t.Context(), config)
+		require.NoError(t, err)
+		defer control.Close()
+		scansAndRollbacks(t, control)
+		require.Contains(t, theirs.events, "select 'a' for caller: scan failed true, failed true")
 
-	db := drivertest.OpenWith(t, dsn, func(c *driver.Config) { c.Nodes[0].Conn.Tracer = mine })
-	scansAndRollbacks(t, drivertest.ClusterOf(t, db))
-	require.Equal(t, theirs.events, mine.events)
-	mine.mu.Lock()
-	defer mine.mu.Unlock()
-	require.Zero(t, mine.strangers, "the prober's connection, which the pool has taken, was traced too")
+		db := drivertest.OpenWith(t, dsn, func(c *driver.Config) { c.Nodes[0].Conn.Tracer = mine })
+		scansAndRollbacks(t, drivertest.ClusterOf(t, db))
+		require.Equal(t, theirs.events, mine.events)
+		mine.mu.Lock()
+		defer mine.mu.Unlock()
+		require.Zero(t, mine.strangers, "the prober's connection, which the pool has taken, was traced too")
+	})
 }
 
 // A tracer such as otelpgx records nothing without the caller's span in the context.
 func TestTracersGetTheCallersContextForRollback(t *testing.T) {
-	dsn := drivertest.SharedDSN(t)
-	mine, theirs := newCallLog(), newCallLog()
-	config, err := pgx.ParseConfig(dsn)
-	require.NoError(t, err)
-	config.Tracer = theirs
-	control := stdlib.OpenDB(*config)
-	defer control.Close()
-	ours := drivertest.OpenWith(t, dsn, func(c *driver.Config) { c.Nodes[0].Conn.Tracer = mine })
-	for _, db := range []*sql.DB{control, ours} {
-		ctx := context.WithValue(t.Context(), callerKey{}, "caller")
-		tx, err := db.BeginTx(ctx, nil)
+	drivertest.WithShared(t, func(t *testing.T) {
+		dsn := drivertest.SharedDSN(t)
+		mine, theirs := newCallLog(), newCallLog()
+		config, err := pgx.ParseConfig(dsn)
 		require.NoError(t, err)
-		_, err = tx.ExecContext(ctx, "select 1")
-		require.NoError(t, err)
-		require.NoError(t, tx.Rollback())
-	}
-	require.Contains(t, theirs.events, "rollback for caller: scan failed false, failed false")
-	require.Equal(t, theirs.events, mine.events)
+		config.Tracer = theirs
+		control := stdlib.OpenDB(*config)
+		defer control.Close()
+		ours := drivertest.OpenWith(t, dsn, func(c *driver.Config) { c.Nodes[0].Conn.Tracer = mine })
+		for _, db := range []*sql.DB{control, ours} {
+			ctx := context.WithValue(t.Context(), callerKey{}, "caller")
+			tx, err := db.BeginTx(ctx, nil)
+			require.NoError(t, err)
+			_, err = tx.ExecContext(ctx, "select 1")
+			require.NoError(t, err)
+			require.NoError(t, tx.Rollback())
+		}
+		require.Contains(t, theirs.events, "rollback for caller: scan failed false, failed false")
+		require.Equal(t, theirs.events, mine.events)
+	})
 }
 
 // Operations don't dial a node that is down, so the prober's failures are what a tracer sees.

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -55,6 +56,7 @@ func TestPageShowsTheProgram(t *testing.T) {
 
 // TestPageShowsTheOutput runs each step on a new cluster, as anywriter sim does.
 func TestPageShowsTheOutput(t *testing.T) {
+	longtest.NeedsRealTime(t) // the simulator listens on TCP
 	outputs := tutorialBlocks(t, "text")
 	require.Len(t, outputs, len(tutorialSteps))
 	varying := regexp.MustCompile(`127\.0\.0\.1:\d+(: \w+: [^(]+)?`) // an address, and the system's words for a reset

@@ -47,101 +47,111 @@ func TestValuesAsStdlib(t *testing.T) {
 }
 
 func TestArgumentsAsStdlib(t *testing.T) {
-	ours, theirs := drivertest.OpenShared(t), drivertest.OpenPgx(t)
-	at := time.Date(2024, 2, 29, 12, 34, 56, 789012000, time.FixedZone("x", 3*3600))
-	type named string
-	cases := []struct {
-		cast string
-		arg  any
-	}{
-		{"int4", 7},
-		{"int8", int64(-1)},
-		{"int2", int8(3)},
-		{"float8", 1.5},
-		{"numeric", "12.50"},
-		{"numeric", 3},
-		{"text", "ä€\U0001F600"},
-		{"text", named("typed")},
-		{"bool", true},
-		{"bytea", []byte{0, 1, 255}},
-		{"bytea", []byte(nil)},
-		{"timestamptz", at},
-		{"timestamp", at},
-		{"date", at},
-		{"uuid", "f81d4fae-7dec-11d0-a765-00a0c91e6bf6"},
-		{"json", `{"a":1}`},
-		{"jsonb", map[string]int{"a": 1}},
-		{"int4[]", []int32{1, 2, 3}},
-		{"text[]", []string{"a", "b,c", `"`}},
-		{"text", nil},
-		{"int4", sql.NullInt64{}},
-		{"int4", sql.NullInt64{Int64: 5, Valid: true}},
-		{"int4", pgtype.Int4{Int32: 9, Valid: true}},
-		{"text", sql.NullString{String: "x", Valid: true}},
-		{"interval", "1 day"},
-		{"inet", "10.0.0.1"},
-	}
-	for _, c := range cases {
-		query := "select $1::" + c.cast
-		require.Equal(t, drivertest.ReadRows(t, theirs, query, c.arg), drivertest.ReadRows(t, ours, query, c.arg), "%s %T", c.cast, c.arg)
-	}
+	drivertest.WithShared(t, func(t *testing.T) {
+		ours, theirs := drivertest.OpenShared(t), drivertest.OpenPgx(t)
+		at := time.Date(2024, 2, 29, 12, 34, 56, 789012000, time.FixedZone("x", 3*3600))
+		type named string
+		cases := []struct {
+			cast string
+			arg  any
+		}{
+			{"int4", 7},
+			{"int8", int64(-1)},
+			{"int2", int8(3)},
+			{"float8", 1.5},
+			{"numeric", "12.50"},
+			{"numeric", 3},
+			{"text", "ä€\U0001F600"},
+			{"text", named("typed")},
+			{"bool", true},
+			{"bytea", []byte{0, 1, 255}},
+			{"bytea", []byte(nil)},
+			{"timestamptz", at},
+			{"timestamp", at},
+			{"date", at},
+			{"uuid", "f81d4fae-7dec-11d0-a765-00a0c91e6bf6"},
+			{"json", `{"a":1}`},
+			{"jsonb", map[string]int{"a": 1}},
+			{"int4[]", []int32{1, 2, 3}},
+			{"text[]", []string{"a", "b,c", `"`}},
+			{"text", nil},
+			{"int4", sql.NullInt64{}},
+			{"int4", sql.NullInt64{Int64: 5, Valid: true}},
+			{"int4", pgtype.Int4{Int32: 9, Valid: true}},
+			{"text", sql.NullString{String: "x", Valid: true}},
+			{"interval", "1 day"},
+			{"inet", "10.0.0.1"},
+		}
+		for _, c := range cases {
+			query := "select $1::" + c.cast
+			require.Equal(t, drivertest.ReadRows(t, theirs, query, c.arg), drivertest.ReadRows(t, ours, query, c.arg), "%s %T", c.cast, c.arg)
+		}
+	})
 }
 
 func TestScanIntoGoTypes(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	var i int
-	var s string
-	var b []byte
-	var at time.Time
-	var f float64
-	var ok bool
-	require.NoError(t, db.QueryRow("select 1, 'x', '\\x01'::bytea, '2024-01-02 03:04:05+00'::timestamptz, 1.25::numeric, true").
-		Scan(&i, &s, &b, &at, &f, &ok))
-	require.Equal(t, []any{1, "x", []byte{1}, 1.25, true}, []any{i, s, b, f, ok})
-	require.True(t, at.Equal(time.Date(2024, 1, 2, 3, 4, 5, 0, time.UTC)))
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		var i int
+		var s string
+		var b []byte
+		var at time.Time
+		var f float64
+		var ok bool
+		require.NoError(t, db.QueryRow("select 1, 'x', '\\x01'::bytea, '2024-01-02 03:04:05+00'::timestamptz, 1.25::numeric, true").
+			Scan(&i, &s, &b, &at, &f, &ok))
+		require.Equal(t, []any{1, "x", []byte{1}, 1.25, true}, []any{i, s, b, f, ok})
+		require.True(t, at.Equal(time.Date(2024, 1, 2, 3, 4, 5, 0, time.UTC)))
+	})
 }
 
 func TestNextResultSet(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	rows, err := db.Query("create temp table r (a int); insert into r values (1), (2); select a from r order by a; " +
-		"update r set a = 3; select 'x'::text as t, 5 as n; drop table r")
-	require.NoError(t, err)
-	defer rows.Close()
-	var got []int
-	for rows.Next() {
-		var a int
-		require.NoError(t, rows.Scan(&a))
-		got = append(got, a)
-	}
-	require.NoError(t, rows.Err())
-	require.Equal(t, []int{1, 2}, got)
-	require.True(t, rows.NextResultSet())
-	names, err := rows.Columns()
-	require.NoError(t, err)
-	require.Equal(t, []string{"t", "n"}, names)
-	require.True(t, rows.Next())
-	var s string
-	var n int
-	require.NoError(t, rows.Scan(&s, &n))
-	require.Equal(t, "x", s)
-	require.False(t, rows.Next())
-	require.False(t, rows.NextResultSet())
-	require.NoError(t, rows.Err())
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		rows, err := db.Query("create temp table r (a int); insert into r values (1), (2); select a from r order by a; " +
+			"update r set a = 3; select 'x'::text as t, 5 as n; drop table r")
+		require.NoError(t, err)
+		defer rows.Close()
+		var got []int
+		for rows.Next() {
+			var a int
+			require.NoError(t, rows.Scan(&a))
+			got = append(got, a)
+		}
+		require.NoError(t, rows.Err())
+		require.Equal(t, []int{1, 2}, got)
+		require.True(t, rows.NextResultSet())
+		names, err := rows.Columns()
+		require.NoError(t, err)
+		require.Equal(t, []string{"t", "n"}, names)
+		require.True(t, rows.Next())
+		var s string
+		var n int
+		require.NoError(t, rows.Scan(&s, &n))
+		require.Equal(t, "x", s)
+		require.False(t, rows.Next())
+		require.False(t, rows.NextResultSet())
+		require.NoError(t, rows.Err())
+	})
 }
 
 func TestNextResultSetErrorComesOut(t *testing.T) {
-	db := drivertest.OpenShared(t)
-	rows, err := db.Query("select 1; select 1/0; select 2")
-	require.NoError(t, err)
-	defer rows.Close()
-	require.True(t, rows.Next())
-	require.False(t, rows.Next())
-	require.False(t, rows.NextResultSet())
-	require.ErrorContains(t, rows.Err(), "division by zero")
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		rows, err := db.Query("select 1; select 1/0; select 2")
+		require.NoError(t, err)
+		defer rows.Close()
+		require.True(t, rows.Next())
+		require.False(t, rows.Next())
+		require.False(t, rows.NextResultSet())
+		require.ErrorContains(t, rows.Err(), "division by zero")
+	})
 }
 
 func TestColumnTypesOfEmptyResult(t *testing.T) {
-	ours, theirs := drivertest.OpenShared(t), drivertest.OpenPgx(t)
-	q := "select 1::int4 as a, 'x'::varchar(7) as b where false"
-	require.True(t, reflect.DeepEqual(drivertest.ReadRows(t, theirs, q), drivertest.ReadRows(t, ours, q)))
+	drivertest.WithShared(t, func(t *testing.T) {
+		ours, theirs := drivertest.OpenShared(t), drivertest.OpenPgx(t)
+		q := "select 1::int4 as a, 'x'::varchar(7) as b where false"
+		require.True(t, reflect.DeepEqual(drivertest.ReadRows(t, theirs, q), drivertest.ReadRows(t, ours, q)))
+	})
 }

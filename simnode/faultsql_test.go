@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -222,6 +223,7 @@ func steeringLeavesNoTrace(t *testing.T, sim *simnode.Sim) {
 }
 
 func steeringByTheDriver(t *testing.T, sim *simnode.Sim) {
+	longtest.NeedsRealTime(t) // the simulator listens on TCP
 	for _, mode := range drivertest.ExecModes {
 		db := drivertest.OpenSim(t, sim, false, "default_query_exec_mode="+mode, "acquire_timeout=20s")
 		_, err := db.ExecContext(t.Context(), "select simnode.reject_commits($1)", 1)

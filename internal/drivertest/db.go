@@ -13,11 +13,13 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
-// Config parses a data source name.
+// Config parses a data source name for a DB that the test opens itself.
 func Config(t *testing.T, dsn string) driver.Config {
 	t.Helper()
+	longtest.CheckClock(t)
 	cfg, err := driver.ParseConfig(dsn)
 	require.NoError(t, err)
 	return cfg
@@ -44,6 +46,7 @@ func Patient(dsn string) string {
 // OpenDSN opens a DB for the length of the test.
 func OpenDSN(t testing.TB, dsn string) *sql.DB {
 	t.Helper()
+	longtest.CheckClock(t)
 	db, err := sql.Open("anywriter", Patient(dsn))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
@@ -53,6 +56,7 @@ func OpenDSN(t testing.TB, dsn string) *sql.DB {
 // ClusterOf returns the cluster behind a DB.
 func ClusterOf(t testing.TB, db *sql.DB) *cluster.Cluster {
 	t.Helper()
+	longtest.CheckClock(t)
 	c, err := driver.FromDB(db)
 	require.NoError(t, err)
 	return c
@@ -109,6 +113,7 @@ func CheckGoroutines(t *testing.T) {
 // OpenWith opens a DB with a configuration that the test changes.
 func OpenWith(t testing.TB, dsn string, change func(*driver.Config)) *sql.DB {
 	t.Helper()
+	longtest.CheckClock(t)
 	config, err := driver.ParseConfig(Patient(dsn))
 	require.NoError(t, err)
 	change(&config)

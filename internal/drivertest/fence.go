@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // FenceParams switch a fence on whose table is the test's own.
@@ -19,6 +20,7 @@ func FenceParams(table string) []string {
 // use it.
 func InstallFence(t testing.TB, dsn, table string) []string {
 	t.Helper()
+	longtest.CheckClock(t)
 	params := FenceParams(table)
 	cfg, err := driver.ParseConfig(Patient(WithParams(dsn, params...)))
 	require.NoError(t, err)

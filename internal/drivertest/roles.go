@@ -11,6 +11,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // RoleLog is a listener for changes of roles and for retries.
@@ -77,6 +78,7 @@ func (l *RoleLog) Warnings() []string {
 // OpenRoles opens a DB whose changes of roles are recorded.
 func OpenRoles(t testing.TB, dsn string) (*sql.DB, *RoleLog) {
 	t.Helper()
+	longtest.CheckClock(t)
 	config, err := driver.ParseConfig(Patient(dsn))
 	require.NoError(t, err)
 	log := &RoleLog{}

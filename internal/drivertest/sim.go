@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -28,6 +29,7 @@ func StartSim(t *testing.T, cfg simnode.Config) *simnode.Sim {
 // caller closes it.
 func OpenSim(t *testing.T, sim *simnode.Sim, inMemory bool, params ...string) *sql.DB {
 	t.Helper()
+	longtest.CheckClock(t)
 	cfg, err := driver.ParseConfig(WithParams(sim.DSN(), params...))
 	require.NoError(t, err)
 	cfg.Seed = 1

@@ -15,6 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -47,6 +48,7 @@ func (r *tokenRole) dsn() string {
 // CheckTokens checks that Connect is called again when the password of its handle is refused. The
 // server must ask for passwords.
 func (w Wrapper) CheckTokens(t *testing.T, server *pgtest.Server) {
+	longtest.SkipBelow(t, longtest.Full)
 	for name, check := range map[string]func(*testing.T, Wrapper, *tokenRole){
 		"fresh":        checkFreshToken,
 		"cached":       checkCachedToken,

@@ -28,7 +28,7 @@ func Test(t *testing.T, test func(*testing.T)) {
 // Sleep advances virtual time by d. It panics outside a bubble, where it would wait for
 // the real clock.
 func Sleep(d time.Duration) {
-	if time.Now().Year() > 2020 { // a bubble's clock starts in 2000
+	if !longtest.InVirtualTime() {
 		panic("virtualtime: Sleep outside a bubble")
 	}
 	time.Sleep(d)

@@ -35,6 +35,7 @@ var (
 // every DB has three nodes: the cut hits the one that carries the work, the
 // others are there to try again on, and one of them is asked what was written.
 func TestCutMatrix(t *testing.T) {
+	longtest.NeedsRealTime(t) // its proxy listens on TCP
 	t.Run("simulator", func(t *testing.T) { cutMatrix(t, simulatorCuts(t)) })
 	t.Run("postgres", func(t *testing.T) {
 		longtest.SkipBelow(t, longtest.Full)

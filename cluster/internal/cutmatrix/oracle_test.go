@@ -12,6 +12,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // TestCutOracle gives the matrix's oracle verdicts beside truths that fit them
@@ -83,20 +84,22 @@ func TestCutCounters(t *testing.T) {
 
 func TestContextEndsBeforeScan(t *testing.T) {
 	servers, dsn := drivertest.Servers(t, 1)
-	drivertest.Control(t, servers[0], "create table t (id int)")
-	db := drivertest.OpenDSN(t, drivertest.Patient(dsn))
-	const insert = "insert into t values (1) returning id"
-	ctx, cancel := context.WithCancel(t.Context())
-	row := db.QueryRowContext(ctx, insert)
-	cancel()
-	require.Eventually(t, func() bool { return db.Stats().InUse == 0 }, time.Minute, time.Millisecond)
+	virtualtime.Test(t, func(t *testing.T) {
+		drivertest.Control(t, servers[0], "create table t (id int)")
+		db := drivertest.OpenDSN(t, drivertest.Patient(dsn))
+		const insert = "insert into t values (1) returning id"
+		ctx, cancel := context.WithCancel(t.Context())
+		row := db.QueryRowContext(ctx, insert)
+		cancel()
+		require.Eventually(t, func() bool { return db.Stats().InUse == 0 }, time.Minute, time.Millisecond)
 
-	err := scanReturned(row)
-	require.ErrorIs(t, err, errRowsClosed)
-	require.Equal(t, driver.Unknown, driver.OutcomeOf(err))
-	require.False(t, driver.IsRetryable(err))
-	require.Equal(t, context.Canceled, scanReturned(db.QueryRowContext(ctx, insert)), "the driver wasn't called")
-	require.Equal(t, "1", drivertest.Control(t, servers[0], "select count(*) from t"))
+		err := scanReturned(row)
+		require.ErrorIs(t, err, errRowsClosed)
+		require.Equal(t, driver.Unknown, driver.OutcomeOf(err))
+		require.False(t, driver.IsRetryable(err))
+		require.Equal(t, context.Canceled, scanReturned(db.QueryRowContext(ctx, insert)), "the driver wasn't called")
+		require.Equal(t, "1", drivertest.Control(t, servers[0], "select count(*) from t"))
+	})
 }
 
 // TestCutPlansFollowFromTheSeed holds what a replay relies on.

@@ -131,6 +131,7 @@ func countDrops(t *testing.T, sim *simnode.Sim) {
 // usableFence installs a fence table and returns the parameters that use it, or
 // nil if the server's catalog doesn't tell what the driver asks of it.
 func usableFence(t *testing.T, dsn, table string) []string {
+	longtest.CheckClock(t)
 	params := drivertest.InstallFence(t, dsn, table)
 	db, err := sql.Open(driver.Name, drivertest.Patient(drivertest.WithParams(dsn, params...)))
 	require.NoError(t, err)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // caller is application code that holds a sql.Conn, and makes all its calls whatever their errors.
@@ -119,6 +120,7 @@ type sessionMark struct {
 // runCallers runs the scenario's callers, and returns names for the tally. They have a random stream
 // and a role of their own, so that they change nothing for the writes. They pass no pooler.
 func (s scenario) runCallers(t *testing.T, srv *server, verbose bool) (names []string) {
+	longtest.CheckClock(t)
 	r := rand.New(rand.NewPCG(s.seed, 1))
 	role := fmt.Sprint("callers", s.seed)
 	srv.exec(t, "create role "+role+" login in role ordinary")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // sender is a pool, a connection or a transaction of either API.
@@ -46,6 +47,7 @@ type client interface {
 }
 
 func openClient(t *testing.T, s setup, dsn string) client {
+	longtest.CheckClock(t)
 	if s.databaseSQL {
 		config, err := driver.ParseConfig(dsn)
 		require.NoError(t, err)

@@ -29,6 +29,7 @@ const (
 // NotSent and DefinitelyAborted must have left none, and Committed all. Each seed ends with
 // callers that go on after errors; see caller.
 func TestOutcomes(t *testing.T) {
+	longtest.NeedsRealTime(t) // its proxy listens on TCP
 	first, count := max(*seedFlag, 1), cmp.Or(*seedsFlag, longtest.Count(t, quickSeeds, fullSeeds, longSeeds))
 	if *seedFlag != 0 && *seedsFlag == 0 {
 		count = 1

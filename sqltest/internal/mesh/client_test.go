@@ -18,6 +18,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/sqltest/check"
 	"github.com/anywriter/anywriter/sqltest/history"
 	"github.com/anywriter/anywriter/sqltest/workload"
@@ -38,6 +39,7 @@ func open(t *testing.T, hosts, keys string) *client {
 
 // connect connects with rare probes, so that a stalled machine isn't taken for a frozen node.
 func connect(t *testing.T, hosts, keys string) *client {
+	longtest.CheckClock(t)
 	if !strings.Contains(keys, "probe_interval") {
 		keys += "&probe_interval=1m"
 	}

@@ -103,6 +103,7 @@ func (n nodes) openProbing(t testing.TB, params ...string) *sql.DB {
 }
 
 func openDB(t testing.TB, driverName, dsn string) *sql.DB {
+	longtest.CheckClock(t)
 	db, err := sql.Open(driverName, dsn)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = db.Close() })

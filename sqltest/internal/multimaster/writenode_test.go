@@ -15,6 +15,7 @@ import (
 )
 
 func TestAllWritesGoToTheLockNode(t *testing.T) {
+	longtest.NeedsRealTime(t) // its nodes listen on TCP
 	const insert = "insert into t (v) values (1) returning " + portSQL
 	onBoth(t, func(t *testing.T, n nodes) {
 		f := newLockFixture(t, n)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 const asListed = "writer_order=listed"
@@ -28,6 +29,7 @@ func (n nodes) listing(order ...int) nodes {
 }
 
 func TestListedHostIsTheLockNode(t *testing.T) {
+	longtest.NeedsRealTime(t) // its nodes listen on TCP
 	onBoth(t, func(t *testing.T, n nodes) {
 		f := newLockFixture(t, n)
 		n = n.listing((f.index+1)%3, (f.index+2)%3, f.index)

@@ -84,6 +84,7 @@ func dsnOf(addr string, params ...string) string {
 
 func open(t *testing.T, addr string, params ...string) *sql.DB {
 	t.Helper()
+	longtest.CheckClock(t)
 	db, err := sql.Open("anywriter", dsnOf(addr, params...))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })

@@ -21,21 +21,23 @@ import (
 func TestWrongPassword(t *testing.T) {
 	s := pgtest.Start(t, pgtest.Options{Password: "right horse"})
 	drivertest.CheckGoroutines(t)
-	wrong := strings.Replace(s.DSN(), "right", "topsecret", 1)
-	require.NotEqual(t, s.DSN(), wrong)
-	db := drivertest.OpenDSN(t, wrong)
-	for range 3 {
-		began := time.Now()
-		_, err := db.Exec("select 1")
-		var pgErr *pgconn.PgError
-		require.ErrorAs(t, err, &pgErr)
-		require.Equal(t, "28P01", pgErr.Code)
-		require.NotContains(t, err.Error(), "topsecret")
-		require.Contains(t, err.Error(), s.Addr())
-		require.Less(t, time.Since(began), 10*time.Second, "it doesn't wait for acquire_timeout")
-		require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
-	}
-	require.NoError(t, drivertest.OpenDSN(t, s.DSN()).Ping())
+	virtualtime.Test(t, func(t *testing.T) {
+		wrong := strings.Replace(s.DSN(), "right", "topsecret", 1)
+		require.NotEqual(t, s.DSN(), wrong)
+		db := drivertest.OpenDSN(t, wrong)
+		for range 3 {
+			began := time.Now()
+			_, err := db.Exec("select 1")
+			var pgErr *pgconn.PgError
+			require.ErrorAs(t, err, &pgErr)
+			require.Equal(t, "28P01", pgErr.Code)
+			require.NotContains(t, err.Error(), "topsecret")
+			require.Contains(t, err.Error(), s.Addr())
+			require.Less(t, time.Since(began), 10*time.Second, "it doesn't wait for acquire_timeout")
+			require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
+		}
+		require.NoError(t, drivertest.OpenDSN(t, s.DSN()).Ping())
+	})
 }
 
 func TestNobodyThere(t *testing.T) {

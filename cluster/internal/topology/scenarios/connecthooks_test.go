@@ -145,15 +145,17 @@ func TestFailingHooks(t *testing.T) {
 // TestHookLeavesATransactionOpen: nothing runs on a connection in which a hook has
 // begun a transaction, where it would be acknowledged and lost.
 func TestHookLeavesATransactionOpen(t *testing.T) {
-	db := drivertest.OpenWith(t, drivertest.SharedDSN(t), func(c *driver.Config) {
-		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
-			_, err := conn.Exec(ctx, "begin")
-			return err
-		}
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenWith(t, drivertest.SharedDSN(t), func(c *driver.Config) {
+			c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+				_, err := conn.Exec(ctx, "begin")
+				return err
+			}
+		})
+		_, err := db.ExecContext(t.Context(), "select 1")
+		var hook *cluster.HookError
+		require.ErrorAs(t, err, &hook)
+		require.ErrorContains(t, err, "inside a transaction")
+		require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
 	})
-	_, err := db.ExecContext(t.Context(), "select 1")
-	var hook *cluster.HookError
-	require.ErrorAs(t, err, &hook)
-	require.ErrorContains(t, err, "inside a transaction")
-	require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
 }

@@ -8,11 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // Server connections are limited and kept warm per node, whatever the limits of
 // the sql.DB are.
 func TestConnectionsPerNode(t *testing.T) {
+	longtest.NeedsRealTime(t) // waits for a connection must expire during statements
 	db := drivertest.OpenShared(t, "max_conns_per_node=3", "min_idle=2", "acquire_timeout=10s")
 	db.SetMaxOpenConns(0)
 	node := func() (conns, idle int) {

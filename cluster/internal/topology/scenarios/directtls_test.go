@@ -13,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // directTLS starts the canned server behind TLS that begins with the connection's
@@ -53,6 +54,7 @@ func directTLS(t *testing.T) (addr, cert string, refused *atomic.Int64) {
 }
 
 func TestDirectTLS(t *testing.T) {
+	longtest.NeedsRealTime(t) // its server listens on TCP
 	addr, cert, refused := directTLS(t)
 	dsn := "postgres://u@" + addr + "/db?sslmode=verify-full&sslrootcert=" + cert
 	for _, own := range []bool{false, true} {

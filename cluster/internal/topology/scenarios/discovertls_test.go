@@ -17,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // oneTarget is a DNS in which every service has this target, and every name is the loopback.
@@ -46,26 +47,28 @@ func TestDiscoveredNodesAreVerified(t *testing.T) {
 		{"_pg._tcp.other.test", "n1.db.test", "not other.test"},
 	} {
 		t.Run(c.seed, func(t *testing.T) {
-			node := fmt.Sprintf("%s:%d", c.node, s.Port())
-			var added, refused atomic.Bool
-			db := sql.OpenDB(driver.NewConnector(driver.Config{
-				DSNs: []string{fmt.Sprintf("host=%s port=%d user=postgres sslmode=verify-full sslrootcert=%s "+
-					"discover=dns acquire_timeout=1m dial_timeout=1m", c.seed, s.Port(), cert)},
-				Resolver: &oneTarget{Target: "n1.db.test.", Port: uint16(s.Port())},
-				Events: cluster.EventListener{
-					NodesChanged: func(in, _ []string) { added.CompareAndSwap(false, slices.Contains(in, node)) },
-					Warned: func(text string) {
-						refused.CompareAndSwap(false, c.refusal != "" && strings.Contains(text, node) && strings.Contains(text, c.refusal))
+			virtualtime.Test(t, func(t *testing.T) {
+				node := fmt.Sprintf("%s:%d", c.node, s.Port())
+				var added, refused atomic.Bool
+				db := sql.OpenDB(driver.NewConnector(driver.Config{
+					DSNs: []string{fmt.Sprintf("host=%s port=%d user=postgres sslmode=verify-full sslrootcert=%s "+
+						"discover=dns acquire_timeout=1m dial_timeout=1m", c.seed, s.Port(), cert)},
+					Resolver: &oneTarget{Target: "n1.db.test.", Port: uint16(s.Port())},
+					Events: cluster.EventListener{
+						NodesChanged: func(in, _ []string) { added.CompareAndSwap(false, slices.Contains(in, node)) },
+						Warned: func(text string) {
+							refused.CompareAndSwap(false, c.refusal != "" && strings.Contains(text, node) && strings.Contains(text, c.refusal))
+						},
 					},
-				},
-			}))
-			defer db.Close()
-			drivertest.ClusterOf(t, db)
-			require.Eventually(t, func() bool { return added.Load() || refused.Load() }, time.Minute, time.Millisecond)
-			require.Equal(t, c.refusal == "", added.Load())
-			if added.Load() {
-				require.NoError(t, db.Ping())
-			}
+				}))
+				defer db.Close()
+				drivertest.ClusterOf(t, db)
+				require.Eventually(t, func() bool { return added.Load() || refused.Load() }, time.Minute, time.Millisecond)
+				require.Equal(t, c.refusal == "", added.Load())
+				if added.Load() {
+					require.NoError(t, db.Ping())
+				}
+			})
 		})
 	}
 }

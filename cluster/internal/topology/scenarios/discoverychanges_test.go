@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -291,16 +292,18 @@ func TestSetNodesChangesCredentialsOfDiscoveredNodes(t *testing.T) {
 }
 
 func TestBadConfiguration(t *testing.T) {
-	for keys, want := range map[string]string{
-		"host=a discover=func":                  "needs Config.Discover",
-		"host=/nowhere discover=sql":            "Unix socket",
-		"host=a discover=sql engine=postgres":   "set discover_query",
-		"host=a discover=sql discover_query=''": "discover_query is empty",
-		"host=a discover_interval=0":            "discover_interval must be",
-		"host=a discover=dns balancer=zone":     "needs zone:",
-		"host=a," + service + " discover=dns":   "SRV",
-	} {
-		_, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{keys}, DialFunc: new(world).dial, Resolver: new(world)})
-		require.ErrorContains(t, err, want, keys)
-	}
+	virtualtime.Test(t, func(t *testing.T) {
+		for keys, want := range map[string]string{
+			"host=a discover=func":                  "needs Config.Discover",
+			"host=/nowhere discover=sql":            "Unix socket",
+			"host=a discover=sql engine=postgres":   "set discover_query",
+			"host=a discover=sql discover_query=''": "discover_query is empty",
+			"host=a discover_interval=0":            "discover_interval must be",
+			"host=a discover=dns balancer=zone":     "needs zone:",
+			"host=a," + service + " discover=dns":   "SRV",
+		} {
+			_, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{keys}, DialFunc: new(world).dial, Resolver: new(world)})
+			require.ErrorContains(t, err, want, keys)
+		}
+	})
 }

@@ -29,6 +29,7 @@ func startPostgres(t *testing.T) *pgtest.Server {
 }
 
 func openCluster(t *testing.T, cfg driver.Config) *cluster.Cluster {
+	longtest.CheckClock(t)
 	db := sql.OpenDB(driver.NewConnector(cfg))
 	t.Cleanup(func() { assert.NoError(t, db.Close()) })
 	c, err := driver.FromDB(db)

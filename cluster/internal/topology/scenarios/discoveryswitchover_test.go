@@ -67,6 +67,7 @@ func (ns *nameService) dial(ctx context.Context, _, addr string) (net.Conn, erro
 
 // open opens the driver on this name service.
 func (ns *nameService) open(t *testing.T, keys string, change func(*driver.Config)) (*sql.DB, *cluster.Cluster) {
+	longtest.CheckClock(t)
 	cfg, err := driver.ParseConfig("user=postgres dbname=postgres sslmode=disable discover_interval=200ms " + keys)
 	require.NoError(t, err)
 	cfg.DialFunc = ns.dial

@@ -75,6 +75,7 @@ func simulatorFigures(t *testing.T, fault string) string {
 }
 
 func postgresFigures(t *testing.T, fault string) string {
+	longtest.CheckClock(t)
 	nodes, dsn := drivertest.Servers(t, 3)
 	schema(t, nodes[0].DSN(), nodes[1].DSN(), nodes[2].DSN())
 	db, err := sql.Open(driver.Name, drivertest.Patient(dsn))

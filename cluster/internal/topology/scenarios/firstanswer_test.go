@@ -28,6 +28,7 @@ import (
 // answer and the whole took.
 func firstAnswer(t testing.TB, name, dsn string) (answer, whole time.Duration) {
 	t.Helper()
+	longtest.CheckClock(t)
 	began := time.Now()
 	db, err := sql.Open(name, dsn)
 	require.NoError(t, err)

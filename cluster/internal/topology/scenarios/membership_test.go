@@ -24,31 +24,36 @@ import (
 // own cluster, so a set of nodes of another one is refused, even if no old one stays.
 func TestNoOtherClusterIsJoined(t *testing.T) {
 	blue, green := drivertest.StartSim(t, simnode.Config{}), drivertest.StartSim(t, simnode.Config{})
-	db := drivertest.OpenSim(t, blue, false, "acquire_timeout=20s")
-	defer func() { require.NoError(t, db.Close()) }()
-	require.NoError(t, db.PingContext(t.Context()))
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	c := drivertest.ClusterOf(t, db)
-	err := c.SetNodes(ctx, drivertest.Config(t, drivertest.Patient(green.DSN())))
-	var stranger *cluster.IdentityError
-	require.ErrorAs(t, err, &stranger)
-	require.ErrorContains(t, err, "nothing has changed: the nodes don't belong together")
-	require.NoError(t, ctx.Err(), "nobody waited for it")
-	require.NoError(t, db.PingContext(t.Context()))
-	require.NoError(t, c.SetNodes(ctx, drivertest.Config(t, drivertest.Patient(blue.DSN()))))
+	virtualtime.Test(t, func(t *testing.T) {
+		db := drivertest.OpenSim(t, blue, false, "acquire_timeout=20s")
+		defer func() { require.NoError(t, db.Close()) }()
+		require.NoError(t, db.PingContext(t.Context()))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		c := drivertest.ClusterOf(t, db)
+		err := c.SetNodes(ctx, drivertest.Config(t, drivertest.Patient(green.DSN())))
+		var stranger *cluster.IdentityError
+		require.ErrorAs(t, err, &stranger)
+		require.ErrorContains(t, err, "nothing has changed: the nodes don't belong together")
+		require.NoError(t, ctx.Err(), "nobody waited for it")
+		require.NoError(t, db.PingContext(t.Context()))
+		require.NoError(t, c.SetNodes(ctx, drivertest.Config(t, drivertest.Patient(blue.DSN()))))
+	})
 }
 
 // TestFenceStaysInItsDatabase: a fence table tells of its own database only.
 func TestFenceStaysInItsDatabase(t *testing.T) {
-	cfg := drivertest.Config(t, "postgres://u@h:1/one?commit_fence=table")
-	c, err := cluster.Open(t.Context(), cfg)
-	require.NoError(t, err)
-	defer c.Close()
-	err = c.SetNodes(t.Context(), drivertest.Config(t, "postgres://u@h:1/other?commit_fence=table"))
-	require.ErrorContains(t, err, "the database can't be changed from one to other")
-	_, err = cluster.Open(t.Context(), drivertest.Config(t, "postgres://u@h:1/one?commit_fence=table;postgres://u@h:2/other"))
-	require.ErrorContains(t, err, "node h:1 has one, node h:2 has other")
+	virtualtime.Test(t, func(t *testing.T) {
+		cfg := drivertest.Config(t, "postgres://u@h:1/one?commit_fence=table")
+		cfg.DialFunc = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+		c, err := cluster.Open(t.Context(), cfg)
+		require.NoError(t, err)
+		defer c.Close()
+		err = c.SetNodes(t.Context(), drivertest.Config(t, "postgres://u@h:1/other?commit_fence=table"))
+		require.ErrorContains(t, err, "the database can't be changed from one to other")
+		_, err = cluster.Open(t.Context(), drivertest.Config(t, "postgres://u@h:1/one?commit_fence=table;postgres://u@h:2/other"))
+		require.ErrorContains(t, err, "node h:1 has one, node h:2 has other")
+	})
 }
 
 // TestLeavingNodeIsSuperseded: a transaction on a primary that has been taken out of

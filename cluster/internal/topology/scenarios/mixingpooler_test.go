@@ -18,6 +18,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -97,6 +98,7 @@ func (c commitLosingConn) Read(p []byte) (int, error) {
 }
 
 func openPooledPair(t *testing.T, old *pgtest.Server, params ...string) *pooledPair {
+	longtest.CheckClock(t)
 	p := &pooledPair{proxy: startRotatingProxy(t, old)}
 	p.bouncer = old.Bouncer(t, pgtest.BouncerOptions{Backend: p.proxy.addr, Settings: map[string]string{"pool_mode": "transaction"}})
 	config, err := cluster.ParseConfig(drivertest.WithParams(p.bouncer.DSN(), params...))

@@ -29,6 +29,7 @@ type peer struct {
 // each error. The poolers are in transaction mode.
 func peers(t *testing.T, server *pgtest.Server, settings map[string]string, work func(peer) error) {
 	t.Helper()
+	longtest.CheckClock(t)
 	settings["pool_mode"], settings["server_login_retry"] = "transaction", "1"
 	var running sync.WaitGroup
 	for _, driver := range []string{"pgx", "anywriter"} {

@@ -18,25 +18,29 @@ import (
 
 // An endpoint of Aurora DSQL that refuses every credential is well, and says so at once.
 func TestRefusedForGood(t *testing.T) {
-	server := &drivertest.Splitter{Login: func(string) string { return "08006" }}
-	t.Cleanup(server.Running.Wait)
-	db := drivertest.OpenWith(t, "postgres://u@abc.dsql.us-east-1.on.aws/postgres?sslmode=disable", func(c *driver.Config) { c.DialFunc = server.Dial })
-	began := time.Now()
-	err := db.Ping()
-	require.ErrorContains(t, err, "08006")
-	require.Less(t, time.Since(began), 10*time.Second, "it waited for a node that is well")
-	require.NotErrorIs(t, err, driver.ErrNoNode)
+	virtualtime.Test(t, func(t *testing.T) {
+		server := &drivertest.Splitter{Login: func(string) string { return "08006" }}
+		t.Cleanup(server.Running.Wait)
+		db := drivertest.OpenWith(t, "postgres://u@abc.dsql.us-east-1.on.aws/postgres?sslmode=disable", func(c *driver.Config) { c.DialFunc = server.Dial })
+		began := time.Now()
+		err := db.Ping()
+		require.ErrorContains(t, err, "08006")
+		require.Less(t, time.Since(began), 10*time.Second, "it waited for a node that is well")
+		require.NotErrorIs(t, err, driver.ErrNoNode)
+	})
 }
 
 // An expired token at an endpoint of Aurora DSQL, which refuses it with 08006, costs
 // no statement: the hook is told and asked for another one.
 func TestExpiredToken(t *testing.T) {
-	for _, dsn := range []string{
-		"postgres://u@abc.dsql.us-east-1.on.aws/postgres?sslmode=disable",
-		"postgres://u@tunnel/postgres?sslmode=disable&engine=dsql",
-	} {
-		expiredToken(t, dsn)
-	}
+	virtualtime.Test(t, func(t *testing.T) {
+		for _, dsn := range []string{
+			"postgres://u@abc.dsql.us-east-1.on.aws/postgres?sslmode=disable",
+			"postgres://u@tunnel/postgres?sslmode=disable&engine=dsql",
+		} {
+			expiredToken(t, dsn)
+		}
+	})
 }
 
 func expiredToken(t *testing.T, dsn string) {

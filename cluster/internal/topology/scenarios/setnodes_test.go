@@ -37,6 +37,7 @@ func listSim(sim *simnode.Sim, params string, nodes ...int) string {
 // What is warned of is a failure.
 func openSome(t *testing.T, sim *simnode.Sim, params string, nodes ...int) (*sql.DB, *cluster.Cluster) {
 	t.Helper()
+	longtest.CheckClock(t)
 	cfg, err := driver.ParseConfig(listSim(sim, params, nodes...))
 	require.NoError(t, err)
 	cfg.Seed, cfg.DialFunc = 1, sim.Dial
@@ -302,6 +303,7 @@ func TestCloseEndsAnExchange(t *testing.T) {
 // of the old one end by themselves; a wrong password changes nothing and is printed
 // nowhere.
 func TestNewCredential(t *testing.T) {
+	longtest.NeedsRealTime(t) // its load never pauses
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{Password: "first"})
 	control := drivertest.OpenDSN(t, drivertest.WithParams(server.DSN(), "max_conns_per_node=2"))

@@ -374,6 +374,7 @@ func TestNameBesideItsServer(t *testing.T) {
 
 // TestNameIsVerified has servers whose certificate is for their common name.
 func TestNameIsVerified(t *testing.T) {
+	longtest.NeedsRealTime(t) // its servers listen on TCP
 	cert, key := drivertest.Certificate(t, "bank.example")
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	require.NoError(t, err)

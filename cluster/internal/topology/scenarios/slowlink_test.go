@@ -169,6 +169,7 @@ func shakeHands(ctx context.Context, _ *pgconn.Config, conn net.Conn) (net.Conn,
 }
 
 func (d *distantSim) open(t *testing.T) *sql.DB {
+	longtest.CheckClock(t)
 	db := sql.OpenDB(driver.NewConnector(d.config))
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
 	return db

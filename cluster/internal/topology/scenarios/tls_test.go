@@ -16,6 +16,7 @@ import (
 )
 
 func TestTLSModes(t *testing.T) {
+	longtest.NeedsRealTime(t) // it uses the system's resolver
 	s, dsn, cert := drivertest.StartTLS(t)
 	drivertest.CheckGoroutines(t)
 	for _, mode := range []string{"sslmode=require", "sslmode=verify-full&sslrootcert=" + cert} {

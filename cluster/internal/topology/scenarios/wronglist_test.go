@@ -12,6 +12,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -69,6 +70,7 @@ func TestDifferentClusters(t *testing.T) {
 }
 
 func TestOneServerTwice(t *testing.T) {
+	longtest.NeedsRealTime(t) // it uses the system's resolver
 	ctx := context.Background()
 
 	// One server under two names: one node and a warning.

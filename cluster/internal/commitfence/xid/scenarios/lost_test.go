@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -133,6 +134,7 @@ func TestPrivileges(t *testing.T) {
 }
 
 func TestAuto(t *testing.T) {
+	longtest.NeedsRealTime(t) // its proxy listens on TCP
 	t.Parallel()
 	pg := startPostgres(t)
 	check := func(mode string, alone cluster.Outcome) {
@@ -157,16 +159,18 @@ func TestAuto(t *testing.T) {
 }
 
 func TestOtherEngines(t *testing.T) {
-	for _, name := range []string{"mesh", "independent", "pglogical", "spock", "pgd", "cockroachdb", "yugabyte", "dsql"} {
-		config := configure(t, "&commit_fence=auto&engine="+name, "127.0.0.1:1")
-		config.DialFunc = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
-		c, err := cluster.Open(t.Context(), config)
-		require.NoError(t, err)
-		c.Close()
-		config.Settings.CommitFence = "xid"
-		_, err = cluster.Open(t.Context(), config)
-		require.ErrorContains(t, err, "commit_fence=xid decides nothing with engine="+name)
-	}
+	virtualtime.Test(t, func(t *testing.T) {
+		for _, name := range []string{"mesh", "independent", "pglogical", "spock", "pgd", "cockroachdb", "yugabyte", "dsql"} {
+			config := configure(t, "&commit_fence=auto&engine="+name, "127.0.0.1:1")
+			config.DialFunc = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+			c, err := cluster.Open(t.Context(), config)
+			require.NoError(t, err)
+			c.Close()
+			config.Settings.CommitFence = "xid"
+			_, err = cluster.Open(t.Context(), config)
+			require.ErrorContains(t, err, "commit_fence=xid decides nothing with engine="+name)
+		}
+	})
 }
 
 func TestLogicalReplication(t *testing.T) {

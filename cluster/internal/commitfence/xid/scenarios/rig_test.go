@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -80,6 +81,7 @@ func configure(t *testing.T, params string, hosts ...string) cluster.Config {
 }
 
 func open(t *testing.T, params string, servers ...server) *rig {
+	longtest.CheckClock(t)
 	var addrs, hosts []string
 	for _, s := range servers {
 		addrs = append(addrs, s.Addr())
