@@ -2,13 +2,16 @@ package cluster_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
@@ -17,11 +20,27 @@ import (
 	"github.com/anywriter/anywriter/simnode"
 )
 
+// failOnBrokenNode fails the test if broken connections count against a node before stop is called. The next
+// probe would hide that from a later look at the node.
+func failOnBrokenNode(t *testing.T, db *sql.DB) (stop func()) {
+	var blamed atomic.Bool
+	remove := drivertest.ClusterOf(t, db).Listen(cluster.EventListener{StateChanged: func(_ string, _ health.State, why health.Reason) {
+		if why == health.ReasonReset || why == health.ReasonBreaker {
+			blamed.Store(true)
+		}
+	}})
+	return func() {
+		remove()
+		require.False(t, blamed.Load(), "a caller's deadline is no fault of the node")
+	}
+}
+
 // The context may end while an operation waits for any of these; it comes back
 // within the deadline, with the context's error, and nothing is left.
 func TestContextEndsAtEveryWait(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=1m")
+	defer failOnBrokenNode(t, db)()
 	background := context.Background()
 	_, err := db.Exec("drop table if exists awaited cascade; create table awaited (id int primary key); insert into awaited values (1)")
 	require.NoError(t, err)

@@ -10,9 +10,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -179,31 +182,30 @@ func TestFenceIgnoresCancellation(t *testing.T) {
 // TestFenceStaysUnknown holds that nothing is made up where the fence can't be
 // asked: the node is gone for longer than fence_resolve_timeout.
 func TestFenceStaysUnknown(t *testing.T) {
-	longtest.SkipBelow(t, longtest.Full)
-	dsn := drivertest.SharedDSN(t)
-	_, err := drivertest.OpenPgx(t).Exec("drop table if exists fencedgone cascade; create table fencedgone (id int primary key)")
-	require.NoError(t, err)
-	params := append(drivertest.InstallFence(t, dsn, "fences.gone"), "fence_resolve_timeout=50ms")
-	db, proxy := throughProxy(t, dsn, drivertest.Shared(t).Addr(), params...)
-	armed := proxy.MustAdd(atSync(`"fences"."gone"`, faultproxy.DropReply, faultproxy.After))
-	ctx, cancel := context.WithCancel(t.Context())
-	thaw := make(chan func(), 1)
-	go func() { // ends when the rule has acted, which the test waits for
-		<-armed.Done()
-		thaw <- proxy.Freeze()
-		cancel()
-	}()
-	began := time.Now()
-	_, err = db.ExecContext(ctx, "insert into fencedgone values (1)")
-	defer (<-thaw)()
-	var unknown *driver.OutcomeUnknownError
-	require.ErrorAs(t, err, &unknown)
-	require.ErrorIs(t, err, context.Canceled)
-	require.ErrorContains(t, err, "the commit fence gave no answer within ")
-	if time.Since(began) < time.Second { // after a stall the error names the seconds that have passed
-		require.ErrorContains(t, err, "within 50ms")
-	}
-	require.Less(t, time.Since(began), 20*time.Second)
+	virtualtime.Test(t, func(t *testing.T) {
+		const untilCancel, resolveTimeout = 10 * time.Millisecond, 50 * time.Millisecond
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
+		config := drivertest.Config(t, drivertest.WithParams(sim.DSN(), "commit_fence=table", "fence_resolve_timeout=50ms"))
+		config.DialFunc = sim.Dial
+		require.NoError(t, cluster.InstallFence(t.Context(), config))
+		db := sql.OpenDB(driver.NewConnector(config))
+		defer db.Close()
+		require.NoError(t, errorOnly(db.Exec("create table gone (id int primary key)")))
+		require.NoError(t, errorOnly(sim.Delay(simnode.Tables("gone").Commits(), time.Second, 1)))
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(untilCancel, func() {
+			sim.Node(1).Freeze()
+			cancel()
+		})
+		defer sim.Node(1).Thaw()
+
+		began := time.Now()
+		_, err := db.ExecContext(ctx, "insert into gone values (1)")
+		require.ErrorAs(t, err, new(*driver.OutcomeUnknownError))
+		require.ErrorIs(t, err, context.Canceled)
+		require.ErrorContains(t, err, "the commit fence gave no answer within 50ms")
+		require.Equal(t, untilCancel+resolveTimeout, time.Since(began))
+	})
 }
 
 // TestReadsAreNotFenced holds that a transaction which only reads leaves no row,

@@ -207,6 +207,8 @@ func TestHandMadeTransaction(t *testing.T) {
 func TestContextErrors(t *testing.T) {
 	longtest.OverRealSockets(t, "a deadline during a statement")
 	db := drivertest.OpenShared(t)
+	defer failOnBrokenNode(t, db)()
+	require.NoError(t, db.Ping()) // so the deadline ends a statement, and not a login
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	_, err := db.ExecContext(ctx, "select 1")

@@ -18,15 +18,31 @@ import (
 func TestServiceMayStartSlowly(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	const timeout = 100 * time.Millisecond
-	starting := func(ctx context.Context, _ explore.Copy) error {
-		<-ctx.Done()
-		return ctx.Err()
-	}
-	began := time.Now()
-	_, err := explore.Run(t.Context(), explore.Config{Service: starting, Programs: []explore.Program{post}, Timeout: timeout})
-	require.ErrorIs(t, err, runner.ErrNeverListens)
-	require.GreaterOrEqual(t, time.Since(began), 11*timeout)
+	t.Run("it never listens", func(t *testing.T) {
+		const timeout = 100 * time.Millisecond
+		starting := func(ctx context.Context, _ explore.Copy) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		began := time.Now()
+		_, err := explore.Run(t.Context(), explore.Config{Service: starting, Programs: []explore.Program{post}, Timeout: timeout})
+		require.ErrorIs(t, err, runner.ErrNeverListens)
+		require.GreaterOrEqual(t, time.Since(began), 11*timeout)
+	})
+	t.Run("it listens after more than a timeout", func(t *testing.T) {
+		const timeout = 2 * time.Second // leaves a busy machine over 20 s
+		errListening := errors.New("the service listens")
+		cfg := serviceConfig(0, new(atomic.Int32), chargeAndCount)
+		serve := cfg.Service
+		cfg.Timeout = timeout
+		cfg.Service = func(ctx context.Context, c explore.Copy) error {
+			longtest.Elapse(t, timeout*5/4)
+			return serve(ctx, c)
+		}
+		cfg.Programs = []explore.Program{func(context.Context, explore.Copy) (string, error) { return "", explore.Abort(errListening) }}
+		_, err := explore.Run(t.Context(), cfg)
+		require.ErrorIs(t, err, errListening)
+	})
 }
 
 func TestServiceThatExitsIsReportedAtOnce(t *testing.T) {

@@ -3,11 +3,9 @@ package scenarios_test
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -123,89 +121,65 @@ func TestOneLogin(t *testing.T) {
 	}
 }
 
-// notingDialer notes its connections.
-type notingDialer struct {
-	mu    sync.Mutex
-	conns []*net.TCPConn
-}
+// pacedConn is a socket that pauses for a millisecond of virtual time before each read. So a test can
+// act while a response is on its way.
+type pacedConn struct{ *net.TCPConn }
 
-func (d *notingDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func dialPaced(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-	if err == nil {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.conns = append(d.conns, conn.(*net.TCPConn))
+	if err != nil {
+		return nil, err
 	}
-	return conn, err
+	return pacedConn{conn.(*net.TCPConn)}, nil
 }
 
-func (d *notingDialer) forgetClosed() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.conns = slices.DeleteFunc(d.conns, func(conn *net.TCPConn) bool { return errors.Is(conn.SetNoDelay(true), net.ErrClosed) })
+func (c pacedConn) Read(b []byte) (int, error) {
+	virtualtime.Sleep(time.Millisecond)
+	return c.TCPConn.Read(b)
 }
 
-// clients returns the local addresses, in the form of the log's %r.
-func (d *notingDialer) clients() (addrs []string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, conn := range d.conns {
-		host, port, _ := net.SplitHostPort(conn.LocalAddr().String())
-		addrs = append(addrs, host+"("+port+")")
-	}
-	return addrs
-}
+func (pacedConn) SupportsDeadlines() bool { return true }
 
 // TestCloseIsQuiet: a server logs nothing when a client closes its DB, whatever the DB
 // is doing: it has idle connections, is in the middle of a probe, or opens connections.
-// Those that a busy machine doesn't open within the time that Close has for them don't
-// count.
+// In virtual time a busy machine can't use up the time that Close gives them.
 func TestCloseIsQuiet(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	s, plain, encrypted := drivertest.StartSecured(t)
-	require.NoError(t, s.Set("log_line_prefix", "%r "))
-	for name, use := range map[string]func(t *testing.T, db *sql.DB, i int){
-		"at once": func(t *testing.T, db *sql.DB, _ int) { require.NoError(t, db.Ping()) },
-		"in the middle of a probe": func(t *testing.T, db *sql.DB, i int) {
+	require.NoError(t, s.Set("log_min_messages", "debug1")) // for an idle session that ends without Terminate
+	for name, use := range map[string]func(t *testing.T, db *sql.DB){
+		"after a call": func(t *testing.T, db *sql.DB) { require.NoError(t, db.Ping()) },
+		"in the middle of a reset or a probe": func(t *testing.T, db *sql.DB) {
 			require.NoError(t, db.Ping())
-			if i < 2 {
-				require.Eventually(t, func() bool { return drivertest.ClusterOf(t, db).Stats().Nodes[0].Idle >= 3 }, 20*time.Second, time.Millisecond)
-			}
-			for range i {
-				_, err := db.Exec("set application_name = 'n'") // the session is reset
-				require.NoError(t, err)
-			}
+			require.Eventually(t, func() bool { return drivertest.ClusterOf(t, db).Stats().Nodes[0].Idle >= 3 }, 20*time.Second, time.Millisecond)
+			_, err := db.Exec("select pg_advisory_lock_shared(1)") // the session is reset
+			require.NoError(t, err)
 		},
-		"in the middle of logins": func(t *testing.T, db *sql.DB, i int) {
+		"in the middle of logins": func(t *testing.T, db *sql.DB) {
 			for range 8 {
 				go func() { _ = db.Ping() }() // ends when the DB is closed
 			}
-			longtest.Elapse(t, time.Duration(i)*time.Millisecond)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var quiet []string // the clients' addresses, as the log has them
-			for i := range 20 {
-				dsn := []string{plain, encrypted}[i%2]
-				cfg := drivertest.Config(t, drivertest.WithParams(drivertest.Patient(dsn), "probe_interval=10ms", "min_idle=3"))
-				var dialer notingDialer
-				cfg.DialFunc = dialer.dial
-				db := sql.OpenDB(driver.NewConnector(cfg))
-				use(t, db, i)
-				dialer.forgetClosed() // after a late probe, the driver may have abandoned a check in its TLS handshake
-				under, began := drivertest.ClusterOf(t, db), time.Now()
-				require.NoError(t, db.Close())
-				under.Close() // waits also for what the DB has left to the background
-				if time.Since(began) < 200*time.Millisecond {
-					quiet = append(quiet, dialer.clients()...)
-				}
+			logged := len(s.Log())
+			for i := range 24 {
+				virtualtime.Test(t, func(t *testing.T) {
+					dsn := drivertest.WithParams([]string{plain, encrypted}[i%2], "probe_interval=10ms", "min_idle=3")
+					db := drivertest.OpenWith(t, dsn, func(c *driver.Config) { c.DialFunc = dialPaced })
+					under := drivertest.ClusterOf(t, db)
+					use(t, db)
+					virtualtime.Sleep(time.Duration(i/2)*time.Millisecond + time.Millisecond/2) // between two reads
+					began := time.Now()
+					require.NoError(t, db.Close())
+					under.Close() // waits also for what the DB has left to the background
+					require.Less(t, time.Since(began), 100*time.Millisecond, "Close waits only for responses")
+				})
 			}
-			for line := range strings.Lines(s.Log()) {
-				client, _, _ := strings.Cut(line, " ")
-				if slices.Contains(quiet, client) {
-					require.NotRegexp(t, "reset by peer|unexpected EOF|connection to client lost", line)
-				}
+			drivertest.Replicated(t, s, "select count(*) from pg_stat_activity where backend_type = 'client backend'", "1")
+			for line := range strings.Lines(s.Log()[logged:]) {
+				require.NotRegexp(t, "reset by peer|Broken pipe|unexpected EOF|EOF detected|connection to client lost", line)
 			}
 		})
 	}

@@ -40,7 +40,8 @@ func readPorts(t *testing.T, db *sql.DB) []int {
 func TestStandbyLags(t *testing.T) {
 	t.Parallel()
 	primary, standby := pair(t, "create role plain login")
-	list := drivertest.Listed([]*pgtest.Server{primary, standby}, "user=plain", "read_from=prefer_replicas", "probe_interval=20ms")
+	list := drivertest.Listed([]*pgtest.Server{primary, standby}, "user=plain", "read_from=prefer_replicas", "probe_interval=20ms",
+		"balancer=round_robin") // so reads that may use both nodes do use both
 	db, log := drivertest.OpenRoles(t, list+"&max_lag=1s")
 	c := drivertest.ClusterOf(t, db)
 	drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly)

@@ -303,24 +303,29 @@ func TestServerIsMadeReadOnly(t *testing.T) {
 	require.Equal(t, found, refused(), "one write found it out for all")
 	require.Equal(t, before, drivertest.Control(t, nodes[0], "select count(*) from ledger"))
 
-	other, _ := drivertest.OpenRoles(t, dsn+"&balancer=round_robin")
-	drivertest.WaitRoles(t, other, cluster.RoleReadOnly, cluster.RoleWriter)
-	require.NoError(t, nodes[1].Set("default_transaction_read_only", "on"))
-	drivertest.WaitRoles(t, other, cluster.RoleReadOnly, cluster.RoleReadOnly)
-	eventually(t, func(c *assert.CollectT) { // a late probe or a slow login moves a read to the other node
-		assert.Equal(c, []int64{10, 10}, picksDuring(t, other, func() {
+	// In real time a late probe or a slow login would move a read to the other node.
+	drivertest.WithRealServers(t, func(t *testing.T, outside func(func() error)) {
+		setReadOnly := func(s *pgtest.Server, value string) {
+			outside(func() error { return s.Set("default_transaction_read_only", value) })
+			drivertest.Replicated(t, s, "show default_transaction_read_only", value)
+		}
+		other, _ := drivertest.OpenRoles(t, dsn+"&balancer=round_robin")
+		drivertest.WaitRoles(t, other, cluster.RoleReadOnly, cluster.RoleWriter)
+		setReadOnly(nodes[1], "on")
+		drivertest.WaitRoles(t, other, cluster.RoleReadOnly, cluster.RoleReadOnly)
+		require.Equal(t, []int64{10, 10}, picksDuring(t, other, func() {
 			for range 20 {
 				portOf(t, other)
 			}
 		}), "they are as current as before, and nobody else is there to read from")
+		_, err := other.ExecContext(drivertest.Briefly(t), "insert into ledger values (3)")
+		require.ErrorIs(t, err, driver.ErrNoNode)
+		setReadOnly(nodes[0], "off")
+		drivertest.WaitRoles(t, other, cluster.RoleWriter, cluster.RoleReadOnly)
+		_, err = other.Exec("insert into ledger values (4)")
+		require.NoError(t, err)
+		require.Equal(t, "1", drivertest.Control(t, nodes[0], "select count(*) from ledger where id = 4"))
 	})
-	_, err := other.ExecContext(drivertest.Briefly(t), "insert into ledger values (3)")
-	require.ErrorIs(t, err, driver.ErrNoNode)
-	require.NoError(t, nodes[0].Set("default_transaction_read_only", "off"))
-	drivertest.WaitRoles(t, other, cluster.RoleWriter, cluster.RoleReadOnly)
-	_, err = other.Exec("insert into ledger values (4)")
-	require.NoError(t, err)
-	require.Equal(t, "1", drivertest.Control(t, nodes[0], "select count(*) from ledger where id = 4"))
 }
 
 // A role of the database that begins every transaction as read-only has chosen
