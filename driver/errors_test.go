@@ -203,6 +203,17 @@ func TestRefusalsAreThoseOfPgx(t *testing.T) {
 	}
 }
 
+func TestBatchThatCannotBeDescribedIsTriedOnce(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		pool := drivertest.ClusterOf(t, drivertest.OpenShared(t, "max_conns_per_node=1"))
+		sendBatch := pgxCalls(t.Context(), pool)["batch"]
+		require.NoError(t, sendBatch("select 2")) // caches the batch's other statement
+		var op *driver.OpError
+		require.ErrorAs(t, sendBatch(refusals["no table"]), &op)
+		require.Equal(t, 1, op.Attempts)
+	})
+}
+
 func openWithPgxErrors(t *testing.T) *sql.DB {
 	db := drivertest.OpenShared(t, "errors=pgx")
 	require.NoError(t, errorOf(db.Exec(refusalsSchema)))
