@@ -4,21 +4,27 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -264,4 +270,441 @@ func TestContentionGetsThrough(t *testing.T) {
 			}
 		}
 	}
+}
+
+// No limit of the driver's turns contention into errors.
+func TestContentionIsNoError(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Run("more callers than key_queue", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) { a.getsThrough(1200, 1, statement) })
+	})
+	t.Run("no deadline", func(t *testing.T) {
+		inArena(t, 3, false, func(t *testing.T, a *arena) {
+			a.deadline = 0
+			require.NoError(t, a.run(9, 25, readAndWrite(driver.TxOptions{})).err)
+		})
+	})
+	t.Run("few handles", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			a.programs[0].db.SetMaxOpenConns(4)
+			require.Less(t, a.getsThrough(16, 15, readAndWrite(driver.TxOptions{})).longest, time.Second)
+		})
+	})
+	t.Run("attempts shorter than the queue", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			a.getsThrough(32, 8, readAndWrite(driver.TxOptions{AttemptTimeout: 100 * time.Millisecond}))
+		})
+	})
+	t.Run("one key in three programs", func(t *testing.T) {
+		inArena(t, 3, false, func(t *testing.T, a *arena) {
+			require.NoError(t, a.run(9, 40, readAndWrite(driver.TxOptions{Key: "t/1"})).err)
+		})
+	})
+	t.Run("connections that have been used", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			require.NoError(t, a.run(8, 20, func(ctx context.Context, p program, _ *rand.Rand) error {
+				conn, err := p.db.Conn(ctx)
+				require.NoError(t, err)
+				defer conn.Close()
+				_, err = conn.ExecContext(ctx, "set application_name = 'mine'")
+				require.NoError(t, err)
+				_, err = conn.ExecContext(ctx, increment+" and current_setting('application_name') = 'mine'")
+				return err
+			}).err)
+		})
+	})
+}
+
+// failUpdates makes some nodes answer that many updates, or all, with a conflict. It returns
+// the functions that end the faults.
+func (a *arena) failUpdates(times int, nodes ...int) (undos []simnode.Undo) {
+	for _, node := range nodes {
+		undo, err := a.sim.Node(node).Fail(simnode.Commands("update"), "40001", times)
+		require.NoError(a, err)
+		undos = append(undos, undo)
+	}
+	return undos
+}
+
+// retry_max_attempts limits conflicts if it is set, or if nothing else does.
+func TestAttemptsOfAConflict(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	for name, c := range map[string]struct {
+		params   []string
+		deadline time.Duration
+		attempts int
+	}{
+		"a deadline":            {deadline: time.Minute},
+		"no deadline":           {attempts: 30},
+		"the default, set":      {params: []string{"retry_max_attempts=30"}, deadline: time.Minute, attempts: 30},
+		"conflict_affinity=off": {params: []string{"conflict_affinity=off"}, deadline: time.Minute, attempts: 30},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				a.deadline = c.deadline
+				a.failUpdates(35, 1, 2, 3)
+				err := a.run(1, 1, statement).err
+				if c.attempts == 0 {
+					require.NoError(t, err)
+					return
+				}
+				var op *driver.OpError
+				require.ErrorAs(t, err, &op)
+				require.Equal(t, []any{"40001", c.attempts}, []any{op.SQLState, op.Attempts})
+			}, c.params...)
+		})
+	}
+}
+
+// Conflicts that nothing wins are a failure of the cluster, and the budget ends them.
+func TestBudgetEndsConflictsWithoutAWinner(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Long)
+	for name, do := range map[string]work{"statements": statement, "transactions": transfer(sql.LevelDefault)} {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				a.failUpdates(0, 1, 2, 3)
+				const operations = 400
+				f := a.run(40, operations/40, do)
+				require.Equal(t, operations, f.failed)
+				require.ErrorContains(t, f.err, "40001")
+				require.True(t, driver.IsRetryable(f.err))
+				// The budget's rate suffices for the last goroutine, which then uses all of its time.
+				require.Less(t, f.waited/operations, a.deadline/10)
+				// The budget's savings, its rate and a fifth of all attempts; and the attempts until the limiters are disabled.
+				attempts := (f.attempts - 1) * operations
+				require.Less(t, attempts, operations+100+10*f.took.Seconds()+attempts/5+32)
+			})
+		})
+	}
+}
+
+// A program whose attempts all fail disables its queue. That also happens while other programs
+// keep the row busy, so the queue must return with the first success.
+func TestQueueReturnsAfterASuccess(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	for name, do := range map[string]work{"statements": statement, "transactions": readAndWrite(driver.TxOptions{})} {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				a.disableQueue(do)
+				a.getsThrough(8, 80, do)
+			})
+		})
+	}
+}
+
+// disableQueue lets all attempts of some work conflict until its limiters are disabled.
+func (a *arena) disableQueue(do work) {
+	undos := a.failUpdates(0, 1, 2, 3)
+	a.deadline = 5 * time.Second
+	require.Equal(a, 2, a.run(2, 1, do).failed)
+	for _, undo := range undos {
+		undo()
+	}
+}
+
+func TestRollbackLeavesTheQueueDisabled(t *testing.T) {
+	inArena(t, 1, false, func(t *testing.T, a *arena) {
+		a.disableQueue(readAndWrite(driver.TxOptions{}))
+		p := a.programs[0]
+		entered := p.pool.Stats().Keys.Entered
+		for range 20 {
+			tx, err := p.db.Begin()
+			require.NoError(t, err)
+			require.NoError(t, tx.QueryRow("select n from t where id = $1", 1).Scan(new(int)))
+			require.NoError(t, tx.Rollback())
+		}
+		require.Equal(t, entered, p.pool.Stats().Keys.Entered)
+	})
+}
+
+// home returns the node to which contended work goes.
+func (a *arena) home() int {
+	a.run(8, 5, statement)
+	var node int
+	require.NoError(a, driver.RunTx(driver.WithKey(a.Context(), "\x00home"), a.programs[0].db, nil, func(ctx context.Context, tx *sql.Tx) error {
+		return tx.QueryRowContext(ctx, "show simnode.node_id").Scan(&node)
+	}))
+	return node
+}
+
+func TestContendedWorkOutlivesItsNode(t *testing.T) {
+	t.Run("dead", func(t *testing.T) {
+		inArena(t, 3, false, func(t *testing.T, a *arena) {
+			a.sim.Node(a.home()).Kill()
+			virtualtime.Sleep(2 * time.Second)
+			a.getsThrough(9, 60, statement)
+		})
+	})
+	t.Run("only conflicts", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			a.failUpdates(0, a.home())
+			require.NoError(t, a.run(1, 3, statement).err)
+		})
+	})
+	t.Run("a commit on another node doesn't bring the work back", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			a.failUpdates(0, a.home())
+			f := a.run(2, 10, statement)
+			require.NoError(t, f.err)
+			require.Less(t, f.took, 5*time.Second, "disabling the queue takes about three seconds")
+		})
+	})
+}
+
+// ownRows is a run in which each goroutine changes a row of its own. It returns how many
+// nodes had a fair share of the work.
+func (a *arena) ownRows(times int, change func(ctx context.Context, db *sql.DB, row int32) error) (f figures, nodes int) {
+	var rows sync.Map // by the goroutine's generator
+	var last atomic.Int32
+	before := a.programs[0].pool.Stats().Nodes
+	f = a.getsThrough(12, times, func(ctx context.Context, p program, rng *rand.Rand) error {
+		row, known := rows.Load(rng)
+		if !known {
+			row = 100 + last.Add(1)
+			rows.Store(rng, row)
+		}
+		return change(ctx, p.db, row.(int32))
+	})
+	for i, n := range a.programs[0].pool.Stats().Nodes {
+		if int(n.Picks-before[i].Picks) > f.done/6 {
+			nodes++
+		}
+	}
+	return f, nodes
+}
+
+func TestOtherWorkStaysFree(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	byStatement := func(ctx context.Context, db *sql.DB, row int32) error {
+		_, err := db.ExecContext(ctx, "update t set n = n + 1 where id = $1", row)
+		return err
+	}
+	t.Run("other rows of the same statement", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			a.getsThrough(16, 10, func(ctx context.Context, p program, _ *rand.Rand) error { return byStatement(ctx, p.db, 1) })
+			entered := a.programs[0].pool.Stats().Keys.Entered
+			_, nodes := a.ownRows(10, byStatement)
+			require.Equal(t, 3, nodes)
+			require.Equal(t, entered, a.programs[0].pool.Stats().Keys.Entered)
+		}, "balancer=round_robin") // the default would avoid a node on which the first attempts have queued
+	})
+	t.Run("transactions that only begin alike", func(t *testing.T) {
+		alike := func(ctx context.Context, db *sql.DB, row int32) error {
+			return driver.RunTx(ctx, db, nil, func(ctx context.Context, tx *sql.Tx) error {
+				_, err := tx.ExecContext(ctx, "set local lock_timeout = '5s'")
+				if err == nil {
+					_, err = tx.ExecContext(ctx, "update t set n = n + 1 where id = $1", row)
+				}
+				return err
+			})
+		}
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			free, _ := a.ownRows(10, alike)
+			a.run(4, 5, func(ctx context.Context, p program, _ *rand.Rand) error { return alike(ctx, p.db, 1) })
+			f, _ := a.ownRows(50, alike)
+			require.Less(t, f.took, 3*5*free.took, "one at a time would take twelve times as long")
+			_, nodes := a.ownRows(10, alike)
+			require.Equal(t, 3, nodes, "although the load has never paused")
+		})
+	})
+}
+
+// sealedID is a Valuer without an exported field.
+type sealedID struct{ id *int32 }
+
+func (s sealedID) Value() (sqldriver.Value, error) { return int64(*s.id), nil }
+
+// opening returns the first statement of a transaction on a row, with its arguments.
+type opening func(row int32) (string, []any)
+
+func openings() map[string]opening {
+	const read = "select n from t where id = $1"
+	return map[string]opening{
+		"SET LOCAL": func(int32) (string, []any) { return "set local lock_timeout = '5s'", nil },
+		"slice":     func(row int32) (string, []any) { return "select n from t where id = any($1)", []any{[]int32{row}} },
+		"pgtype":    func(row int32) (string, []any) { return read, []any{pgtype.Int4{Int32: row, Valid: true}} },
+		"Valuer":    func(row int32) (string, []any) { return read, []any{sealedID{&row}} },
+	}
+}
+
+// change runs a transaction that increments a row, and then calls last.
+func (o opening) change(ctx context.Context, db *sql.DB, row int32, last func(*sql.Tx) error) error {
+	return driver.RunTx(ctx, db, nil, func(ctx context.Context, tx *sql.Tx) error {
+		query, args := o(row)
+		if _, err := tx.ExecContext(ctx, query, args...); err != nil {
+			return err
+		}
+		if _, err := tx.ExecContext(ctx, "update t set n = n + 1 where id = $1", row); err != nil {
+			return err
+		}
+		return last(tx)
+	})
+}
+
+func (o opening) increment(ctx context.Context, db *sql.DB, row int32) error {
+	return o.change(ctx, db, row, func(*sql.Tx) error { return nil })
+}
+
+// requireNoQueue requires that transactions on rows of their own take no turns.
+func (a *arena) requireNoQueue(o opening) {
+	entered := a.programs[0].pool.Stats().Keys.Entered
+	a.ownRows(1, o.increment)
+	require.Equal(a, entered, a.programs[0].pool.Stats().Keys.Entered)
+}
+
+func TestDeadlockQueuesNoOtherWork(t *testing.T) {
+	for name, o := range openings() {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				errs := make(chan error)
+				for row := range int32(2) {
+					go func() { // ends with its transaction
+						errs <- o.change(t.Context(), a.programs[0].db, 1+row, func(tx *sql.Tx) error {
+							virtualtime.Sleep(200 * time.Millisecond)
+							_, err := tx.Exec("update t set n = n + 1 where id = $1", 2-row)
+							return err
+						})
+					}()
+				}
+				require.NoError(t, errors.Join(<-errs, <-errs))
+				require.Positive(t, a.conflicts())
+				a.requireNoQueue(o)
+			}, "max_writers=1")
+		})
+	}
+}
+
+func TestConflictQueuesOnlyTheSameValues(t *testing.T) {
+	for _, name := range []string{"slice", "pgtype", "Valuer"} {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				o, p := openings()[name], a.programs[0]
+				a.failUpdates(2, 1)
+				require.NoError(t, o.increment(driver.WithNode(t.Context(), a.sim.Node(1).Addr()), p.db, 1))
+				a.requireNoQueue(o)
+
+				entered := p.pool.Stats().Keys.Entered
+				require.NoError(t, o.increment(t.Context(), p.db, 1))
+				require.Greater(t, p.pool.Stats().Keys.Entered, entered)
+			})
+		})
+	}
+}
+
+// Work that the holder of a turn waits for gets through, whether the driver can see that or not.
+func TestLearnedTurnsDontDeadlock(t *testing.T) {
+	t.Run("in the context of RunTx", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			a.run(8, 2, readAndWrite(driver.TxOptions{}))
+			p, began := a.programs[0], time.Now()
+			require.NoError(t, driver.RunTx(t.Context(), p.db, nil, func(ctx context.Context, tx *sql.Tx) error {
+				require.NoError(t, tx.QueryRowContext(ctx, "select n from t where id = $1", 1).Scan(new(int)))
+				require.Positive(t, p.pool.Stats().Keys.Keys, "it has the turn")
+				return readAndWrite(driver.TxOptions{})(ctx, p, nil)
+			}))
+			require.Less(t, time.Since(began), 100*time.Millisecond)
+		})
+	})
+	for name, deadline := range map[string]time.Duration{"unseen": 0, "unseen, with little time": 400 * time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				a.run(8, 2, readAndWrite(driver.TxOptions{}))
+				outer, err := a.programs[0].db.Begin()
+				require.NoError(t, err)
+				require.NoError(t, outer.QueryRow("select n from t where id = $1", 1).Scan(new(int)))
+				require.Positive(t, a.programs[0].pool.Stats().Keys.Keys, "it has the turn")
+				a.deadline = deadline
+				f := a.run(2, 1, readAndWrite(driver.TxOptions{}))
+				require.NoError(t, f.err)
+				require.Less(t, f.longest, 3*time.Second, "each of two lanes has stood still once")
+				require.NoError(t, outer.Rollback())
+			})
+		})
+	}
+}
+
+// onOneServer returns programs on one PostgreSQL server.
+func onOneServer(t *testing.T, programs int, params ...string) *arena {
+	_, err := drivertest.OpenPgx(t).Exec("drop table if exists t cascade; " + arenaTable + "; analyze t")
+	require.NoError(t, err)
+	a := &arena{T: t, deadline: time.Minute}
+	for range programs {
+		db := drivertest.OpenShared(t, params...)
+		a.programs = append(a.programs, program{db, drivertest.ClusterOf(t, db)})
+	}
+	return a
+}
+
+// On one server there is no node to choose, and the queue alone prevents the conflicts.
+func TestContentionOnOneServer(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Long)
+	all := contendedWork()
+	for _, name := range []string{"statement", "serializable", "other texts", "batch"} {
+		for _, programs := range []int{1, 3} {
+			t.Run(fmt.Sprintf("%s/programs=%d", name, programs), func(t *testing.T) {
+				onOneServer(t, programs, "default_transaction_isolation=serializable").getsThrough(18, 100, all[name])
+			})
+		}
+	}
+}
+
+// Each deadlock costs the server's deadlock_timeout, so the queue must soon stop provoking them.
+func TestDeadlocksOnOneServer(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	for _, name := range []string{"transfers", "serializable transfers"} {
+		t.Run(name, func(t *testing.T) { onOneServer(t, 1).getsThrough(16, 100, contendedWork()[name]) })
+	}
+}
+
+func TestConflictAfterRowsInAUsedSession(t *testing.T) {
+	drivertest.InVirtualTime(t, nil, func(t *testing.T, _ *simnode.Sim, db *sql.DB) {
+		require.NoError(t, errorOnly(db.Exec("create table t (id int primary key, n int); insert into t values (1, 0)")))
+		var all sync.WaitGroup
+		for range 8 {
+			all.Go(func() { // ends with its updates
+				ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+				defer cancel()
+				conn, err := db.Conn(ctx)
+				if !assert.NoError(t, err) {
+					return
+				}
+				defer conn.Close()
+				assert.NoError(t, errorOnly(conn.ExecContext(ctx, "select 1")))
+				for range 10 {
+					assert.NoError(t, conn.QueryRowContext(ctx, "update t set n = n + 1 where id = 1 returning n").Scan(new(int)))
+				}
+			})
+		}
+		all.Wait()
+		var n int
+		require.NoError(t, db.QueryRow("select n from t").Scan(&n))
+		require.Equal(t, 80, n)
+	})
+}
+
+// Another attempt would wait again, because the victim still holds its session's lock.
+func TestDeadlockOfSessionLocksIsReported(t *testing.T) {
+	longtest.NeedsRealTime(t) // its statements wait for each other
+	t.Parallel()
+	db := drivertest.OpenDSN(t, pgtest.Start(t, pgtest.Options{Settings: map[string]string{"deadlock_timeout": "50ms"}}).DSN())
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	var conns [2]*sql.Conn
+	for i := range conns {
+		var err error
+		conns[i], err = db.Conn(ctx)
+		require.NoError(t, err)
+		require.NoError(t, errorOnly(conns[i].ExecContext(ctx, "select pg_advisory_lock($1)", i)))
+	}
+	var errs [2]error
+	var all sync.WaitGroup
+	for i, conn := range conns {
+		all.Go(func() { // ends when one of the two has given up
+			defer conn.Close()
+			_, errs[i] = conn.ExecContext(ctx, "select pg_advisory_lock($1)", 1-i)
+		})
+	}
+	all.Wait()
+	require.Contains(t, errs, nil)
+	require.ErrorContains(t, errors.Join(errs[:]...), "40P01")
 }

@@ -6,7 +6,11 @@ import (
 	"log"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -84,4 +88,69 @@ func ExampleCluster_SetNodes() {
 	// Output:
 	// <nil>
 	// true
+}
+
+func Example() {
+	ctx := context.Background()
+	pool, err := cluster.New(ctx, "postgres://app:secret@n1,n2,n3/bank")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer pool.Close()
+
+	err = pool.RunTx(ctx, nil, func(ctx context.Context, tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, "update accounts set balance = balance - $1 where id = $2", 30, 1)
+		return err
+	})
+	if err != nil {
+		log.Printf("outcome %v: %v", cluster.OutcomeOf(err), err)
+	}
+}
+
+// A listener runs until its context ends or the pool is closed.
+func ExampleListener() {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	sim, err := simnode.Start(ctx, simnode.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer sim.Close()
+	pool, err := cluster.New(ctx, sim.DSN())
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer pool.Close()
+
+	listener := &cluster.Listener{
+		Channels: []string{"orders"},
+		OnConnect: func(ctx context.Context) error {
+			// A real program looks here for the orders that it may have missed.
+			_, err := pool.Exec(ctx, "select pg_notify('orders', '42')")
+			return err
+		},
+		OnNotification: func(_ context.Context, n *pgconn.Notification) error {
+			fmt.Println(n.Channel, n.Payload)
+			stop()
+			return nil
+		},
+	}
+	fmt.Println(listener.Listen(ctx, pool))
+	// Output:
+	// orders 42
+	// context canceled
+}
+
+func ExampleCluster_Stats() {
+	pool, err := cluster.New(context.Background(), "postgres://app:secret@n1,n2,n3/bank")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer pool.Close()
+
+	for _, node := range pool.Stats().Nodes {
+		if node.State == health.Down {
+			log.Printf("%s is down: %v", node.Addr, node.Reason)
+		}
+	}
 }

@@ -3,6 +3,8 @@ package cluster_test
 import (
 	"context"
 	"database/sql"
+	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
@@ -381,4 +384,243 @@ func TestLostReadDoesNotForbidRawWrites(t *testing.T) {
 		return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return rawWrites["PgConn"](ctx, tx.Conn()) })
 	}))
 	assert.Equal(t, "1", takeVisits(t, server))
+}
+
+// TestOverloadedBuiltIn loses the answer to a call of the application's log(text, text),
+// which inserts a row. The function is created after the pool was opened.
+func TestOverloadedBuiltIn(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	db, proxy := throughProxy(t, server.DSN(), server.Addr())
+	lose := func(text string) *faultproxy.Armed {
+		return proxy.MustAdd(atSync(text, faultproxy.CutReply, faultproxy.After))
+	}
+	armed := lose("lost answer")
+	require.NoError(t, errorOnly(db.Exec("select log(2, 8), $1::text", "lost answer")), "the built-in function is tried again")
+	require.Equal(t, 1, armed.Fired())
+
+	drivertest.Control(t, server, "create table entries (way text)")
+	drivertest.Control(t, server, "create function log(text, text) returns int language sql as 'insert into entries values ($1) returning 1'")
+	for way, run := range commitWays(t, db) {
+		switch way {
+		case "RunTx", "as text":
+			lose("commit\x00")
+		default:
+			lose("lost answer")
+		}
+		err := run("select log($1, $2)", way, "lost answer")
+		assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%s: %v", way, err)
+		assert.Equal(t, "1", drivertest.Control(t, server, "select count(*) from entries where way = '"+way+"'"), way)
+	}
+	for _, text := range []string{"select pg_catalog.log(2, 8), $1::text", "select lower($1)"} {
+		armed := lose("lost answer")
+		require.NoError(t, errorOnly(db.Exec(text, "lost answer")), text)
+		require.Equal(t, 1, armed.Fired())
+	}
+}
+
+// The repetition shows the write without the catalog.
+func TestOverloadedBuiltInWhileNoNodeAnswers(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "create table entries (way text)")
+	drivertest.Control(t, server, "create function log(text, text) returns int language sql as 'insert into entries values ($1) returning 1'")
+	db, proxy := throughProxy(t, server.DSN(), server.Addr())
+	proxy.MustAdd(atSync("lost answer", faultproxy.CutReply, faultproxy.After))
+	proxy.MustAdd(atSync("provolatile", faultproxy.CutReply, faultproxy.After))
+	_, err := db.Exec("select log('a', $1)", "lost answer")
+	require.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%v", err)
+	require.Equal(t, "1", drivertest.Control(t, server, "select count(*) from entries"))
+	drivertest.CheckIdle(t, db)
+}
+
+func TestOverloadedBuiltInIsNotHedged(t *testing.T) {
+	t.Parallel()
+	onWarmBed(t, nil, func(b readBed) {
+		require.NoError(b, errorOnly(b.db.Exec("create table entries (id serial primary key); "+
+			"create function log(text, text) returns int language sql as 'insert into entries default values returning 1'")))
+		virtualtime.Sleep(100 * time.Millisecond)
+		b.stall(50*time.Millisecond, b.nextNode())
+		require.NoError(b, b.db.QueryRow("select log('kv', 'a')").Scan(new(int)))
+		virtualtime.Sleep(time.Second)
+		var rows int
+		require.NoError(b, b.db.QueryRow("select count(*) from entries").Scan(&rows))
+		require.Equal(b, 1, rows)
+		require.EqualValues(b, 1, b.pool.Stats().Hedges.Sent, "the read was slow enough for a hedge")
+		drivertest.CheckIdle(b, b.db)
+	})
+}
+
+// The repetition is given up before the server could refuse it.
+func TestOverloadedBuiltInWhoseRepetitionFails(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "create table entries (way text)")
+	drivertest.Control(t, server, "create function log(text, text) returns int language sql as 'insert into entries values ($1) returning 1'")
+	dsn, proxy := proxyTo(t, server.DSN(), server.Addr())
+	drivertest.WithRealServers(t, func(t *testing.T, outside func(func() error)) { // the catalog has only half a second
+		db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, "retry_max_attempts=1"))
+		require.NoError(t, db.Ping())
+		for text, want := range map[string]driver.Outcome{"select log('a', $1)": driver.CommitSent, "select lower($1)": driver.DefinitelyAborted} {
+			outside(func() error { loseResponse(proxy); return nil })
+			_, err := db.Exec(text, lostValue)
+			assert.Equal(t, want, driver.OutcomeOf(err), "%s: %v", text, err)
+		}
+	})
+}
+
+// No further attempt follows in a used session, and the catalog has never answered.
+func TestOverloadedBuiltInWithoutAnotherAttempt(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "create table entries (way text)")
+	drivertest.Control(t, server, "create function log(text, text) returns int language sql as 'insert into entries values ($1) returning 1'")
+	db, proxy := throughProxy(t, server.DSN(), server.Addr())
+	conn, err := db.Conn(t.Context())
+	require.NoError(t, err)
+	defer conn.Close()
+	require.NoError(t, errorOnly(conn.ExecContext(t.Context(), "select 1")))
+	proxy.MustAdd(atSync("lost answer", faultproxy.CutReply, faultproxy.After))
+	proxy.MustAdd(atSync("provolatile", faultproxy.CutReply, faultproxy.After))
+	_, err = conn.ExecContext(t.Context(), "select log('a', $1)", "lost answer")
+	require.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%v", err)
+}
+
+// laterCalls are reads with the first version of PostgreSQL in which their function is built in.
+var laterCalls = map[string]int{
+	"select any_value(1)":         16,
+	"select json_array(1)":        16,
+	"select json_value('1', '$')": 17,
+	"select * from json_table('1', '$' columns (n int path '$'))": 17,
+	"select uuidv7()": 18,
+}
+
+func TestFunctionsOfLaterVersions(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t)
+		var version int
+		require.NoError(t, db.QueryRow("select current_setting('server_version_num')::int / 10000").Scan(&version))
+		conn, err := drivertest.ClusterOf(t, db).Acquire(t.Context())
+		require.NoError(t, err)
+		defer conn.Release()
+		for query, since := range laterCalls {
+			check := func(err error) {
+				assert.Equal(t, version >= since, err == nil, "%s: %v", query, err)
+				assert.Equal(t, version >= since, conn.Explain().Class == "Read", query)
+			}
+			for range 2 { // the second time the statement is cached
+				b := new(pgx.Batch)
+				b.Queue(query)
+				check(conn.SendBatch(t.Context(), b).Close())
+				check(errorOnly(conn.Exec(t.Context(), query)))
+			}
+		}
+	})
+}
+
+// A call of the application's own uuidv7 runs once, whether or not the server has one too.
+func TestOwnFunctionWithALaterName(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "create table entries (way text)")
+	drivertest.Control(t, server, "create function uuidv7(text, int) returns int language sql as 'insert into entries values ($1) returning 1'")
+	db, proxy := throughProxy(t, server.DSN(), server.Addr())
+	require.NoError(t, db.Ping())
+	proxy.MustAdd(atSync("lost answer", faultproxy.CutReply, faultproxy.After))
+	_, err := db.Exec("select uuidv7($1, 1)", "lost answer")
+	assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), err)
+	assert.Equal(t, "1", drivertest.Control(t, server, "select count(*) from entries"))
+}
+
+// A node that hasn't answered may be a writer of an older version.
+func TestLaterFunctionWaitsForEveryNode(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, ServerVersion: 16})
+		restart := sim.Node(3).Kill()
+		db := drivertest.OpenSim(t, sim, true)
+		defer db.Close()
+		conn, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		defer conn.Close()
+		class := func() string {
+			virtualtime.Sleep(20 * time.Second)
+			require.NoError(t, errorOnly(conn.ExecContext(t.Context(), "select any_value($1::int)", 1)))
+			return drivertest.Explain(t, conn).Class
+		}
+		assert.Equal(t, []string{"Write", "Write"}, []string{class(), class()})
+		restart()
+		drivertest.WaitState(t, db, 2, health.Up)
+		assert.Equal(t, "Read", class())
+	})
+}
+
+// stringSyntaxes are session settings, each with two expressions. Under the default settings, the
+// text between them seems to be a part of a string.
+var stringSyntaxes = []struct{ setting, first, second string }{
+	{"standard_conforming_strings=off", `'O\'Brien'`, `'D\'Arcy'`},
+	{"client_encoding=SJIS", "E'\x95\x5c'", "1 /* ' */"}, // one character whose second byte is a backslash
+	{"client_encoding=BIG5", "E'\xb3\x5c'", "1 /* ' */"},
+	{"client_encoding=GB18030", "E'\xb1\x5c'", "1 /* ' */"},
+	{"client_encoding=SHIFT_JIS_2004", "E'\x81\x5f\\'", "1 /* ' */"}, // the server converts the first two bytes to a backslash
+}
+
+func TestCommandsBetweenStrings(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	runScript(t, server, "create table marks (id int)")
+	id := 0
+	insert := func() string {
+		id++
+		return fmt.Sprintf("insert into marks values (%d)", id)
+	}
+	written := func() string {
+		return drivertest.Control(t, server, "select count(*) from marks where id = "+strconv.Itoa(id))
+	}
+	for _, syntax := range stringSyntaxes {
+		t.Run(syntax.setting, func(t *testing.T) {
+			db, proxy := throughProxy(t, drivertest.Patient(server.DSN()), server.Addr(), syntax.setting, "default_query_exec_mode=exec")
+			between := func(commands string) string {
+				return fmt.Sprintf("select %s; %s; select %s", syntax.first, commands, syntax.second)
+			}
+
+			proxy.MustAdd(atSync("into marks", faultproxy.CutReply, faultproxy.Before))
+			_, err := db.Exec(fmt.Sprintf("with a as (select %s), w as (%s), b as (select %s) select 1", syntax.first, insert(), syntax.second))
+			assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "a lost write: %v", err)
+			assert.Equal(t, "1", written(), "a lost write")
+
+			_, err = db.Exec(between("begin; "+insert()+"; commit") + "; select 1 / 0")
+			drivertest.RequireState(t, err, "22012")
+			assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "an error after COMMIT: %v", err)
+
+			write := insert()
+			err = driver.RunTx(t.Context(), db, nil, func(ctx context.Context, tx *sql.Tx) error {
+				require.NoError(t, errorOnly(tx.ExecContext(ctx, write)))
+				require.NoError(t, errorOnly(tx.ExecContext(ctx, between("commit and chain"))))
+				return errorOnly(tx.ExecContext(ctx, raiseConflict))
+			})
+			assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "COMMIT in RunTx: %v", err)
+			assert.Equal(t, "1", written(), "COMMIT in RunTx")
+
+			require.NoError(t, errorOnly(db.Exec(fmt.Sprintf("select %s, set_config($$work_mem$$, $$77kB$$, false), %s", syntax.first, syntax.second))))
+			var workMem string
+			require.NoError(t, db.QueryRow("show work_mem").Scan(&workMem))
+			assert.NotEqual(t, "77kB", workMem, "the session is reset")
+		})
+	}
+}
+
+// Data that would be a command under other settings doesn't disturb a transaction.
+func TestCommandInString(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		err := driver.RunTx(t.Context(), drivertest.OpenShared(t), nil, func(ctx context.Context, tx *sql.Tx) error {
+			return errorOnly(tx.ExecContext(ctx, `select txid_current(), 'a\', '; commit; --'`))
+		})
+		require.NoError(t, err)
+	})
 }

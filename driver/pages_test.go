@@ -1,6 +1,8 @@
 package driver_test
 
 import (
+	"context"
+	"database/sql"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -8,7 +10,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/simnode"
 )
 
 // TestPagesShowCompiledCode holds the Go code of the README and the pages below docs
@@ -97,4 +105,168 @@ func containsLines(sources []string, part string) bool {
 		}
 	}
 	return false
+}
+
+var (
+	linkTarget = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	heading    = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	unlinked   = regexp.MustCompile(`[^\p{L}\p{N}_\- ]`) // what GitHub leaves out of an anchor
+)
+
+// TestPageLinks checks that the links between the pages lead to a file and, where they
+// name one, to a heading.
+func TestPageLinks(t *testing.T) {
+	for _, pattern := range []string{"../*.md", "../docs/*.md", "../docs/*/*.md", "../docs/internals/adr/*.md"} {
+		pages, err := filepath.Glob(pattern)
+		require.NoError(t, err)
+		require.NotEmpty(t, pages)
+		for _, page := range pages {
+			for _, link := range linkTarget.FindAllStringSubmatch(readPage(t, page), -1) {
+				if strings.Contains(link[1], "://") {
+					continue
+				}
+				path, anchor, _ := strings.Cut(link[1], "#")
+				target := page
+				if path != "" {
+					target = filepath.Join(filepath.Dir(page), path)
+				}
+				if _, err := os.Stat(target); !assert.NoError(t, err, page) || anchor == "" {
+					continue
+				}
+				assert.Contains(t, anchors(readPage(t, target)), anchor, "%s links to %s", page, link[1])
+			}
+		}
+	}
+}
+
+// anchors returns the names of a page's headings in links.
+func anchors(page string) (out []string) {
+	for _, h := range heading.FindAllStringSubmatch(page, -1) {
+		out = append(out, strings.ReplaceAll(unlinked.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-"))
+	}
+	return out
+}
+
+var pageURL = regexp.MustCompile(`https://github.com/anywriter/anywriter/blob/main/([^#\s]+)#?(\S*)`)
+
+// TestCommentsLinkToPages checks the links from doc comments to the manual.
+func TestCommentsLinkToPages(t *testing.T) {
+	links := 0
+	for _, pattern := range []string{"../*/*.go", "../*/*/doc.go", "../*/*/*/doc.go"} {
+		files, err := filepath.Glob(pattern)
+		require.NoError(t, err)
+		for _, file := range files {
+			if strings.HasSuffix(file, "_test.go") {
+				continue
+			}
+			for _, link := range pageURL.FindAllStringSubmatch(readPage(t, file), -1) {
+				links++
+				if assert.FileExists(t, "../"+link[1], file) && link[2] != "" {
+					assert.Contains(t, anchors(readPage(t, "../"+link[1])), link[2], file)
+				}
+			}
+		}
+	}
+	require.NotZero(t, links)
+}
+
+const tutorialPath = "../docs/tutorials/driver.md"
+
+// tutorialSteps lists the runs of the program in the order of the page's output blocks.
+var tutorialSteps = []struct {
+	name  string
+	run   func(context.Context, *sql.DB) error
+	fence bool
+}{
+	{"statement", runStatement, false},
+	{"killed node", runKill, false},
+	{"conflict", runConflict, false},
+	{"lost commit", runLostCommit, false},
+	{"fence finds a commit", runLostCommit, true},
+	{"fence finds a rollback", runLostBeforeCommit, true},
+}
+
+// TestPageShowsTheProgram checks that the page's code is the code that is compiled here.
+func TestPageShowsTheProgram(t *testing.T) {
+	require.Equal(t, []string{readPage(t, "testdata/tutorial.sql")}, tutorialBlocks(t, "sql"))
+
+	source := readPage(t, "tutorialprogram_test.go")
+	head, _, found := strings.Cut(source, "\n// run is ")
+	require.True(t, found)
+	require.Equal(t, []string{
+		strings.Replace(head, "package driver_test", "package main", 1),
+		asRun(t, source, "runStatement"),
+		asRun(t, source, "runKill"),
+		asRun(t, source, "runConflict"),
+		asRun(t, source, "runLostCommit"),
+		`dsn += "` + withFence("") + "\"\n",
+	}, tutorialBlocks(t, "go"))
+
+	// The page describes the last step as an edit.
+	edited := strings.Replace(asRun(t, source, "runLostCommit"), "committed => true", "committed => false", 1)
+	require.Equal(t, edited, asRun(t, source, "runLostBeforeCommit"))
+}
+
+// TestPageShowsTheOutput runs each step on a new cluster, as anywriter sim does.
+func TestPageShowsTheOutput(t *testing.T) {
+	longtest.NeedsRealTime(t) // the simulator listens on TCP
+	outputs := tutorialBlocks(t, "text")
+	require.Len(t, outputs, len(tutorialSteps))
+	varying := regexp.MustCompile(`127\.0\.0\.1:\d+(: \w+: [^(]+)?`) // an address, and the system's words for a reset
+	for i, step := range tutorialSteps {
+		t.Run(step.name, func(t *testing.T) {
+			dsn := startTutorialCluster(t)
+			if step.fence {
+				dsn = withFence(dsn)
+			}
+			t.Setenv("ANYWRITER_DSN", dsn)
+			run = step.run
+			printed := captureStdout(t, main)
+			require.Equal(t, varying.ReplaceAllString(outputs[i], "ADDRESS"), varying.ReplaceAllString(printed, "ADDRESS"))
+		})
+	}
+}
+
+// startTutorialCluster starts three nodes with the page's schema and returns their data source name.
+func startTutorialCluster(t *testing.T) string {
+	t.Helper()
+	sim := drivertest.StartSim(t, simnode.Config{Nodes: 3})
+	conn, err := pgconn.Connect(t.Context(), sim.DSN())
+	require.NoError(t, err)
+	defer conn.Close(t.Context())
+	require.NoError(t, conn.Exec(t.Context(), readPage(t, "testdata/tutorial.sql")).Close())
+	return sim.DSN()
+}
+
+// captureStdout returns what f prints.
+func captureStdout(t *testing.T, f func()) string {
+	t.Helper()
+	file, err := os.Create(filepath.Join(t.TempDir(), "stdout"))
+	require.NoError(t, err)
+	defer file.Close()
+	stdout := os.Stdout
+	defer func() { os.Stdout = stdout }()
+	os.Stdout = file
+	f()
+	return readPage(t, file.Name())
+}
+
+// asRun returns the declaration of a function of source, renamed to run.
+func asRun(t *testing.T, source, name string) string {
+	t.Helper()
+	_, rest, found := strings.Cut(source, "\nfunc "+name+"(")
+	require.True(t, found, name)
+	body, _, _ := strings.Cut(rest, "\n}\n")
+	return "func run(" + body + "\n}\n"
+}
+
+// tutorialBlocks returns the page's fenced blocks in one language.
+func tutorialBlocks(t *testing.T, language string) []string {
+	t.Helper()
+	var out []string
+	for _, rest := range strings.Split(readPage(t, tutorialPath), "\n```"+language+"\n")[1:] {
+		block, _, _ := strings.Cut(rest, "```")
+		out = append(out, block)
+	}
+	return out
 }

@@ -1,0 +1,133 @@
+package cluster
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/internal/dsn"
+	"github.com/anywriter/anywriter/internal/outcome"
+)
+
+// min_idle=0 is a wish and not a field that was left out.
+func TestMinIdleZero(t *testing.T) {
+	for dsn, want := range map[string]int{"": 2, "?min_idle=0": 0, "?min_idle=3": 3, "?max_conns_per_node=1": 1} {
+		for _, parse := range []bool{false, true} {
+			config := Config{DSNs: []string{"postgres://u@h/db" + dsn}}
+			if parse {
+				var err error
+				config, err = ParseConfig(config.DSNs...)
+				require.NoError(t, err)
+			}
+			resolved, _, err := config.resolve()
+			require.NoError(t, err)
+			require.Equal(t, want, resolved.Settings.MinIdle, "%q, parsed: %v", dsn, parse)
+		}
+	}
+}
+
+// everyKey gives each field of Settings another value than zero. Those with a companion field
+// have the value of an unset key, so that only the companion shows that they are set.
+const everyKey = "postgres://u@a,b/db?balancer=zone&max_writers=1&max_lag=5s&weights=1,2&zone=x&zones=x,y&read_from=any&writer_order=listed" +
+	"&max_conns_per_node=9&min_idle=2&pool_max_conn_lifetime=5m&pool_max_conn_lifetime_jitter=1m&pool_max_conn_idle_time=2m" +
+	"&acquire_timeout=1s&probe_interval=1s&dial_timeout=10s&discover=off&discover_interval=7s&discover_query=select" +
+	"&retry_max_attempts=30&retry_base=3ms&retry_cap=1s&key_queue=7&conflict_affinity=off&hedge=p95&prepare=lazy&errors=pgx" +
+	"&session_reset=strict&engine=postgres&commit_fence=xid&fence_table=a.b&fence_owner=o&fence_resolve_timeout=2s"
+
+func resolvedSettings(t *testing.T, config Config) Settings {
+	t.Helper()
+	resolved, _, err := config.resolve()
+	require.NoError(t, err)
+	return resolved.Settings
+}
+
+func parseEveryKey(t *testing.T) Config {
+	t.Helper()
+	config, err := ParseConfig(everyKey)
+	require.NoError(t, err)
+	return config
+}
+
+func TestReplacedSettingsKeepTheKeys(t *testing.T) {
+	parsed, few := parseEveryKey(t), Settings{MaxConnsPerNode: 8}
+	want := parsed.Settings
+	want.MaxConnsPerNode = 8
+	assert.Equal(t, want, resolvedSettings(t, Config{DSNs: parsed.DSNs, Settings: few}), "DSNs")
+	assert.Equal(t, want, resolvedSettings(t, Config{DSNs: parsed.DSNs, Nodes: parsed.Nodes, Settings: few}), "DSNs and Nodes")
+
+	parsed.Settings = few
+	want.MaxWriters, want.MaxLag, want.MinIdle, want.MinIdleSet, want.SessionReset = 0, 0, 0, false, ResetAuto
+	assert.Equal(t, want, resolvedSettings(t, parsed), "ParseConfig")
+}
+
+// A field that is cleared after ParseConfig stays so if zero is valid.
+func TestClearedSetting(t *testing.T) {
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[Settings]()) {
+		t.Run(field.Name, func(t *testing.T) {
+			config := parseEveryKey(t)
+			want := config.Settings
+			value := reflect.ValueOf(&config.Settings).Elem().FieldByIndex(field.Index)
+			require.False(t, value.IsZero(), "add the field's key to everyKey")
+			value.SetZero()
+			if field.Name == "Zone" || field.Name == "Zones" {
+				config.Settings.Balancer = "p2c"
+			}
+			onlyTolerated := field.Name == "Hedge" || field.Name == "WriterOrder" || field.Name == "Errors" // empty passes Validate, but isn't a value
+			if config.Settings.Validate() == nil && !onlyTolerated {
+				want = config.Settings
+			}
+			require.Equal(t, want, resolvedSettings(t, config))
+		})
+	}
+}
+
+// InstallFence resolves a configuration, and Open then resolves the result.
+func TestResolvedConfigResolvesToItself(t *testing.T) {
+	for _, name := range []string{everyKey, "postgres://u@h/db?min_idle=0"} {
+		once, _, err := Config{DSNs: []string{name}}.resolve()
+		require.NoError(t, err)
+		require.Equal(t, once.Settings, resolvedSettings(t, once))
+	}
+}
+
+func TestNodesWithoutNameHaveTheDefaults(t *testing.T) {
+	nodes := parseEveryKey(t).Nodes
+	require.Equal(t, settingsFromDSN(dsn.DefaultSettings()), resolvedSettings(t, Config{Nodes: nodes}))
+}
+
+// The public enumerations are converted to and from the internal ones by their numbers.
+func TestEnumerationsMatchTheInternalOnes(t *testing.T) {
+	for public, internal := range map[fmt.Stringer]fmt.Stringer{
+		ResetAuto: dsn.ResetAuto, ResetStrict: dsn.ResetStrict, ResetOff: dsn.ResetOff,
+		Unknown: outcome.Unknown, NotSent: outcome.NotSent, DefinitelyAborted: outcome.DefinitelyAborted,
+		CommitSent: outcome.CommitSent, Committed: outcome.Committed,
+		RoleUnknown: role.Unknown, RoleWriter: role.Writer, RoleReadOnly: role.ReadOnly, RoleSuperseded: role.Superseded,
+	} {
+		require.EqualValues(t, internal, public)
+		require.Equal(t, internal.String(), public.String())
+	}
+}
+
+// Every field of Settings must survive overlay and the conversions to and from dsn.Settings.
+func TestEverySettingReachesTheInternalPackages(t *testing.T) {
+	var settings Settings
+	fields := reflect.ValueOf(&settings).Elem()
+	require.Equal(t, reflect.TypeFor[dsn.Settings]().NumField(), fields.NumField())
+	for i := range fields.NumField() {
+		switch field := fields.Field(i); field.Kind() {
+		case reflect.Bool:
+			field.SetBool(true)
+		case reflect.String:
+			field.SetString(fmt.Sprint(i))
+		case reflect.Slice:
+			field.Set(reflect.MakeSlice(field.Type(), i, i))
+		default:
+			field.Set(reflect.ValueOf(100 - i).Convert(field.Type()))
+		}
+	}
+	require.Equal(t, settings, settingsFromDSN(*overlay(Settings{}, settings).toDSN()))
+}
