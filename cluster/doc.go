@@ -37,3 +37,15 @@
 // [guide to transactions]: https://github.com/anywriter/anywriter/blob/main/docs/guides/transactions.md
 // [configuration reference]: https://github.com/anywriter/anywriter/blob/main/docs/reference/configuration.md
 package cluster
+
+// Where to look:
+//
+//   - tx.go: Begin, Commit and Rollback
+//   - pool.go, checkout.go: pgx's interface, batches and COPY
+//   - workload.go, locknode.go: which work needs the lock node, or Citus's coordinator
+//   - setup.go: how a wrapper's SET follows its handle
+//   - attempt.go (guard): why a hedge or a repeated read is read-only
+//   - effects.go, commitcounter.go, raw.go: how Retry learns of commits in goroutines and on raw connections
+//   - errors.go (isOrdinary, callerError): which errors have pgx's text, or come unwrapped
+//   - listener.go: when a listener moves, reconnects or gives up
+//   - stats.go, events.go: where metrics and spans come from

@@ -35,3 +35,10 @@
 // [tutorial]: https://github.com/anywriter/anywriter/blob/main/docs/tutorials/driver.md
 // [configuration reference]: https://github.com/anywriter/anywriter/blob/main/docs/reference/configuration.md
 package driver
+
+// Where to look:
+//
+//   - wrapper.go: how the end of a checkout is noticed behind a wrapper, and why an error matches ErrBadConn
+//   - setup.go: how a wrapper's SET follows its handle
+//   - scancolumn.go: how a column is scanned with Go 1.27
+//   - cost_test.go: what an operation costs

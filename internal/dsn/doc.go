@@ -8,4 +8,5 @@
 // of one host at a time and knows the rest. The table of our own keys is in keys.go and
 // balance.go; reload.go reads the files again for each login. The package never dials or resolves a
 // name, and no error shows text of the name but names of keys and services. Open parse.go first.
+// difference.go finds the differences between the names of a list that cause a warning.
 package dsn

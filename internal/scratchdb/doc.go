@@ -7,4 +7,5 @@
 // databases and roles that the run creates. The package never drops anything else.
 //
 // Open owner.go first, then scope.go.
+// watch.go and commit.go also keep a run from the server's other databases and roles.
 package scratchdb

@@ -6,4 +6,5 @@
 // never does I/O, never sees a connection and never decides a retry by itself:
 // package decision combines the Verdict with the other facts of an attempt.
 // Open policy.go first. codes.go names the codes that other packages look for.
+// refusal.go says which error of the driver's own query turns a check off.
 package sqlstate

@@ -9,4 +9,5 @@
 // proportional to the text. It never sees the catalog: a view, an operator or a
 // cast that calls a volatile function is out of its sight. Open class.go first,
 // then lexer.go. The statements that the driver sends by itself are listed in probe.go.
+// version.go says which functions each server version has, and parameters.go what a SET changes.
 package stmtclass

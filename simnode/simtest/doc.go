@@ -24,3 +24,7 @@
 //
 // [manual]: https://github.com/anywriter/anywriter/blob/main/docs/guides/test-databases.md
 package simtest
+
+// Where to look:
+//
+//   - postgres.go: how tests get databases on a real server, and when they are dropped

@@ -6,4 +6,11 @@
 // it only describes a failed attempt to package decision. Open exchange.go first, then
 // send.go, read.go and commit.go. guard.go runs a read in a read-only transaction, and raw.go
 // follows the calls that the application makes on the connection itself.
+//
+// Where to look:
+//
+//   - send.go (sendBundled): which messages are sent together
+//   - batch.go, request.go: batches and COPY
+//   - setup.go: a wrapper's settings
+//   - pgpool.go: what changes behind Pgpool-II
 package exchange

@@ -12,4 +12,16 @@
 // farnodes.go prefers the near ones.
 //
 // The tests with a cluster are in package scenarios.
+//
+// Where to look:
+//
+//   - members.go: how nodes join and leave
+//   - node.go: what happens to the pending calls on a dead node
+//   - roundtrip.go: which waits grow with a node's distance
+//   - waitlimit.go, outage.go: when a search for a node gives up
+//   - idle.go (dueLevel): when an unused DB rests or sleeps
+//   - inspect.go (ask): which error of the driver's own query turns a check off
+//   - conn.go (TimelineCheck): how work is kept off an old primary behind a pooler
+//   - quorum.go: what happens to a node that isn't online
+//   - listener.go, setup.go, pgpool.go: listeners, a wrapper's settings, and Pgpool-II
 package topology

@@ -8,4 +8,5 @@
 //
 // The package takes the time as a parameter, in nanoseconds that are never 0. It closes no
 // connection and takes no lock. Open set.go first.
+// slots.go and earning.go decide how many slots a node has.
 package handles

@@ -6,4 +6,14 @@
 // and writerorder.go how the order of the hosts can choose that writer.
 //
 // All functions are pure: the package has no clock, no lock and no I/O. Open state.go first.
+//
+// Where to look:
+//
+//   - reconcile.go: how the nodes of a list are known to belong together
+//   - nextprobe.go: what the prober does next
+//   - silence.go: when a silent node's sessions are cut
+//   - offline.go: what happens to a node that isn't online
+//   - addresschange.go: what happens when an address leads to another server
+//   - timeline.go: how work is kept off an old primary
+//   - version.go: the version whose functions count as built in
 package nodestate

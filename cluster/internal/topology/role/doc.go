@@ -5,4 +5,5 @@
 //
 // The package queries no server, keeps no state and reads no clock. Package topology probes
 // the servers and applies the result. Open assign.go first.
+// history.go decides when a restored cluster takes writes again.
 package role

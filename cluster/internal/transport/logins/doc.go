@@ -5,4 +5,5 @@
 //
 // All functions are pure: the package has no clock, no lock and no I/O. Times are nanoseconds by
 // one clock that never returns 0. A dials.Limiter keeps the State of each node. Open state.go first.
+// nextdial.go decides whether a node may be dialed, also while dials hang.
 package logins

@@ -7,5 +7,5 @@
 // Each experiment of a sweep has its own Set, so no experiment's result depends on another's. [Group]
 // then joins their anomalies by the statement that is at fault, ranks the groups, and applies a baseline.
 //
-// It is pure, and never judges a run. Open dedup.go first.
+// It is pure, and never judges a run. Open dedup.go first. baseline.go says what a baseline accepts.
 package dedup

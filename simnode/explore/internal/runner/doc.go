@@ -8,4 +8,9 @@
 // while requests are recorded.
 //
 // The tests need the simulator, so they are in package explore, in runner_test.go.
+//
+// Where to look:
+//
+//   - workerround.go, recovery.go: when a worker counts as idle, and how its job is delivered again
+//   - servicerequests.go, servicegate.go: which request a service's statement belongs to
 package runner

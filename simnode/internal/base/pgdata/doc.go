@@ -13,4 +13,5 @@
 // PostgreSQL's comments on its objects and the bodies of its SQL functions are left out.
 //
 // Open types.go and procs.go first.
+// version.go has what differs in version 16; see also the callers of catalog.ServerVersion.
 package pgdata

@@ -8,4 +8,5 @@
 //
 // The Controller sees faults as they are injected and sends no probes, so a busy machine causes no
 // failover. It knows nodes only by their numbers. Open controller.go first.
+// endpoints.go says where each endpoint leads.
 package singlewriter

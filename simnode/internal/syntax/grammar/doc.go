@@ -5,4 +5,5 @@
 // does.
 //
 // Open text.go first.
+// versionhint.go names the later version that has some syntax.
 package grammar

@@ -6,4 +6,5 @@
 // catalog's, storing them is package mvcc's. Package relation has the commands on tables.
 //
 // Open program.go first.
+// depend.go finds what depends on an object, by the mentions that package catalog records.
 package define

@@ -9,4 +9,5 @@
 //
 // Open analyzer.go first; scope.go resolves columns. Package convert coerces types
 // and chooses among overloaded operators and functions.
+// versionhint.go names the later version that has a missing object.
 package analyze
