@@ -22,10 +22,10 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
-	"github.com/anywriter/anywriter/internal/drivertest"
-	"github.com/anywriter/anywriter/internal/longtest"
-	"github.com/anywriter/anywriter/internal/pgtest"
-	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 

@@ -17,8 +17,8 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
-	"github.com/anywriter/anywriter/internal/drivertest"
-	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -223,12 +223,14 @@ func (r *recorder) Close() error                                    { r.add("con
 
 type recordedConn struct{ r *recorder }
 
-func (c *recordedConn) Prepare(string) (sqldriver.Stmt, error)      { return nil, errors.ErrUnsupported }
-func (c *recordedConn) Close() error                                { c.r.add("close"); return nil }
-func (c *recordedConn) Begin() (sqldriver.Tx, error)                { return nil, errors.ErrUnsupported }
-func (c *recordedConn) ResetSession(context.Context) error          { c.r.add("reset"); return nil }
-func (c *recordedConn) IsValid() bool                               { c.r.add("valid"); return true }
-func (c *recordedConn) Commit() error                               { c.r.add("commit"); return nil }
+func (c *recordedConn) Prepare(string) (sqldriver.Stmt, error) { return nil, errors.ErrUnsupported }
+func (c *recordedConn) Close() error                           { c.r.add("close"); return nil }
+func (c *recordedConn) Begin() (sqldriver.Tx, error)           { return nil, errors.ErrUnsupported }
+func (c *recordedConn) ResetSession(context.Context) error     { c.r.add("reset"); return nil }
+func (c *recordedConn) IsValid() bool { c.r.add("valid"); return true }
+
+func (c *recordedConn) Commit() error { c.r.add("commit"); return nil }
+
 func (c *recordedConn) Rollback() error                             { c.r.add("rollback"); return nil }
 func (c *recordedConn) CheckNamedValue(*sqldriver.NamedValue) error { return nil }
 

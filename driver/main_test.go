@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(drivertest.Suite{M: m}) }
@@ -30,7 +30,7 @@ func TestLinkedModules(t *testing.T) {
 
 	packages, err := exec.Command("go", "list", "-deps", ".").Output()
 	require.NoError(t, err)
-	for _, p := range []string{"simnode", "sqltest", "internal/pgtest"} {
+	for _, p := range []string{"simnode", "sqltest", "internal/testonly/pgtest"} {
 		require.NotContains(t, string(packages), "github.com/anywriter/anywriter/"+p)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/drivertest"
-	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -27,7 +27,7 @@ func TestPagesShowCompiledCode(t *testing.T) {
 	var sources []string
 	for _, pattern := range []string{
 		"../cluster/otel/example_test.go", "../cluster/metrics/*/example_test.go",
-		"example*_test.go", "../*/example*_test.go", "../simnode/*/example*_test.go", "../internal/apps/*_test.go",
+		"example*_test.go", "../*/example*_test.go", "../simnode/*/example*_test.go", "../internal/testonly/apps/*_test.go",
 		"../simnode/explore/internal/collection/orders_test.go",
 	} {
 		paths, err := filepath.Glob(pattern)

@@ -20,10 +20,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
-	"github.com/anywriter/anywriter/internal/drivertest"
-	"github.com/anywriter/anywriter/internal/longtest"
-	"github.com/anywriter/anywriter/internal/pgtest"
-	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -525,7 +525,7 @@ func TestRefusedWriteDoesNotOutlastItsUserBehindWrappers(t *testing.T) {
 	})
 }
 
-// The module internal/apps runs the same checks behind otelsql and sqlhooks.
+// The module internal/testonly/apps runs the same checks behind otelsql and sqlhooks.
 
 func TestWrapperAndLostSessions(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)

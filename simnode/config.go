@@ -9,7 +9,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/anywriter/anywriter/internal/scratchdb"
+	"github.com/anywriter/anywriter/internal/simsupport/scratchdb"
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/control/singlewriter"
 	"github.com/anywriter/anywriter/simnode/internal/dsql"

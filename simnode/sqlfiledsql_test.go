@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/migration"
-	"github.com/anywriter/anywriter/internal/sqlfile"
+	"github.com/anywriter/anywriter/internal/simsupport/migration"
+	"github.com/anywriter/anywriter/internal/simsupport/sqlfile"
 	"github.com/anywriter/anywriter/simnode"
 )
 

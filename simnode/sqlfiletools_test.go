@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/migration"
-	"github.com/anywriter/anywriter/internal/sqlfile"
+	"github.com/anywriter/anywriter/internal/simsupport/migration"
+	"github.com/anywriter/anywriter/internal/simsupport/sqlfile"
 )
 
 // TestTheToolsRulesReachTheDatabase checks order, transactions and session state on a server.

@@ -7,7 +7,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/anywriter/anywriter/internal/secret"
+	"github.com/anywriter/anywriter/internal/simsupport/secret"
 	"github.com/anywriter/anywriter/simnode/explore"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/anywriter/anywriter/internal/secret"
-	"github.com/anywriter/anywriter/internal/shellword"
+	"github.com/anywriter/anywriter/internal/simsupport/secret"
+	"github.com/anywriter/anywriter/internal/simsupport/shellword"
 )
 
 // replayLine returns the shell command that repeats the run of a token. It has no secrets: the

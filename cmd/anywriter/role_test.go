@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/shellword"
+	"github.com/anywriter/anywriter/internal/simsupport/shellword"
 )
 
 // runAsProgram lets the test binary be the command or a program under test, if it is called by that name.

@@ -14,10 +14,10 @@ import (
 	"strings"
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
-	"github.com/anywriter/anywriter/internal/migration"
-	"github.com/anywriter/anywriter/internal/migrationwatch"
-	"github.com/anywriter/anywriter/internal/shellword"
-	"github.com/anywriter/anywriter/internal/sqlfile"
+	"github.com/anywriter/anywriter/internal/simsupport/migration"
+	"github.com/anywriter/anywriter/internal/simsupport/migrationwatch"
+	"github.com/anywriter/anywriter/internal/simsupport/shellword"
+	"github.com/anywriter/anywriter/internal/simsupport/sqlfile"
 )
 
 // databaseUsage describes --database.

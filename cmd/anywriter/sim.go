@@ -13,7 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/child"
 	"github.com/anywriter/anywriter/internal/friend"
-	"github.com/anywriter/anywriter/internal/migrationwatch"
+	"github.com/anywriter/anywriter/internal/simsupport/migrationwatch"
 	"github.com/anywriter/anywriter/simnode"
 )
 

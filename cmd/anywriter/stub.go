@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/child"
-	"github.com/anywriter/anywriter/internal/stubserver"
+	"github.com/anywriter/anywriter/internal/simsupport/stubserver"
 	"github.com/anywriter/anywriter/simnode/explore"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/stmtclass"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
 )
 
 // check holds what the lexer says of sql against the real grammar: a Read must

@@ -1,3 +1,5 @@
-// Package virtualtime runs tests in a bubble of testing/synctest so that the race detector
-// survives it. Only tests may import it.
+// Package virtualtime is empty. Open internal/testonly/virtualtime instead.
+//
+// The tests of released exporters import this path. Without a package here, go mod tidy fails in a
+// program that has such an exporter and a later driver.
 package virtualtime

@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/anywriter/anywriter/internal/friend"
-	"github.com/anywriter/anywriter/internal/migrationwatch"
-	"github.com/anywriter/anywriter/internal/scratchdb"
+	"github.com/anywriter/anywriter/internal/simsupport/migrationwatch"
+	"github.com/anywriter/anywriter/internal/simsupport/scratchdb"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/friend"
-	"github.com/anywriter/anywriter/internal/scratchdb"
+	"github.com/anywriter/anywriter/internal/simsupport/scratchdb"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/anywriter/anywriter/internal/migration"
-	"github.com/anywriter/anywriter/internal/migrationwatch"
-	"github.com/anywriter/anywriter/internal/sqlfile"
+	"github.com/anywriter/anywriter/internal/simsupport/migration"
+	"github.com/anywriter/anywriter/internal/simsupport/migrationwatch"
+	"github.com/anywriter/anywriter/internal/simsupport/sqlfile"
 )
 
 // Schema is what a test's database begins with: tables, rows, roles and all else that its files or its

@@ -14,7 +14,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/cluster/internal/wire/syncrep"
 	"github.com/anywriter/anywriter/internal/fence"
-	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
 // failingFunctions replaces built-in functions by ones that raise the SQLSTATE in test.code.

@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(drivertest.Suite{M: m}) }

@@ -10,9 +10,9 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
-	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/outcome"
 	"github.com/anywriter/anywriter/internal/sqlstate"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
 )
 
 // allResponses has every kind of failure, and an error for every row of the table of codes that

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
 )
 
 var (

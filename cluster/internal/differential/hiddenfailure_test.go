@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // The tests in this file give the oracles results that an excuse covers, and then plant a second failure.

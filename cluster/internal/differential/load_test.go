@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // loadScenario is a program and the phases of its load, on servers that never fail.

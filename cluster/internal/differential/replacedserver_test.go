@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
 )
 
 // Two addresses lead to one server, and only one of them has ever got a connection. When the

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
 )
 
 var (

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/sqltest/pgdiff"
 )
 

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/anywriter/anywriter/internal/longtest"
-	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
 // TestPatroni takes the leader away in three ways, and lets it return as a standby.

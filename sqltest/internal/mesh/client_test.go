@@ -18,7 +18,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
-	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/sqltest/check"
 	"github.com/anywriter/anywriter/sqltest/history"
 	"github.com/anywriter/anywriter/sqltest/workload"

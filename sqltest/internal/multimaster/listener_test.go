@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
-	"github.com/anywriter/anywriter/internal/drivertest"
-	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
 )
 
 // The stand-in's nodes share one server, so only the listener's moves show where it is.

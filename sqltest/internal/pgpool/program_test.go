@@ -17,7 +17,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
-	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
 var modes = map[string]pgtest.PgpoolOptions{"streaming": {}, "native": {Native: true}, "snapshot": snapshot}

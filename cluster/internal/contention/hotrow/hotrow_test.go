@@ -13,7 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
-	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/balancer"
-	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 var seed = flag.Uint64("admission.seed", 1, "seed of TestNothingIsLost")

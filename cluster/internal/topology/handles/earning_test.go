@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/balancer"
-	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
 )
 
 // server returns how long a lease takes while some are in use.

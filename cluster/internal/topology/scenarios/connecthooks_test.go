@@ -15,9 +15,9 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
-	"github.com/anywriter/anywriter/internal/drivertest"
-	"github.com/anywriter/anywriter/internal/longtest"
-	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
 // vault gives out passwords, each time the one that was current at the call

@@ -15,7 +15,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/errno"
-	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
-	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
 // prepareCounter counts the calls that the application's tracer sees.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
-	"github.com/anywriter/anywriter/internal/drivertest"
-	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 

@@ -1,5 +1,5 @@
 // Command charge has a lost update. It puts its argument into its SQL, its parameters, a row and
-// its output, for the tests of the pages in internal/browser.
+// its output, for the tests of the pages in internal/testonly/browser.
 package main
 
 import (

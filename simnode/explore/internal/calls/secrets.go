@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/anywriter/anywriter/internal/secret"
+	"github.com/anywriter/anywriter/internal/simsupport/secret"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/anywriter/anywriter/internal/shellword"
+	"github.com/anywriter/anywriter/internal/simsupport/shellword"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"

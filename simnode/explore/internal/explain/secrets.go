@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/anywriter/anywriter/internal/secret"
+	"github.com/anywriter/anywriter/internal/simsupport/secret"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
 )

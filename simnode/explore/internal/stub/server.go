@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/anywriter/anywriter/internal/stubserver"
+	"github.com/anywriter/anywriter/internal/simsupport/stubserver"
 	"github.com/anywriter/anywriter/simnode/explore/internal/calls"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 )

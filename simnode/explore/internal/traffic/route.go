@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/anywriter/anywriter/internal/secret"
+	"github.com/anywriter/anywriter/internal/simsupport/secret"
 )
 
 // Routes returns each request's method and path, with {id} for the variable parts, as in "PUT /users/{id}".

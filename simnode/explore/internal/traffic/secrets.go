@@ -15,7 +15,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/anywriter/anywriter/internal/secret"
+	"github.com/anywriter/anywriter/internal/simsupport/secret"
 )
 
 // Secrets returns the tokens, cookies and passwords of a request, in each form in which a service may

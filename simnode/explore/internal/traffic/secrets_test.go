@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/secret"
+	"github.com/anywriter/anywriter/internal/simsupport/secret"
 )
 
 func TestSecretsInGraphQLXMLAndMultipart(t *testing.T) {

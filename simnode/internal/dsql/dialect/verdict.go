@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/anywriter/anywriter/internal/waiver"
+	"github.com/anywriter/anywriter/internal/simsupport/waiver"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/anywriter/anywriter/internal/connecterr"
-	"github.com/anywriter/anywriter/internal/scratchdb"
+	"github.com/anywriter/anywriter/internal/simsupport/scratchdb"
 )
 
 // Server is the PostgreSQL server behind the nodes. It is safe for concurrent use.

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
 )
 
 // Both builds of the grammar are the same grammar: equal trees, equal errors. The test has a build

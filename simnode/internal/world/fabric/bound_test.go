@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestFrozenReceiverLosesWhatExceedsItsBuffer(t *testing.T) {

@@ -1,0 +1,221 @@
+package sqlfile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/internal/simsupport/migration"
+	"github.com/anywriter/anywriter/internal/simsupport/migrationwatch"
+	"github.com/anywriter/anywriter/internal/sqlstate"
+)
+
+// Error is a mistake in a file.
+type Error struct {
+	File string
+	Line int // from 1
+	// Err is a *pgconn.PgError if the server has refused a statement.
+	Err error
+
+	hint string
+}
+
+// Error returns the file, the line and the reason, with the server's SQLSTATE, detail and hint.
+func (e *Error) Error() string {
+	var refused *pgconn.PgError
+	if !errors.As(e.Err, &refused) {
+		return fmt.Sprintf("%s:%d: %v", e.File, e.Line, e.Err)
+	}
+	message, _, cut := strings.Cut(refused.Message, "\n") // after an open quote it has the rest of the file
+	if cut {
+		message += "…"
+	}
+	text := fmt.Sprintf("%s:%d: %s (SQLSTATE %s)", e.File, e.Line, message, refused.Code)
+	for _, more := range []string{refused.Detail, refused.Hint, e.hint} {
+		if more != "" {
+			text += "\n\t" + more
+		}
+	}
+	return text
+}
+
+// Unwrap returns Err.
+func (e *Error) Unwrap() error { return e.Err }
+
+// Run runs the steps of a plan on the database with the given URL. It stops at the first mistake,
+// which it returns as an *Error. A file that leaves a transaction open is a mistake, unless its
+// migration tool would commit it.
+//
+// On the simulator's DSQL mode Run goes on after a mistake, and returns all of them as *Errors.
+//
+// In the output of pg_dump, owners and privileges of roles that don't exist are skipped.
+func Run(ctx context.Context, url string, plan *migration.Plan) error {
+	var l loader
+	for steps := plan.Steps; len(steps) > 0; {
+		n := 1
+		for n < len(steps) && !steps[n].NewSession {
+			n++
+		}
+		if err := l.runSession(ctx, url, steps[:n]); err != nil {
+			return err
+		}
+		steps = steps[n:]
+	}
+	return l.check.result()
+}
+
+// SchemaOf returns what a plan creates, for a watch of the loaded database.
+func SchemaOf(plan *migration.Plan) *migrationwatch.Schema {
+	var scripts []string
+	for _, step := range plan.Steps {
+		for _, st := range step.Statements {
+			scripts = append(scripts, st.SQL)
+		}
+	}
+	var tables []migrationwatch.VersionTable
+	for _, table := range plan.VersionTables {
+		tables = append(tables, migrationwatch.VersionTable(table))
+	}
+	return migrationwatch.NewSchema(scripts, tables)
+}
+
+// loader runs one plan.
+type loader struct {
+	// check is nil unless the server stands in for DSQL.
+	check *dsqlCheck
+}
+
+// runSession runs steps on one new connection.
+func (l *loader) runSession(ctx context.Context, url string, steps []migration.Step) error {
+	conn, err := pgconn.Connect(ctx, url)
+	if err != nil {
+		return fmt.Errorf("loading %s: %w", steps[0].File, err)
+	}
+	defer func() { _ = conn.Close(ctx) }() // this also rolls back after an error
+	if l.check == nil && isDSQL(ctx, conn) {
+		l.check = new(dsqlCheck)
+	}
+	run := runStep
+	if l.check != nil {
+		run = l.check.runStep
+	}
+	for _, step := range steps {
+		if err := run(ctx, conn, step); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var errNeverCommitted = errors.New("the transaction that begins here is never committed; add COMMIT after its last statement, or remove its BEGIN")
+
+func runStep(ctx context.Context, conn *pgconn.PgConn, step migration.Step) error {
+	first, last := step.Statements[0], step.Statements[len(step.Statements)-1]
+	before, after := step.Prepare, step.Reset
+	if step.Transaction && !first.BeginsTransaction() {
+		before = slices.Concat(before, []string{"begin"})
+	}
+	if err := runCommands(ctx, conn, first, before); err != nil {
+		return err
+	}
+	begun := first // the last statement that was sent outside a transaction
+	for _, st := range step.Statements {
+		if conn.TxStatus() == 'I' {
+			begun = st
+		}
+		err := runStatement(ctx, conn, st)
+		if step.Dump && conn.TxStatus() == 'I' && isForeign(st, err) {
+			err = nil
+			if strings.HasPrefix(st.SQL, setsAuthorization) { // the previous owner mustn't get the next objects
+				err = conn.Exec(ctx, "reset session authorization").Close()
+			}
+		}
+		if err != nil {
+			return &Error{File: st.File, Line: lineOf(st, err), Err: err, hint: hintFor(step, st, err)}
+		}
+	}
+	if conn.TxStatus() != 'I' {
+		if !step.Transaction {
+			return &Error{File: begun.File, Line: begun.Line, Err: errNeverCommitted}
+		}
+		after = slices.Concat([]string{"commit"}, after)
+	}
+	return runCommands(ctx, conn, last, after)
+}
+
+// runCommands runs commands that aren't in the file. An error is reported at the statement near.
+func runCommands(ctx context.Context, conn *pgconn.PgConn, near migration.Statement, commands []string) error {
+	for _, command := range commands {
+		if err := conn.Exec(ctx, command).Close(); err != nil {
+			return &Error{File: near.File, Line: near.Line, Err: err}
+		}
+	}
+	return nil
+}
+
+func runStatement(ctx context.Context, conn *pgconn.PgConn, st migration.Statement) error {
+	if st.DataLine > 0 {
+		_, err := conn.CopyFrom(ctx, strings.NewReader(st.Data), st.SQL)
+		return err
+	}
+	return conn.Exec(ctx, st.SQL).Close()
+}
+
+// templateVariable matches ${name}, {{ name }} and psql's :'name'.
+var templateVariable = regexp.MustCompile(`\$\{[\w.:-]+\}|\{\{-? *[.A-Za-z][^{}\n]*\}\}|\B:['"]\w+['"]`)
+
+// hintFor returns what the loader can add to the server's error, or "".
+func hintFor(step migration.Step, st migration.Statement, err error) string {
+	var refused *pgconn.PgError
+	if errors.As(err, &refused) && refused.Code == sqlstate.SyntaxError {
+		if variable := templateVariable.FindString(st.SQL); variable != "" {
+			return fmt.Sprintf("If %s is a variable that needs a value, %s.", variable, migration.RunTheTool(step.Tool))
+		}
+	}
+	const undefinedDatabase = "3D000"
+	if refused != nil && refused.Code == undefinedDatabase {
+		return "If that is the schema's own database, give its name with --database, or in Go with simtest.Database."
+	}
+	if step.Tool != "" {
+		return "The file was read by the rules of " + step.Tool + ". If they are the cause, " + migration.RunTheTool(step.Tool) + "."
+	}
+	return ""
+}
+
+const setsAuthorization = "SET SESSION AUTHORIZATION "
+
+var aboutItsServer = regexp.MustCompile(`^(` + setsAuthorization + `|SET \w+ =|GRANT |REVOKE |ALTER DEFAULT PRIVILEGES |ALTER .* OWNER TO )`)
+
+// isForeign reports whether a statement of pg_dump has failed for a role or a setting that only the
+// dumped server has.
+func isForeign(st migration.Statement, err error) bool {
+	var refused *pgconn.PgError
+	if !errors.As(err, &refused) || !aboutItsServer.MatchString(st.SQL) {
+		return false
+	}
+	const undefinedObject = "42704"
+	return refused.Code == undefinedObject || refused.Code == sqlstate.InvalidParameterValue && strings.HasPrefix(st.SQL, setsAuthorization)
+}
+
+var lineOfData = regexp.MustCompile(`(?m)^COPY .*?, line (\d+)`)
+
+// lineOf returns the line of the file that an error of the statement points to.
+func lineOf(st migration.Statement, err error) int {
+	var refused *pgconn.PgError
+	if !errors.As(err, &refused) {
+		return st.Line
+	}
+	if where := lineOfData.FindStringSubmatch(refused.Where); where != nil && st.DataLine > 0 {
+		n, _ := strconv.Atoi(where[1])
+		return st.DataLine + n - 1
+	}
+	// The position counts characters, from 1. At the end of the input it is behind the last one.
+	characters := []rune(strings.TrimSpace(st.SQL))
+	return st.Line + migration.LineBreaks(string(characters[:min(max(int(refused.Position)-1, 0), len(characters))]))
+}

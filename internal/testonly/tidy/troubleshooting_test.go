@@ -1,0 +1,52 @@
+package tidy_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/testonly/tidy"
+)
+
+func TestTroubleshootingQuotesTheClient(t *testing.T) {
+	files, err := tidy.Load(os.DirFS("../../.."))
+	require.NoError(t, err)
+	page, err := os.ReadFile("../../../" + tidy.TroubleshootingPage)
+	require.NoError(t, err)
+	for _, finding := range tidy.Troubleshooting(files, string(page)) {
+		t.Error(finding)
+	}
+}
+
+func TestTroubleshootingFindsPlantedFaults(t *testing.T) {
+	const (
+		message = `const text = "all %d nodes are down"`
+		warning = `func f() { events.Warn(fmt.Sprintf("all %d nodes are down", 3)) }`
+		entry   = "### `all … nodes are down`\n"
+		foreign = "## Errors from the server or the network\n"
+	)
+	for name, c := range map[string]struct {
+		path, code, page string
+		findings         int
+	}{
+		"the same words":            {"cluster/a.go", message, entry, 0},
+		"other words":               {"cluster/a.go", message, "### `all … nodes are gone`", 1},
+		"another order":             {"cluster/a.go", message, "### `nodes … all`", 1},
+		"other words in a table":    {"cluster/a.go", message, "| message | remedy |\n|---|---|\n| `down`, `gone` | `doctor` |", 1},
+		"a table of something else": {"cluster/a.go", message, "| message |\n\n| setting |\n| `zone` |", 0},
+		"only in a comment":         {"cluster/a.go", "// " + message, entry, 1},
+		"only in a test":            {"cluster/a_test.go", message, entry, 1},
+		"only in the simulator":     {"simnode/a.go", message, entry, 1},
+		"the server's words":        {"cluster/a.go", "", foreign + entry, 0},
+		"after the server's words":  {"cluster/a.go", "", foreign + "## Warnings\n" + entry, 1},
+		"an explained warning":      {"cluster/a.go", warning, entry, 0},
+		"an unexplained warning":    {"cluster/a.go", warning, "", 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file, err := tidy.Parse(c.path, []byte("package p\n"+c.code))
+			require.NoError(t, err)
+			require.Len(t, tidy.Troubleshooting([]*tidy.File{file}, c.page), c.findings)
+		})
+	}
+}
