@@ -142,9 +142,6 @@ func Leaks(files []*File) []Finding {
 	return out
 }
 
-// StartsGoroutine reports whether n is a go statement or a call of WaitGroup.Go.
-func StartsGoroutine(n ast.Node) bool { return launch(n).IsValid() }
-
 // launch gives where a node starts a goroutine, or no position.
 func launch(n ast.Node) token.Pos {
 	switch s := n.(type) {

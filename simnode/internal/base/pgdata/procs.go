@@ -107,7 +107,6 @@ type Operator struct {
 }
 
 type operatorTable struct {
-	all    []*Operator
 	byOID  map[OID]*Operator
 	byName map[string][]*Operator
 }
@@ -116,7 +115,6 @@ var operatorsOnce = sync.OnceValue(func() *operatorTable {
 	t := &operatorTable{byOID: map[OID]*Operator{}, byName: map[string][]*Operator{}}
 	lines("operators", 10, func(l line) {
 		o := l.operator()
-		t.all = append(t.all, o)
 		t.byOID[o.OID] = o
 		t.byName[o.Name] = append(t.byName[o.Name], o)
 	})
@@ -129,9 +127,6 @@ func (l line) operator() *Operator {
 		Commutator: l.oid(6), Negator: l.oid(7), Hashes: l.bool(8), Merges: l.bool(9),
 	}
 }
-
-// Operators lists all operators by OID. The result must not be changed.
-func Operators() []*Operator { return operatorsOnce().all }
 
 // OperatorByOID finds an operator; nil if PostgreSQL has none.
 func OperatorByOID(oid OID) *Operator {
