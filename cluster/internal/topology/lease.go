@@ -166,8 +166,11 @@ func (l *Lease) returnToPool() {
 // measure records how long the lease has had its slot, if work waits or would wait without further slots.
 func (l *Lease) measure() {
 	n, t := l.Node, l.Node.topology
+	if !t.follower.growsPools() {
+		return
+	}
 	inUse := t.admission.InUseAfterGrants(n.index)
-	if slotsMatter := t.admission.QueueLen() > 0 || inUse > t.settings.MaxConnsPerNode; slotsMatter && t.follower.growsPools() {
+	if slotsMatter := t.admission.QueueLen() > 0 || inUse > t.settings.MaxConnsPerNode; slotsMatter {
 		n.growth.recordLease(t.clock.Since(l.slotAt)-l.connWait, inUse)
 	}
 }

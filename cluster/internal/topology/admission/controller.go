@@ -163,8 +163,8 @@ func (c *Controller) QueueLen() int { return int(c.waiting.Load()) }
 // InUse returns how many slots of a node are acquired.
 func (c *Controller) InUse(node int) int { return int(c.nodes[node].inUse.Load()) }
 
-// InUseAfterGrants is InUse once the waiters have got the free slots. Release frees a slot before it grants it,
-// so InUse is far too low while many leases end at once.
+// InUseAfterGrants grants a node's free slots to the waiters, and returns InUse. Release frees a slot before
+// it grants it, so InUse is far too low while many leases end at once.
 func (c *Controller) InUseAfterGrants(node int) int {
 	if inUse := c.InUse(node); c.waiting.Load() == 0 || inUse >= c.Capacity(node) {
 		return inUse
