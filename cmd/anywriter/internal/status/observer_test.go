@@ -37,4 +37,7 @@ func TestNoteBeforeTheFirstProbe(t *testing.T) {
 		require.Equal(t, refusal.Error(), nodeOf(cluster.NodeStats{Err: refusal}).Note)
 	}
 	require.Equal(t, "no answer yet", nodeOf(cluster.NodeStats{}).Note)
+	mismatch := &cluster.IdentityError{NodeA: "a:1", NodeB: "b:1 at 127.0.0.2"}
+	require.Equal(t, mismatch.Error(), nodeOf(cluster.NodeStats{Addr: "b:1", Err: mismatch}).Note)
+	require.Equal(t, "no answer yet", nodeOf(cluster.NodeStats{Addr: "c:1", Err: mismatch}).Note)
 }

@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -86,7 +87,7 @@ func nodeOf(s cluster.NodeStats) Node {
 		n.RoundTripMillis = float64(s.RoundTrip.Microseconds()) / 1000
 	case s.State.Serving(): // health only says that waiting wouldn't help
 		n.State, n.Note = "Unusable", s.Err.Error()
-	case s.State == health.Unknown && s.Err == nil:
+	case s.State == health.Unknown && (s.Err == nil || blamesOtherNodes(s)):
 		n.Note = "no answer yet"
 	case s.State == health.Unknown: // a login has failed before the first probe has ended
 		n.Note = s.Err.Error()
@@ -224,4 +225,10 @@ func Printable(text string) string {
 		}
 		return r
 	}, text)
+}
+
+// blamesOtherNodes reports whether a node's error only says that two others don't belong together.
+func blamesOtherNodes(s cluster.NodeStats) bool {
+	var mismatch *cluster.IdentityError
+	return errors.As(s.Err, &mismatch) && !strings.HasPrefix(mismatch.NodeA, s.Addr) && !strings.HasPrefix(mismatch.NodeB, s.Addr)
 }
