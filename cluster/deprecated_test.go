@@ -12,11 +12,11 @@ import (
 )
 
 func TestDeprecatedSessionMethodsWork(t *testing.T) {
+	sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 1})
+	require.NoError(t, err)
+	defer sim.Close()
 	virtualtime.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		sim, err := simnode.Start(ctx, simnode.Config{Nodes: 1})
-		require.NoError(t, err)
-		defer sim.Close()
 		c, err := New(ctx, sim.DSN()+"&max_conns_per_node=1&acquire_timeout=1m")
 		require.NoError(t, err)
 		defer c.Close()

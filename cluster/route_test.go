@@ -610,3 +610,24 @@ func TestTokenAdvancesAfterAHiddenWrite(t *testing.T) {
 		require.Equal(t, []string{"way"}, columns)
 	}
 }
+
+// With one writer, the node that fails is the one that gets the work.
+func TestWorkLeavesAFailedNodeOverTCP(t *testing.T) {
+	for fault, inject := range map[string]func(*simnode.Node){
+		"a node that refuses connections": func(n *simnode.Node) { n.Kill() },
+		"a frozen node":                   func(n *simnode.Node) { n.Freeze() },
+	} {
+		t.Run(fault, func(t *testing.T) {
+			longtest.OverRealSockets(t, fault)
+			sim := drivertest.StartSim(t, simnode.Config{Nodes: 3})
+			db := drivertest.OpenDSN(t, drivertest.WithParams(sim.DSN(), "max_writers=1", "writer_order=listed"))
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			require.NoError(t, db.QueryRowContext(driver.WithNode(ctx, sim.Node(1).Addr()), "select 1").Scan(new(int)))
+			inject(sim.Node(1))
+			for range 10 {
+				require.NoError(t, db.QueryRowContext(ctx, "select 1").Scan(new(int)))
+			}
+		})
+	}
+}

@@ -190,45 +190,44 @@ func TestTracersOfTransactions(t *testing.T) {
 // Notices of statements reach OnNotice of the node's configuration, and
 // notifications WaitForNotification of the connection that Raw gives.
 func TestNoticesAndNotifications(t *testing.T) {
-	drivertest.WithShared(t, func(t *testing.T) {
-		var mu sync.Mutex
-		var notices []string
-		db := drivertest.OpenWith(t, drivertest.SharedDSN(t), func(c *driver.Config) {
-			c.Nodes[0].Conn.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
-				mu.Lock()
-				defer mu.Unlock()
-				notices = append(notices, n.Message)
-			}
-		})
-		_, err := db.Exec("do $$ begin raise notice 'hear %', 7; end $$")
-		require.NoError(t, err)
-		mu.Lock()
-		require.Equal(t, []string{"hear 7"}, notices)
-		mu.Unlock()
-
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-		defer cancel()
-		conn, err := db.Conn(ctx)
-		require.NoError(t, err)
-		defer conn.Close()
-		require.NoError(t, conn.Raw(func(dc any) error {
-			pc, err := dc.(driver.PgxConn).PgxConn(ctx)
-			if err != nil {
-				return err
-			}
-			if _, err = pc.Exec(ctx, "listen parity"); err != nil {
-				return err
-			}
-			if _, err = db.Exec("select pg_notify('parity', 'news')"); err != nil { // on another connection
-				return err
-			}
-			n, err := pc.WaitForNotification(ctx)
-			if err == nil {
-				require.Equal(t, "news", n.Payload)
-			}
-			return err
-		}))
+	longtest.NeedsRealTime(t)
+	var mu sync.Mutex
+	var notices []string
+	db := drivertest.OpenWith(t, drivertest.SharedDSN(t), func(c *driver.Config) {
+		c.Nodes[0].Conn.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
+			mu.Lock()
+			defer mu.Unlock()
+			notices = append(notices, n.Message)
+		}
 	})
+	_, err := db.Exec("do $$ begin raise notice 'hear %', 7; end $$")
+	require.NoError(t, err)
+	mu.Lock()
+	require.Equal(t, []string{"hear 7"}, notices)
+	mu.Unlock()
+
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	conn, err := db.Conn(ctx)
+	require.NoError(t, err)
+	defer conn.Close()
+	require.NoError(t, conn.Raw(func(dc any) error {
+		pc, err := dc.(driver.PgxConn).PgxConn(ctx)
+		if err != nil {
+			return err
+		}
+		if _, err = pc.Exec(ctx, "listen parity"); err != nil {
+			return err
+		}
+		if _, err = db.Exec("select pg_notify('parity', 'news')"); err != nil { // on another connection
+			return err
+		}
+		n, err := pc.WaitForNotification(ctx)
+		if err == nil {
+			require.Equal(t, "news", n.Payload)
+		}
+		return err
+	}))
 }
 
 // SendBatch and large objects on the pinned connection are part of the
