@@ -356,7 +356,12 @@ func (c Config) usesKeyOrder() bool {
 	if c.Replay != "" {
 		return !record.HasInsertionOrder(c.Replay)
 	}
-	return c.DSQL || c.hasBaselineBefore(4)
+	return c.DSQL || c.hasBaselineInKeyOrder()
+}
+
+func (c Config) hasBaselineInKeyOrder() bool {
+	return c.hasBaselineBefore(dedup.VersionOfInsertionOrder) || slices.Contains(c.Baseline, report.KeyOrderID) ||
+		slices.ContainsFunc(c.BaselineReports, func(r *report.Report) bool { return r.KeyOrder })
 }
 
 // withRowOrder gives a plan's token the version that tells the order of rows.

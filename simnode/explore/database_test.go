@@ -1,12 +1,14 @@
 package explore_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/simnode/explore"
+	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
 const invitesCAB = "insert into invitations values ('c'), ('a'), ('b')"
@@ -46,6 +48,25 @@ func TestAnOlderBaselineRunsWithTheOrderOfKeys(t *testing.T) {
 	cfg.Baseline, cfg.Replay = nil, r.Finding.Token
 	_, replayed := sweep(t, cfg)
 	require.Equal(t, findings[:1], replayed)
+}
+
+func TestARewrittenBaselineKeepsTheOrderOfKeys(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	sweepUnder := func(ids []string, reports ...*report.Report) *report.Report {
+		cfg := inOneTransaction(stepList{"savepoint s", invitesCAB, needsOrder("abc"), "rollback to s"}, losesPoints)
+		cfg.Baseline, cfg.BaselineReports = ids, reports
+		r, _ := sweep(t, cfg)
+		require.Contains(t, fmt.Sprint(r.Notes), "For the order of insertion, write the baseline in a run without")
+		return r
+	}
+	rewritten := sweepUnder([]string{"v3 no finding"})
+	for _, r := range []*report.Report{sweepUnder(nil, rewritten), sweepUnder(baselineOf(t, rewritten))} {
+		require.Empty(t, r.Findings, r.String())
+		require.NotEmpty(t, r.Accepted, r.String())
+		require.Equal(t, rewritten.IDs(), r.IDs())
+		require.NotContains(t, fmt.Sprint(r.Notes), "stricter")
+	}
 }
 
 func TestARestoredStateKeepsTheOrderOfRows(t *testing.T) {

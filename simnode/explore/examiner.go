@@ -230,19 +230,23 @@ func (x *examiner) confirm(s suspect) (_ suspect, err error) {
 				return s, err
 			}
 		}
-		earlier, plan := s.run, s.run.Again()
+		earlier, plan := s, s.run.Again()
 		plan.Locate = (isRepeat || round >= confirmationsOf(s.Kind)) && !x.cfg.Processes
 		run, err := x.executor.execute(plan)
 		if err != nil {
 			return s, err
 		}
-		if run.SameCourse(earlier) {
-			x.reference.masks.LearnResults(earlier, run)
+		if run.SameCourse(earlier.run) {
+			x.reference.masks.LearnResults(earlier.run, run)
 		}
-		if s, err = x.judge(run); err != nil {
+		s, err = x.judge(run)
+		if len(s.Damage) > 0 && !slices.Equal(s.Damage, earlier.Damage) { // the clock may have ticked since the reference
+			s, err = x.judgeAfter(s.Reference.Plan, s)
+		}
+		if err != nil {
 			return s, err
 		}
-		if s.Kind == "" && !run.SameCourse(earlier) {
+		if s.Kind == "" && !run.SameCourse(earlier.run) {
 			x.flakyRuns++
 		}
 		if s.Kind == "" {

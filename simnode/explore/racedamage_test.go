@@ -1,8 +1,11 @@
 package explore_test
 
 import (
+	"context"
 	"fmt"
+	"math"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -17,6 +20,7 @@ var (
 	losesPoints   = stepList{"select points from users", "update users set points = {v} + 1"}
 	losesName     = stepList{"select name from users", "update users set name = '{v}n'"}
 	losesDays     = stepList{"select paid_until::text from users", "update users set paid_until = '{v}'::timestamptz + interval '30 days'"}
+	losesSeconds  = stepList{"select paid_until::text from users", "update users set paid_until = '{v}'::timestamptz + interval '100 seconds'"}
 	addsMember    = stepList{"lack select id from members", "insert into members (owner) values (1)"}
 	takesSnapshot = stepList{"select count(*) from notes", "insert into notes values ('version {v}')"}
 )
@@ -61,7 +65,7 @@ func TestARaceShowsTheOrderThatDamagesMost(t *testing.T) {
 	require.Equal(t, races[0].ID, replayed.Finding.ID)
 }
 
-func TestARaceKeepsTheDamageOfEachOrder(t *testing.T) {
+func TestARaceShowsAnOrderWithAllOfItsDamage(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	cfg := twoCopies(slices.Concat(losesPoints, losesName, stepList{"say done"})...)
@@ -69,6 +73,41 @@ func TestARaceKeepsTheDamageOfEachOrder(t *testing.T) {
 	r, _ := sweep(t, cfg)
 	require.Len(t, r.Findings, 1, r.String())
 	require.Equal(t, []string{"users.name", "users.points"}, r.Finding.Columns, r.String())
+}
+
+func TestARaceKeepsTheDamageOfEachOrder(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	// The copies write the columns in opposite orders, so no order loses both updates.
+	cfg := twoCopies(slices.Concat(losesPoints, losesName, stepList{"say done"})...)
+	cfg.Programs[1] = slices.Concat(losesName, losesPoints, stepList{"say done"}).program(false)
+	cfg.KeepGoing = true
+	r, _ := sweep(t, cfg)
+	require.Len(t, r.Findings, 1, r.String())
+	require.Len(t, r.Finding.OtherDamage, 1, r.String())
+	require.ElementsMatch(t, []string{"users.name", "users.points"}, slices.Concat(r.Finding.Columns, r.Finding.OtherDamage))
+	require.Contains(t, r.String(), "In other orders, this race also damages: "+r.Finding.OtherDamage[0])
+}
+
+func TestATickOfTheClockInTheLastRunIsNoDamage(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	// The program writes an expiry in whole seconds. Its clock ticks once, after a number of starts.
+	search := func(tick int64) (columns []string, starts int64) {
+		var started atomic.Int64
+		cfg := twoCopies(slices.Concat(losesPoints, stepList{"say done"})...)
+		cfg.Programs[0] = func(ctx context.Context, c explore.Copy) (string, error) {
+			expires := fmt.Sprintf("update users set paid_until = '2090-01-01 00:00:1%d'", min(started.Add(1)/tick, 1))
+			return slices.Concat(losesPoints, stepList{expires, "say done"}).program(false)(ctx, c)
+		}
+		cfg.Replay, cfg.Jobs = "v6.a1b1", 1
+		r, _ := sweep(t, cfg)
+		require.NotNil(t, r.Finding)
+		return r.Finding.Columns, started.Load()
+	}
+	_, last := search(math.MaxInt64)
+	columns, _ := search(last)
+	require.Equal(t, []string{"users.points"}, columns)
 }
 
 func TestABaselineAcceptsARaceOnlyIfItDamagesNothingNew(t *testing.T) {
@@ -82,6 +121,7 @@ func TestABaselineAcceptsARaceOnlyIfItDamagesNothingNew(t *testing.T) {
 		"unchanged":           {[]stepList{takesSnapshot, addsMember}, []stepList{takesSnapshot, addsMember}, ""},
 		"a part is fixed":     {[]stepList{takesSnapshot, addsMember}, []stepList{takesSnapshot}, ""},
 		"a check-then-insert": {[]stepList{takesSnapshot}, []stepList{addsMember, takesSnapshot}, "members"},
+		"lost seconds":        {[]stepList{takesSnapshot}, []stepList{takesSnapshot, losesSeconds}, "users.paid_until"},
 		"days that are lost":  {[]stepList{takesSnapshot}, []stepList{takesSnapshot, losesDays}, "users.paid_until"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -79,8 +79,12 @@ func newSweep(cfg Config, rec *recording) *sweep {
 		statements[route] = experiment.StatementsOf(requests)
 	}
 	s.baseline = dedup.NewBaseline(cfg.Baseline, cfg.BaselineReports, dedup.Recording{Hide: rec.hide, Statements: statements})
-	if cfg.hasBaselineBefore(4) {
+	if cfg.hasBaselineBefore(dedup.VersionOfDamage) {
 		s.addNote("The baseline is from an earlier version, and accepts its races whatever they damage. Writing it again makes it stricter.")
+	}
+	if cfg.hasBaselineInKeyOrder() && cfg.usesKeyOrder() && !cfg.DSQL {
+		s.report.KeyOrder = true
+		s.addNote("Rows come in the order of their keys, as in the baseline. For the order of insertion, write the baseline in a run without one.")
 	}
 	return s
 }
@@ -220,7 +224,7 @@ var errMostlyRefused = errors.New("the client has failed, and most routes were o
 
 // checkRefusals returns errMostlyRefused, unless a baseline is such a report too, or is older than this rule.
 func (s *sweep) checkRefusals() error {
-	if !isMostlyRefused(&s.report) || s.cfg.hasBaselineBefore(4) || slices.ContainsFunc(s.cfg.BaselineReports, isMostlyRefused) {
+	if !isMostlyRefused(&s.report) || s.cfg.hasBaselineBefore(dedup.VersionOfRefusals) || slices.ContainsFunc(s.cfg.BaselineReports, isMostlyRefused) {
 		return nil
 	}
 	return fmt.Errorf("%w: %s. Check the client's login and fixtures. If the refusals are intended, pass this report in %s.\nThe client has ended with %s",

@@ -37,11 +37,17 @@ func ParseBaseline(text []byte) (ids []string, err error) {
 	return r.IDs(), nil
 }
 
+// KeyOrderID stands for Report.KeyOrder among the IDs of a baseline. It accepts nothing.
+const KeyOrderID = "v4 rows in the order of their keys"
+
 // IDs returns the IDs of all findings and effects, accepted or not. A report of an earlier BaselineVersion
 // without a finding gives one ID that accepts nothing, and only tells its age.
 func (r *Report) IDs() (ids []string) {
 	for _, e := range r.Effects() {
-		ids = append(ids, e.ID)
+		ids = append(append(ids, e.ID), e.OtherIDs...)
+	}
+	if r.KeyOrder {
+		ids = append(ids, KeyOrderID)
 	}
 	if ids == nil && len(r.Routes) > 0 && r.IDVersion < BaselineVersion {
 		return []string{fmt.Sprintf("v%d no finding", max(r.IDVersion, 2))}

@@ -8,6 +8,8 @@ const Version = 1
 const BaselineVersion = 4
 
 // IDVersion is the first BaselineVersion that a report states.
+//
+// Deprecated: It stays 3. Compare Report.IDVersion with [BaselineVersion].
 const IDVersion = 3
 
 // Report is the result of an exploration.
@@ -15,6 +17,8 @@ type Report struct {
 	Version int `json:"version"`
 	// IDVersion is the BaselineVersion, if each request of an API is explored. It is 0 for versions 1 and 2.
 	IDVersion int `json:"id_version,omitempty"`
+	// KeyOrder is set if a baseline has made rows come in the order of their keys. As a baseline, the report does so too.
+	KeyOrder bool `json:"key_order,omitempty"`
 	// Finding is nil if nothing was found.
 	Finding *Finding `json:"finding"`
 	// Findings has each distinct finding of a search that keeps going, the worst first. Finding is its first
@@ -159,6 +163,8 @@ type Effect struct {
 	Kind     Kind     `json:"kind"`
 	Title    string   `json:"title"`
 	ID       string   `json:"id"`
+	// OtherIDs are accepted with ID. They name a race where it damages nothing, and only changes a response.
+	OtherIDs []string `json:"other_ids,omitempty"`
 	Token    string   `json:"token"`
 	Replay   string   `json:"replay"`
 	// Statements tells a baseline in which operations of the routes the effect was seen. Each element has the

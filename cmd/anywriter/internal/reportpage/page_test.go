@@ -38,3 +38,9 @@ func TestEveryTextIsEscaped(t *testing.T) {
 		require.Equal(t, times, strings.Count(out.String(), shown))
 	}
 }
+
+func TestThePageNamesTheDamageOfOtherOrders(t *testing.T) {
+	var out strings.Builder
+	require.NoError(t, Write(&out, Page{Report: &report.Report{Finding: &report.Finding{OtherDamage: []string{"a.x", "<b>"}}}}))
+	require.Contains(t, out.String(), "In other orders, this race also damages: <code>a.x</code> <code>&lt;b&gt;</code>")
+}

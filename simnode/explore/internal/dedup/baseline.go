@@ -1,6 +1,7 @@
 package dedup
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -10,6 +11,13 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
+// The first report.BaselineVersion with each rule. The rule doesn't apply under an older baseline.
+const (
+	VersionOfDamage         = 4
+	VersionOfInsertionOrder = 4
+	VersionOfRefusals       = 4
+)
+
 // damageMark separates the name of a race from its tables and columns.
 const damageMark = "; damages "
 
@@ -17,19 +25,22 @@ func idOf(name string, damage []string) string {
 	return strings.TrimSuffix(fmt.Sprintf("v%d %s%s%s", report.BaselineVersion, name, damageMark, strings.Join(damage, ", ")), damageMark)
 }
 
-// splitID returns an ID without its damage, and the words of that.
+// splitID returns an ID up to the end of its damageMark, and the words of its damage.
 func splitID(id string) (name string, damage []string) {
-	name, list, _ := strings.Cut(id, damageMark)
-	return name, strings.Fields(strings.ReplaceAll(list, ",", ""))
+	parts := append(strings.SplitAfterN(id, damageMark, 2), "")
+	return parts[0], strings.Fields(strings.ReplaceAll(parts[1], ",", ""))
 }
 
 // id names an effect in a baseline, as in "v4 race: PUT /users/{id}; damages users.name".
 func (e Effect) id() string {
-	if e.IsRace() { // its place depends on the order
-		return idOf(e.nameAt(""), e.allDamage())
+	if damage := e.allDamage(); len(damage) > 0 {
+		return idOf(e.nameAt(""), damage)
 	}
-	return idOf(e.nameAt(e.blame.place), nil)
+	return e.placeID()
 }
+
+// placeID is the ID of an effect that has no damage. The place of a race is that of its first order.
+func (e Effect) placeID() string { return idOf(e.nameAt(cmp.Or(e.first, e.Anomaly).blame.place), nil) }
 
 func (a *Anomaly) nameAt(place string) string {
 	if !a.BelongsToRoute() {
@@ -44,6 +55,8 @@ type Baseline struct {
 	entries map[string][]entry
 	// v1 has the IDs of version 1, each split into its kind, its routes or its site, and its tables.
 	v1 [][]string
+	// hasAllPlaces is set if it has only reports. A list of IDs may lack their report.Effect.OtherIDs.
+	hasAllPlaces bool
 	// version is the result of VersionOf.
 	version int
 	// unfinished has the routes of which a report hasn't tried all faults.
@@ -82,10 +95,12 @@ func VersionOf(ids []string, reports []*report.Report) int {
 
 // NewBaseline returns the baseline with some IDs, and with the findings of some reports.
 func NewBaseline(ids []string, reports []*report.Report, recording Recording) *Baseline {
-	b := &Baseline{entries: map[string][]entry{}, version: VersionOf(ids, reports), recording: recording}
+	b := &Baseline{entries: map[string][]entry{}, hasAllPlaces: len(ids) == 0, version: VersionOf(ids, reports), recording: recording}
 	for _, r := range reports {
 		for _, e := range r.Effects() {
-			b.add(e.ID, e.Statements)
+			for _, id := range append([]string{e.ID}, e.OtherIDs...) {
+				b.add(id, e.Statements)
+			}
 		}
 		for _, route := range r.Routes {
 			if route.PointsTried < route.Points {
@@ -117,14 +132,17 @@ func (b *Baseline) Accepts(e Effect) bool { return b.accepts(e, e.blame.cause) }
 // accepts takes the cause that the effect is grouped by. The key of a shared cause can't equal the name of
 // an effect, because a route has a slash.
 func (b *Baseline) accepts(e Effect, c cause) bool {
-	ids := []string{e.id()}
-	if c.isShared {
-		ids = append(ids, idOf(c.key, e.allDamage()))
+	// A new race without damage mustn't hide behind the accepted damage of a later order.
+	needsPlace := b.hasAllPlaces && e.first != nil && len(e.first.damage) == 0
+	has := func(id string) bool { return b.has(id, e) }
+	hasOwnID := has(e.id()) && (!needsPlace || has(e.placeID()))
+	if hasOwnID || c.isShared && has(idOf(c.key, e.allDamage())) {
+		return true
 	}
 	if e.first != nil {
 		e.Anomaly, c = e.first, e.first.blame.cause
 	}
-	return slices.ContainsFunc(append(ids, e.olderIDs(c)...), func(id string) bool { return b.has(id, e) }) ||
+	return slices.ContainsFunc(e.olderIDs(c), has) ||
 		slices.ContainsFunc(b.v1, func(id []string) bool { return b.matchesV1(e, report.Kind(id[0]), id[1], id[2]) })
 }
 

@@ -99,3 +99,29 @@ func TestARaceInTheLogOfMostRoutesAcceptsNoOtherDamage(t *testing.T) {
 		require.True(t, baselineOf(id).Accepts(worse), id)
 	}
 }
+
+func TestARaceWithoutDamageIsAcceptedOnlyAtItsTable(t *testing.T) {
+	raceAt := func(table string, laterDamage ...string) Effect {
+		e := orderOf("POST /a", table)
+		e.damage = nil
+		if laterDamage != nil {
+			e.AddOrder(orderOf("POST /a", laterDamage...))
+		}
+		return e
+	}
+	recording := Recording{Hide: strings.Clone}
+	for _, accepted := range []Effect{raceAt("notes"), raceAt("notes", "history.n"), orderOf("POST /a", "notes", "history.n")} {
+		var r report.Report
+		Group(&r, []Effect{accepted}, NewBaseline(nil, nil, recording))
+		byReport := NewBaseline(nil, []*report.Report{&r}, recording)
+		for _, b := range []*Baseline{byReport, NewBaseline(r.IDs(), nil, recording)} {
+			require.True(t, b.Accepts(accepted), r.IDs())
+			require.True(t, b.Accepts(raceAt("notes")), r.IDs())
+			require.False(t, b.Accepts(raceAt("users")), r.IDs())
+			require.False(t, b.Accepts(raceAt("")), r.IDs())
+			require.False(t, b.Accepts(raceAt("notes", "notes.new")), r.IDs())
+		}
+		require.False(t, byReport.Accepts(raceAt("users", "history.n")), r.IDs())
+		require.True(t, NewBaseline([]string{r.Findings[0].ID}, nil, recording).Accepts(accepted), r.IDs())
+	}
+}

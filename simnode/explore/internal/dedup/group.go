@@ -205,6 +205,9 @@ func (g *group) finding(effects []Effect, hide func(string) string) *report.Find
 			i, listed, f.Effects = len(listed), append(listed, e), append(f.Effects, e.describe(hide))
 		}
 		f.Effects[i].Statements = union(f.Effects[i].Statements, []string{strings.Join(e.Statements, " ")})
+		if e.placeID() != e.id() {
+			f.Effects[i].OtherIDs = union(f.Effects[i].OtherIDs, []string{hide(e.placeID())})
+		}
 	}
 	if g.cause.isShared && len(g.routes) > 1 {
 		f.ID = hide(idOf(g.cause.key, damage))

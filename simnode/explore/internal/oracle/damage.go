@@ -24,7 +24,7 @@ func (o *Oracle) leastDamage(run *record.Run, differences []mask.Difference) (le
 func (o *Oracle) damage(run *record.Run, d mask.Difference) []string {
 	isDamaged := map[string]bool{}
 	for _, u := range record.UpdatesOf(Changes(d)) {
-		isDamaged[u.Name()] = isDamaged[u.Name()] || !differsByClock(u)
+		isDamaged[u.Name()] = isDamaged[u.Name()] || !o.differsByClock(run, u)
 	}
 	names := slices.DeleteFunc(d.Names(), func(name string) bool {
 		damaged, isCompared := isDamaged[name]
@@ -33,7 +33,7 @@ func (o *Oracle) damage(run *record.Run, d mask.Difference) []string {
 	for _, u := range d.Rows().Updates() { // Names has no column of a table with a row too many or too few
 		table, column := u.Row.Table.Name, u.ColumnName()
 		assigns := func(st record.Statement) bool { return record.Assigns(st.SQL, table, column) }
-		mayVary := d.Hidden[u.Name()] || differsByClock(u)
+		mayVary := d.Hidden[u.Name()] || o.differsByClock(run, u)
 		if slices.Contains(names, table) && !mayVary && slices.ContainsFunc(run.Statements, assigns) {
 			names = append(names, u.Name())
 		}
@@ -51,10 +51,13 @@ func (o *Oracle) damage(run *record.Run, d mask.Difference) []string {
 // maxClockSpan is longer than a sweep, and shorter than a day that is added to a time.
 const maxClockSpan = 12 * time.Hour
 
-// differsByClock reports whether two values may differ only in when the clock was read for them.
-func differsByClock(u record.Update) bool {
-	before, _ := record.ParseTime(u.Old.Text)
-	after, _ := record.ParseTime(u.New().Text)
+// differsByClock reports whether two values differ only in when the clock was read for them. That needs
+// evidence of a clock: the column has varied between clean runs, or the time is that of the run in some zone.
+func (o *Oracle) differsByClock(run *record.Run, u record.Update) bool {
 	onlyInTimes := u.Old.Null == u.New().Null && record.WithoutTimes(u.Old.Text) == record.WithoutTimes(u.New().Text)
-	return onlyInTimes && !u.MovesTime() && after.Sub(before).Abs() < maxClockSpan
+	return onlyInTimes && slices.EqualFunc(record.Times(u.Old.Text), record.Times(u.New().Text), func(before, after time.Time) bool {
+		isClock := o.Masks.Varies(u.Name()) || after.Sub(run.Began).Abs() < maxZoneOffset
+		isTick := after.Sub(before).Abs() < maxClockSpan && !record.IsRoundSpan(before, after)
+		return after.Equal(before) || isClock && isTick
+	})
 }

@@ -115,8 +115,16 @@ func (r Row) Key() (key string) {
 }
 
 // Removes reports whether any row has gone or has changed.
-func (d Delta) Removes() bool {
-	return len(d.Where(func(row Row) bool { return row.Count < 0 })) > 0
+func (d Delta) Removes() bool { return d.Any(func(row Row) bool { return row.Count < 0 }) }
+
+// Any reports whether a condition holds for some row.
+func (d Delta) Any(holds func(Row) bool) bool {
+	for _, row := range d {
+		if holds(row) {
+			return true
+		}
+	}
+	return false
 }
 
 // Defines returns the column, as table.column, that a row of SchemaTable describes, if it does, and
@@ -186,7 +194,9 @@ func Changed(changes []hook.Change) Delta {
 }
 
 // HasTable reports whether a row of a table has come or gone.
-func (d Delta) HasTable(name string) bool { return len(d.OfTable(name)) > 0 }
+func (d Delta) HasTable(name string) bool {
+	return d.Any(func(row Row) bool { return row.Table.Name == name })
+}
 
 // OfTable returns the rows of a table.
 func (d Delta) OfTable(name string) Delta {

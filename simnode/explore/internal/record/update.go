@@ -36,16 +36,30 @@ func (u Update) Name() string { return u.Row.Table.Name + "." + u.ColumnName() }
 // New returns the value after the update.
 func (u Update) New() hook.Value { return u.Row.Values[u.Column] }
 
-// MovesTime reports whether a time was moved by a span that two readings of a clock are unlikely to have
-// between them: whole hours, or whole minutes if the times have fractions of a second.
+// MovesTime reports whether the value is a time that was moved by a round span.
 func (u Update) MovesTime() bool {
 	before, wasTime := ParseTime(u.Old.Text)
 	after, isTime := ParseTime(u.New().Text)
-	unit := time.Hour
-	if after.Nanosecond() != 0 {
-		unit = time.Minute
+	return wasTime && isTime && IsRoundSpan(before, after)
+}
+
+// IsRoundSpan reports whether two times have a span between them that two readings of a clock are unlikely
+// to have: whole hours, or whole minutes if the times have fractions of a second.
+func IsRoundSpan(before, after time.Time) bool {
+	span := after.Sub(before)
+	return span%time.Hour == 0 || span%time.Minute == 0 && after.Nanosecond() != 0
+}
+
+// Times returns the times that WithoutTimes removes from a text. An impossible date gives the zero time.
+func Times(text string) (times []time.Time) {
+	for _, found := range timeText.FindAllString(text, -1) {
+		t, ok := ParseTime(strings.TrimRight(found, ".:"))
+		if !ok { // it may lack the seconds
+			t, _ = ParseTime(strings.TrimRight(found, ".:") + ":00")
+		}
+		times = append(times, t)
 	}
-	return wasTime && isTime && after.Sub(before)%unit == 0
+	return times
 }
 
 // ParseTime reads a value that is a timestamp or a Unix time. It ignores the zone.
