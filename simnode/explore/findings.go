@@ -1,7 +1,6 @@
 package explore
 
 import (
-	"cmp"
 	"slices"
 	"sync"
 
@@ -24,12 +23,6 @@ type findingSet struct {
 	announcer *announcer
 }
 
-// forTrial returns an empty set that shares the confirmed causes with the other results of this method.
-func (f *findingSet) forTrial() *findingSet {
-	f.confirmed = cmp.Or(f.confirmed, new(sync.Map))
-	return &findingSet{set: dedup.Set{Logs: f.set.Logs}, confirmed: f.confirmed, announcer: f.announcer}
-}
-
 func (f *findingSet) contains(s suspect) bool { return f.set.Contains(s.run, s.Verdict) }
 
 // hasConfirmedCause reports whether some trial has confirmed an anomaly with the suspect's cause.
@@ -46,7 +39,7 @@ func (f *findingSet) raceWorsenedBy(s suspect) *dedup.Effect {
 
 func (f *findingSet) add(e dedup.Effect) {
 	f.effects = append(f.effects, e)
-	if causes := e.Causes(); causes != nil {
+	if causes := e.Causes(); len(causes) > 0 {
 		f.confirmed.Store(causes[0], true)
 	}
 	f.announcer.announce(e)

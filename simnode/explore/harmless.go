@@ -48,9 +48,7 @@ func collectHarmless(r *report.Report, trials []*trial) {
 			if i < 0 {
 				i, r.Harmless = len(r.Harmless), append(r.Harmless, h)
 			}
-			for _, route := range h.Routes {
-				r.Harmless[i].Routes = appendNew(r.Harmless[i].Routes, route)
-			}
+			r.Harmless[i].Routes = appendNew(r.Harmless[i].Routes, h.Routes...)
 		}
 	}
 }

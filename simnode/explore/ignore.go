@@ -58,17 +58,13 @@ func (b *testbed) ignorable(clean *record.Run) catalog {
 		dot := strings.LastIndexByte(name, '.')
 		known[name[:dot]] = append(known[name[:dot]], name[dot+1:])
 	}
-	// A line of the schema doesn't tell where a name with a blank ends, but rows do.
-	deltas := []record.Delta{b.database.Rows()}
-	if clean != nil {
-		deltas = append(deltas, clean.Rows(len(clean.Commits)))
-		for _, c := range clean.Copies {
-			for _, name := range mask.ResultFields(c.Result) {
-				known.add(&hook.Table{Name: mask.ResultTable, Columns: []hook.Column{{Name: name}}})
-			}
+	for _, c := range clean.Copies {
+		for _, name := range mask.ResultFields(c.Result) {
+			known[mask.ResultTable] = appendNew(known[mask.ResultTable], name)
 		}
 	}
-	for _, delta := range deltas {
+	// A line of the schema doesn't tell where a name with a blank ends, but rows do.
+	for _, delta := range []record.Delta{b.database.Rows(), clean.Rows(len(clean.Commits))} {
 		for _, row := range delta {
 			if !record.IsSynthetic(row.Table.Name) {
 				known.add(row.Table)
@@ -83,9 +79,7 @@ func (b *testbed) ignorable(clean *record.Run) catalog {
 
 func (c catalog) add(table *hook.Table) {
 	for _, column := range table.Columns {
-		if !slices.Contains(c[table.Name], column.Name) {
-			c[table.Name] = append(c[table.Name], column.Name)
-		}
+		c[table.Name] = appendNew(c[table.Name], column.Name)
 	}
 }
 

@@ -82,7 +82,7 @@ func (r *reference) prepare(sequences []sequence) (clean *record.Run, err error)
 		return nil, err
 	}
 	if allMoved && len(moves) == len(sequences) {
-		for name := range r.bed.columns(nil, fromSequence) {
+		for name := range r.bed.columns(&record.Run{}, fromSequence) {
 			delete(counted, name)
 		}
 	}
@@ -265,7 +265,7 @@ func (r *reference) applyIgnore(clean *record.Run) (err error) {
 // checkIgnoreMatched returns an error for a name in Config.Ignore that has matched nothing in any run.
 func (r *reference) checkIgnoreMatched() error {
 	if names := r.masks.Unmatched(); len(names) > 0 {
-		return r.bed.noMatchError(names[0], r.bed.ignorable(nil))
+		return r.bed.noMatchError(names[0], r.bed.ignorable(&record.Run{}))
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/dedup"
@@ -21,7 +22,7 @@ import (
 type sweep struct {
 	cfg       Config
 	recording *recording
-	// reported is empty. The sets of the trials come from it.
+	// reported is empty. Each trial begins with a copy of it.
 	reported findingSet
 	trials   []*trial
 	damage   damage
@@ -68,7 +69,7 @@ func exploreEachRequest(b *testbed) (*report.Report, error) {
 }
 
 func newSweep(cfg Config, rec *recording) *sweep {
-	s := &sweep{cfg: cfg, recording: rec, budget: newBudget(cfg.Budget, nil)}
+	s := &sweep{cfg: cfg, recording: rec, budget: newBudget(cfg.Budget, nil), reported: findingSet{confirmed: new(sync.Map)}}
 	s.report = report.Report{
 		Version: report.Version, IDVersion: report.BaselineVersion, Orders: 1,
 		Client: rec.client, ClientOutput: rec.clientOutput, Notes: rec.notes.texts(),
@@ -120,9 +121,10 @@ func (s *sweep) runTrials(first *testbed, began time.Time) (err error) {
 }
 
 func (s *sweep) addTrial(x experiment.Experiment, known *profile.Profile) *trial {
+	reported := s.reported
 	t := &trial{
 		Experiment: x, recording: s.recording, damage: &s.damage, clientsRetry: s.cfg.Retry,
-		requests: x.Instances[0], profile: known.ForOtherRequests(), reported: s.reported.forTrial(),
+		requests: x.Instances[0], profile: known.ForOtherRequests(), reported: &reported,
 	}
 	if x.Kind != experiment.Pair {
 		t.profile.Requests.SawRecording(t.requests[0].Footprint)

@@ -177,10 +177,8 @@ var (
 // with, or that a run has made.
 func (b *testbed) columns(run *record.Run, definition *regexp.Regexp) map[string]bool {
 	rows := []record.Delta{b.database.Rows()}
-	if run != nil {
-		for _, commit := range run.Commits {
-			rows = append(rows, commit.Rows)
-		}
+	for _, commit := range run.Commits {
+		rows = append(rows, commit.Rows)
 	}
 	columns := map[string]bool{}
 	for _, delta := range rows {

@@ -232,10 +232,8 @@ var goLocation = regexp.MustCompile(`\w+\.go:\d+`)
 // their text depends on the error, and an unhandled event has one fix wherever it occurs.
 func stacks(run *record.Run) (causes []string) {
 	texts := []string{run.ServiceCrash}
-	for _, c := range run.Copies {
-		if c.Status == record.Panicked || c.Status == record.Crashed {
-			texts = append(texts, c.Error)
-		}
+	for _, number := range run.CopiesWith(record.Panicked, record.Crashed) {
+		texts = append(texts, run.Copies[number-1].Error)
 	}
 	for _, text := range texts {
 		if _, stack, ok := strings.Cut(text, "goroutine "); ok {

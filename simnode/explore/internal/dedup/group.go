@@ -61,14 +61,9 @@ func (e *Effect) AddOrder(order Effect) {
 	e.Finding.OtherDamage = without(all, e.damage)
 }
 
-// Causes returns a key for each cause that the anomaly may have. It is nil unless the copies are recorded requests.
-func (a *Anomaly) Causes() (keys []string) {
-	for _, c := range []cause{a.blame.cause, a.blame.alternative} {
-		if c.key != "" {
-			keys = append(keys, c.key)
-		}
-	}
-	return keys
+// Causes returns a key for each cause that the anomaly may have. It is empty unless the copies are recorded requests.
+func (a *Anomaly) Causes() []string {
+	return without([]string{a.blame.cause.key, a.blame.alternative.key}, []string{""})
 }
 
 // BelongsToRoute is false for an anomaly that any request would have shown.

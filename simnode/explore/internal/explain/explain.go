@@ -110,14 +110,12 @@ func (a anomaly) copies(p printer) (copies []report.Copy) {
 
 // output returns the error that the finding is about, if it is about one.
 func (a anomaly) output() string {
-	switch {
-	case a.Kind == report.Panic:
+	switch a.Kind {
+	case report.Panic:
 		return a.errorOf(record.Panicked)
-	case a.Kind == report.Crash && a.run.ServiceCrash != "":
-		return a.run.ServiceCrash
-	case a.Kind == report.Crash:
-		return a.errorOf(record.Crashed)
-	case a.Kind == report.Outage && a.run.Outage != "":
+	case report.Crash:
+		return cmp.Or(a.run.ServiceCrash, a.errorOf(record.Crashed))
+	case report.Outage:
 		return a.run.Outage
 	default:
 		return ""
@@ -126,10 +124,8 @@ func (a anomaly) output() string {
 
 // errorOf returns the error of the last copy with the given status.
 func (a anomaly) errorOf(status record.Status) string {
-	for _, c := range slices.Backward(a.run.Copies) {
-		if c.Status == status {
-			return c.Error
-		}
+	if numbers := a.run.CopiesWith(status); numbers != nil {
+		return a.run.Copies[slices.Max(numbers)-1].Error
 	}
 	return ""
 }
@@ -278,11 +274,9 @@ func (a anomaly) acceptedDifference(p printer) string {
 	if a.Difference.InRows() {
 		return a.summarize()
 	}
-	for i, c := range a.run.Copies {
-		if a.Reference != nil && c.Status == record.Succeeded && a.Reference.Copies[i].Status != record.Succeeded {
-			return fmt.Sprintf("copy %d succeeds with %s, and fails when the copies run one at a time", i+1,
-				cmp.Or(excerpt(firstLine(p.text(c.Result)), 0, 40), "no result"))
-		}
+	if numbers := oracle.ExtraSuccesses(a.run, a.Reference); len(numbers) > 0 {
+		return fmt.Sprintf("copy %d succeeds with %s, and fails when the copies run one at a time", numbers[0],
+			cmp.Or(excerpt(firstLine(p.text(a.run.Copies[numbers[0]-1].Result)), 0, 40), "no result"))
 	}
 	if len(a.Difference.Results) > 0 {
 		return a.summarizeResult(a.Difference.Results[0], 1, p)

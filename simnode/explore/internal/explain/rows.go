@@ -54,15 +54,6 @@ func columnsOf(changes []record.Change) (names []string) {
 	return slices.Compact(names)
 }
 
-// differingColumns returns the names of the columns that differ, without their tables.
-func differingColumns(changes []record.Change) map[string]bool {
-	names := map[string]bool{}
-	for _, u := range record.UpdatesOf(changes) {
-		names[u.ColumnName()] = true
-	}
-	return names
-}
-
 // rowText formats all values of a row.
 func rowText(row record.Row) string {
 	var parts []string
@@ -159,7 +150,7 @@ func excerpt(text string, index, length int) string {
 
 // sampleText formats the first rows that a statement has returned. Of a wide row it prefers the
 // columns that differ.
-func sampleText(st *record.Statement, differing map[string]bool, p printer) (rows []string) {
+func sampleText(st *record.Statement, differing []string, p printer) (rows []string) {
 	names, sample := st.Sample.Columns, st.Sample.Rows
 	if st.Fault == record.CutWithin {
 		sample = sample[:min(len(sample), 1)]
@@ -170,7 +161,8 @@ func sampleText(st *record.Statement, differing map[string]bool, p printer) (row
 		}
 		// An ORM may prefix the table, as in Account_balance or Account.balance.
 		shown := chooseColumns(values, func(i int) bool {
-			return differing[names[i]] || differing[names[i][strings.IndexAny(names[i], "_.")+1:]]
+			whole, bare := "."+names[i], "."+names[i][strings.IndexAny(names[i], "_.")+1:]
+			return slices.ContainsFunc(differing, func(name string) bool { return strings.HasSuffix(name, whole) || strings.HasSuffix(name, bare) })
 		})
 		var parts []string
 		for _, i := range shown {
@@ -282,15 +274,7 @@ func summarizeCalls(changes []record.Change, d mask.Difference, run, ref *record
 }
 
 func summarizeTable(table string, changes []record.Change) string {
-	surplus := 0
-	for _, c := range changes {
-		switch {
-		case c.Old == nil:
-			surplus += c.New.Count
-		case c.New == nil:
-			surplus -= c.Old.Count
-		}
-	}
+	surplus := oracle.Surplus(changes)[table]
 	first := slices.IndexFunc(changes, func(c record.Change) bool { return len(c.Columns) > 0 })
 	switch {
 	case surplus > 0:

@@ -20,7 +20,7 @@ const maxSteps = 2000
 func (a anomaly) steps(p printer) (steps []report.Step) {
 	statements := a.run.Statements[:min(len(a.run.Statements), maxSteps)]
 	locations, involved, commits, round := locate(statements), a.involved(), a.run.Commits, 0
-	differing, incidental, conflicts := differingColumns(a.changes), a.incidental(), a.conflicts(p)
+	differing, incidental, conflicts := columnsOf(a.changes), a.incidental(), a.conflicts(p)
 	addCalls := func(position int) {
 		for ; len(commits) > 0 && commits[0].Statements <= position; commits = commits[1:] {
 			for _, row := range commits[0].Rows {
@@ -120,7 +120,7 @@ func (a anomaly) involved() func(*record.Statement) bool {
 // queryName matches the name that sqlc has given a query.
 var queryName = regexp.MustCompile(`^\s*(?:--|/\*) name: (\w+)`)
 
-func stepOf(st *record.Statement, differing map[string]bool, p printer) report.Step {
+func stepOf(st *record.Statement, differing []string, p printer) report.Step {
 	step := report.Step{Copy: st.At.Copy, SQL: p.text(stmtclass.Tidy(st.SQL)), Outcome: p.text(outcomeOf(st)), Fault: faultText(st), Round: st.Round}
 	if name := queryName.FindStringSubmatch(st.SQL); name != nil {
 		step.SQL = "/* " + name[1] + " */ " + step.SQL

@@ -131,12 +131,7 @@ func lostCommit(st *record.Statement) bool {
 // extraSuccess reports whether a copy has succeeded that fails in the reference, as when a voucher
 // is redeemed twice.
 func (a anomaly) extraSuccess() bool {
-	for i, c := range a.run.Copies {
-		if a.Reference != nil && c.Status == record.Succeeded && !c.ResultIsRefusal() && a.Reference.Copies[i].Status != record.Succeeded {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(oracle.ExtraSuccesses(a.run, a.Reference), func(number int) bool { return !a.run.Copies[number-1].ResultIsRefusal() })
 }
 
 // checkThenAct reports whether more copies have passed a check than in the reference.

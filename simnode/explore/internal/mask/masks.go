@@ -1,6 +1,7 @@
 package mask
 
 import (
+	"cmp"
 	"hash/fnv"
 	"maps"
 	"math"
@@ -110,7 +111,9 @@ func (m *Masks) learnValues(a, b *record.Run) {
 			continue
 		}
 		m.learnSlots(name, values, others)
-		c := m.learnColumn(name, values, others)
+		c := cmp.Or(m.columns[name], &column{steady: map[string]bool{}, numbers: map[place]*variable{}})
+		m.columns[name] = c
+		c.learnTokens(m.tokensOfEach(name, values), m.tokensOfEach(name, others))
 		if differ {
 			c.scattered = c.scattered || !slices.Equal(hoursOf(values, a.Began), hoursOf(others, b.Began))
 			m.learnNumbers(name, values, others, a.Began, b.Began)
@@ -127,16 +130,6 @@ func fieldOf(name string) field {
 		return field{table: name}
 	}
 	return field{name[:i], name[i+1:]}
-}
-
-func (m *Masks) learnColumn(name string, a, b []string) *column {
-	c := m.columns[name]
-	if c == nil {
-		c = &column{steady: map[string]bool{}, numbers: map[place]*variable{}}
-		m.columns[name] = c
-	}
-	c.learnTokens(m.tokensOfEach(name, a), m.tokensOfEach(name, b))
-	return c
 }
 
 func (m *Masks) tokensOfEach(name string, values []string) [][]token {
@@ -165,11 +158,9 @@ func (c *column) learnTokens(a, b [][]token) {
 
 func countTokens(values [][]token) map[token]int {
 	counts := map[token]int{}
-	for _, tokens := range values {
-		for _, t := range tokens {
-			if t.kind != other && t.kind != id {
-				counts[t]++
-			}
+	for _, t := range slices.Concat(values...) {
+		if t.kind != other && t.kind != id {
+			counts[t]++
 		}
 	}
 	return counts

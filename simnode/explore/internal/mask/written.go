@@ -42,10 +42,8 @@ func (m *Masks) written(run *record.Run) map[string]columnWrites {
 		add(commit.Rows, false)
 	}
 	var lines []string
-	for _, c := range run.Copies {
-		if c.Status == record.Succeeded {
-			lines = append(lines, strings.Split(WithoutFields(c.Result, m.patterns), "\n")...)
-		}
+	for _, number := range run.CopiesWith(record.Succeeded) {
+		lines = append(lines, strings.Split(WithoutFields(run.Copies[number-1].Result, m.patterns), "\n")...)
 	}
 	columns[resultColumn] = columnWrites{all: lines, final: lines}
 	for _, w := range columns {

@@ -22,11 +22,10 @@ func (c *comparison) dropCalls(p purpose) (endpoint string, ok bool) {
 	if len(list) == 0 {
 		return "", false
 	}
-	rows := maps.Clone(c.got.Rows)
+	c.got.Rows = maps.Clone(c.got.Rows)
 	for _, call := range list {
-		rows.Merge(call.Rows, -1)
+		c.got.Rows.Merge(call.Rows, -1)
 	}
-	c.got.Rows = rows
 	return list[0].endpoint, true
 }
 

@@ -42,6 +42,19 @@ func Tables(changes []record.Change) (names []string) {
 	return names
 }
 
+// Surplus returns how many more rows have come than gone, by table.
+func Surplus(changes []record.Change) map[string]int {
+	surplus := map[string]int{}
+	for _, c := range changes {
+		if c.Old == nil {
+			surplus[c.New.Table.Name] += c.New.Count
+		} else if c.New == nil {
+			surplus[c.Old.Table.Name] -= c.Old.Count
+		}
+	}
+	return surplus
+}
+
 // MissingFirst returns the changes with those first that come from a write which the run lacks.
 func MissingFirst(changes []record.Change, run, ref *record.Run) []record.Change {
 	if ref == nil {

@@ -146,7 +146,7 @@ type comparison struct {
 
 // compare compares a run with the first commits of a reference, and drops what the exemptions accept.
 func (o *Oracle) compare(run, ref *record.Run, commits int) *comparison {
-	c := &comparison{oracle: o, run: run, got: Outcome(run), want: expected(run, ref, commits), extraSuccesses: failures(run, ref)}
+	c := &comparison{oracle: o, run: run, got: Outcome(run), want: expected(run, ref, commits), extraSuccesses: len(ExtraSuccesses(run, ref))}
 	c.Verdict = Verdict{Reference: ref, Partial: commits < len(ref.Commits), Difference: o.Masks.Compare(c.got, c.want)}
 	for _, e := range Exemptions() {
 		if e.drops == nil || c.distance() == 0 {

@@ -22,13 +22,7 @@ func (o *Oracle) halfDone(run *record.Run) Verdict {
 
 // rowsOfFailed returns what the copies that have failed have committed.
 func rowsOfFailed(run *record.Run) record.Delta {
-	rows := record.Delta{}
-	for i, c := range run.Copies {
-		if c.Status == record.Failed {
-			rows.Merge(rowsOf(run.Commits, i+1), 1)
-		}
-	}
-	return rows
+	return rowsOf(run.Commits, run.CopiesWith(record.Failed)...)
 }
 
 // staysUnfinished reports whether the retry of a single request was refused, and rows of the reference are

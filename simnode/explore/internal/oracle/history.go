@@ -61,7 +61,7 @@ func historyOf(run *record.Run) history {
 func changedCells(c record.Change, rowID string) (cells []effect) {
 	table := c.Row().Table
 	for i, column := range table.Columns {
-		if c.Old == nil || c.New == nil || slices.Contains(c.Columns, i) {
+		if len(c.Columns) == 0 || slices.Contains(c.Columns, i) {
 			cells = append(cells, effect{table.Name, column.Name, rowID})
 		}
 	}

@@ -259,7 +259,7 @@ func (o *Oracle) objection(run, ref *record.Run, commits int) report.Kind {
 			return report.HalfDone
 		}
 	}
-	if o.NoContention && len(run.Struck()) == 0 && (failures(ref, run) > 0 || len(ref.Plan.Serial) < len(run.Copies) || ref.Plan.Halt != run.Plan.Halt || commits < len(ref.Commits)) {
+	if o.NoContention && len(run.Struck()) == 0 && (len(ExtraSuccesses(ref, run)) > 0 || len(ref.Plan.Serial) < len(run.Copies) || ref.Plan.Halt != run.Plan.Halt || commits < len(ref.Commits)) {
 		return report.Contention
 	}
 	return ""
@@ -275,10 +275,11 @@ func (o *Oracle) changeOf(run *record.Run, rows record.Delta) mask.Difference {
 	return o.Masks.Compare(withoutRefreshes(mask.Outcome{Rows: rows}, o.refreshesOf(run, rows)), mask.Outcome{})
 }
 
-func rowsOf(commits []record.Commit, number int) record.Delta {
+// rowsOf returns what some copies have committed.
+func rowsOf(commits []record.Commit, numbers ...int) record.Delta {
 	rows := record.Delta{}
 	for _, c := range commits {
-		if c.Copy == number {
+		if slices.Contains(numbers, c.Copy) {
 			rows.Merge(c.Rows, 1)
 		}
 	}
@@ -321,10 +322,8 @@ func (o *Oracle) JudgeExcept(run *record.Run, skip func(Verdict) bool) (_ Verdic
 	switch {
 	case run.Panicked() || run.Crashed(): // its rows must be those of an honest error
 		rest.ServiceCrash = ""
-		for i, c := range run.Copies {
-			if c.Status == record.Panicked || c.Status == record.Crashed {
-				rest.Copies[i].Status, rest.Copies[i].LeftOpen = record.Failed, 0
-			}
+		for _, number := range run.CopiesWith(record.Panicked, record.Crashed) {
+			rest.Copies[number-1].Status, rest.Copies[number-1].LeftOpen = record.Failed, 0
 		}
 		return o.JudgeExcept(&rest, skip)
 	case v.Kind == report.Outage && run.Outage != "":

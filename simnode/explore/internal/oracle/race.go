@@ -40,13 +40,9 @@ func (r race) kind() report.Kind {
 
 // differingColumns includes all columns of a row that has no counterpart.
 func (r race) differingColumns() (columns []effect) {
+	isListed := func(e effect) bool { return slices.Contains(columns, e) }
 	for _, c := range r.changes {
-		for i, column := range c.Row().Table.Columns {
-			e := effect{table: c.Row().Table.Name, column: column.Name}
-			if (len(c.Columns) == 0 || slices.Contains(c.Columns, i)) && !slices.Contains(columns, e) {
-				columns = append(columns, e)
-			}
-		}
+		columns = append(columns, slices.DeleteFunc(changedCells(c, ""), isListed)...)
 	}
 	return columns
 }
@@ -114,21 +110,11 @@ func (r race) findsOrCreates(table string) bool {
 }
 
 // duplicatedTables returns the tables that have too many rows, and into which several copies have inserted.
-func (r race) duplicatedTables() (tables []string) {
-	surplus := map[string]int{}
-	for _, c := range r.changes {
-		if c.Old == nil {
-			surplus[c.New.Table.Name] += c.New.Count
-		} else if c.New == nil {
-			surplus[c.Old.Table.Name] -= c.Old.Count
-		}
-	}
-	for table, n := range surplus {
-		if n > 0 && r.got.writers[effect{table: table, column: inserted}].several() {
-			tables = append(tables, table)
-		}
-	}
-	return tables
+func (r race) duplicatedTables() []string {
+	surplus := Surplus(r.changes)
+	return slices.DeleteFunc(Tables(r.changes), func(table string) bool {
+		return surplus[table] <= 0 || !r.got.writers[effect{table: table, column: inserted}].several()
+	})
 }
 
 // readersThatWrite returns the copies that have both read and changed rows.

@@ -29,14 +29,10 @@ func expected(run, ref *record.Run, commits int) mask.Outcome {
 	return o
 }
 
-// failures counts the copies that have succeeded in a run and not in a reference.
-func failures(run, ref *record.Run) (n int) {
-	for i, c := range run.Copies {
-		if c.Status == record.Succeeded && ref.Copies[i].Status != record.Succeeded {
-			n++
-		}
-	}
-	return n
+// ExtraSuccesses returns the copies that have succeeded in a run and not in a reference, which may be nil.
+func ExtraSuccesses(run, ref *record.Run) []int {
+	isExpected := func(number int) bool { return ref == nil || ref.Copies[number-1].Status == record.Succeeded }
+	return slices.DeleteFunc(run.CopiesWith(record.Succeeded), isExpected)
 }
 
 // SameStatuses reports whether the same copies have succeeded and failed in two runs.
@@ -82,18 +78,15 @@ func serialPlans(run *record.Run) iter.Seq[record.Plan] {
 // haltsOf returns each way to let the copies that have failed run whole, not at all, or in part.
 func haltsOf(run *record.Run) [][record.MaxCopies + 1]int {
 	all := [][record.MaxCopies + 1]int{{}}
-	for i, c := range run.Copies {
-		if c.Status != record.Failed {
-			continue
-		}
+	for _, number := range run.CopiesWith(record.Failed) {
 		choices := []int{absent}
 		for _, commit := range run.Commits {
-			if commit.Copy == i+1 {
+			if commit.Copy == number {
 				choices = append(choices, len(choices))
 			}
 		}
 		for _, halts := range slices.Clone(all) {
-			for _, halts[i+1] = range choices {
+			for _, halts[number] = range choices {
 				all = append(all, halts)
 			}
 		}

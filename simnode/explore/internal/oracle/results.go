@@ -19,7 +19,8 @@ func dropsOtherMoments(c *comparison) (subject string, ok bool) {
 		if c.Reference.Copies[number-1].Status != record.Succeeded || !r.showsAnotherMoment(c.Reference, number) {
 			return nil
 		}
-		return lastWrite(c.run, number)
+		writes := writesOf(c.run, number) // showsAnotherMoment has seen one
+		return writes[len(writes)-1]
 	})
 }
 
@@ -54,16 +55,6 @@ func (c *comparison) dropResults(accepted func(r race, number int) *record.State
 	return subject, ok
 }
 
-// lastWrite returns the last write that a copy has committed, or nil.
-func lastWrite(run *record.Run, number int) (last *record.Statement) {
-	for _, st := range run.CommittedWrites() {
-		if st.At.Copy == number {
-			last = st
-		}
-	}
-	return last
-}
-
 // showsAnotherMoment reports whether a copy has made its writes of the reference, so that its result
 // only shows the rows a little earlier or later. A number or a count that both copies change must be
 // read back: a result from its old value may give the same number to both.
@@ -88,12 +79,14 @@ func (r race) showsAnotherMoment(ref *record.Run, number int) bool {
 // writeTags returns the command tag of each committed write of a copy, by its shape.
 func writeTags(run *record.Run, number int) map[uint32]string {
 	tags := map[uint32]string{}
-	for _, st := range run.CommittedWrites() {
-		if st.At.Copy == number {
-			tags[st.Shape] = st.Tag
-		}
+	for _, st := range writesOf(run, number) {
+		tags[st.Shape] = st.Tag
 	}
 	return tags
+}
+
+func writesOf(run *record.Run, number int) []*record.Statement {
+	return slices.DeleteFunc(run.CommittedWrites(), func(st *record.Statement) bool { return st.At.Copy != number })
 }
 
 // readsBack reports whether a copy's last statement on a table is a read.

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 )
@@ -51,7 +52,7 @@ type Origins struct {
 	// blocking has the background statements that have arrived while a request waited.
 	blocking map[uint32]bool
 	// needsBackground is set if a request has waited for a statement that remains a background statement.
-	needsBackground bool
+	needsBackground atomic.Bool
 }
 
 func newOrigins() *Origins {
@@ -102,7 +103,7 @@ func (o *Origins) SawBlocking(held []record.Text, wentOn bool) (reassigned bool)
 			o.origins[text.Shape], reassigned = Shared, true
 		}
 	}
-	o.needsBackground = o.needsBackground || !reassigned
+	o.needsBackground.CompareAndSwap(false, !reassigned)
 	return reassigned
 }
 
@@ -116,11 +117,7 @@ func (o *Origins) SawInRecording(shape uint32) {
 }
 
 // NeedsBackground reports whether a request has waited for a background statement.
-func (o *Origins) NeedsBackground() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.needsBackground
-}
+func (o *Origins) NeedsBackground() bool { return o.needsBackground.Load() }
 
 func (o *Origins) sawRun(run *record.Run, firstOfProcess bool) (repeat bool) {
 	o.mu.Lock()

@@ -41,10 +41,8 @@ func (o Observation) Learn() (m *Model, changing []string) {
 	working := o.findPolls(m)
 	m.learnJobTables(working)
 	for _, round := range o.Rounds {
-		for _, changes := range m.commitsOf(round) {
-			for _, c := range changes {
-				m.written[c.Table.Name] = true
-			}
+		for _, c := range m.workOf(round) {
+			m.written[c.Table.Name] = true
 		}
 	}
 	m.learnTransientTables(working)
@@ -57,9 +55,15 @@ func (o Observation) Learn() (m *Model, changing []string) {
 // findPolls sets the polls and the job tables, and returns the first round with a job.
 func (o Observation) findPolls(m *Model) (working *record.Run) {
 	last := o.Rounds[len(o.Rounds)-1]
-	empty, found := shapesWhere(last, foundNothing), shapesWhere(last, foundRows)
+	drained := map[uint32]bool{}
+	for _, st := range last.Where(foundNothing) {
+		drained[st.Shape] = true
+	}
+	for _, st := range last.Where(foundRows) {
+		delete(drained, st.Shape)
+	}
 	for _, isPoll := range []func(*record.Statement) bool{
-		func(st *record.Statement) bool { return foundRows(st) && empty[st.Shape] && !found[st.Shape] },
+		func(st *record.Statement) bool { return foundRows(st) && drained[st.Shape] },
 		// A procedure doesn't tell whether it has found a job.
 		func(st *record.Statement) bool { return m.idle[st.Shape] && o.skipsLocked(st) },
 		// The program reads all jobs, and chooses among them itself.
@@ -99,14 +103,6 @@ func (o Observation) reached(st *record.Statement, tables []string) []string {
 	return slices.DeleteFunc(slices.Clone(tables), func(table string) bool { return !o.Catalog.reaches(text, table) })
 }
 
-func shapesWhere(round *record.Run, holds func(*record.Statement) bool) map[uint32]bool {
-	shapes := map[uint32]bool{}
-	for _, st := range round.Where(holds) {
-		shapes[st.Shape] = true
-	}
-	return shapes
-}
-
 func transactionsWhere(round *record.Run, holds func(*record.Statement) bool) map[int]bool {
 	transactions := map[int]bool{}
 	for _, st := range round.Where(holds) {
@@ -126,14 +122,14 @@ func changedTables(round *record.Run) (tables []string) {
 	return tables
 }
 
-// commitsOf returns the changes of each commit of a round that is no cleanup.
-func (m *Model) commitsOf(round *record.Run) (commits [][]hook.Change) {
+// workOf returns the changes of a round's commits, without those of cleanups.
+func (m *Model) workOf(round *record.Run) (work []hook.Change) {
 	for _, commit := range round.Commits {
 		if changes := Changes(commit.Rows); !m.isCleanup(changes) {
-			commits = append(commits, changes)
+			work = append(work, changes...)
 		}
 	}
-	return commits
+	return work
 }
 
 // learnJobTables finds out which job tables keep a finished job, and adds the archives of the others.

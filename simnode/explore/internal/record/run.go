@@ -149,20 +149,24 @@ func (r *Run) Switches() (n int) {
 // IsInterleaved reports whether a copy has begun or gone on while another one could have continued.
 func (r *Run) IsInterleaved() bool { return r.Switches() > 0 || r.Plan.Together }
 
-// Failed reports whether some copy has returned an error.
-func (r *Run) Failed() bool {
-	return slices.ContainsFunc(r.Copies, func(c Copy) bool { return c.Status == Failed })
+// CopiesWith returns the numbers of the copies that have ended in one of some ways.
+func (r *Run) CopiesWith(statuses ...Status) (numbers []int) {
+	for i, c := range r.Copies {
+		if slices.Contains(statuses, c.Status) {
+			numbers = append(numbers, i+1)
+		}
+	}
+	return numbers
 }
+
+// Failed reports whether some copy has returned an error.
+func (r *Run) Failed() bool { return r.CopiesWith(Failed) != nil }
 
 // Panicked reports whether some copy has panicked.
-func (r *Run) Panicked() bool {
-	return slices.ContainsFunc(r.Copies, func(c Copy) bool { return c.Status == Panicked })
-}
+func (r *Run) Panicked() bool { return r.CopiesWith(Panicked) != nil }
 
 // Crashed reports whether some copy or the service has crashed.
-func (r *Run) Crashed() bool {
-	return r.ServiceCrash != "" || slices.ContainsFunc(r.Copies, func(c Copy) bool { return c.Status == Crashed })
-}
+func (r *Run) Crashed() bool { return r.ServiceCrash != "" || r.CopiesWith(Crashed) != nil }
 
 // Where returns the statements for which a condition holds.
 func (r *Run) Where(holds func(*Statement) bool) (found []*Statement) {

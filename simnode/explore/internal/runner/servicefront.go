@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -26,9 +27,9 @@ type Front struct {
 	recorder string
 	// backends has the address of each Runner's latest process.
 	backends map[*Runner]string
-	// guessed is set if a connection has come while several Runners had a process.
-	guessed bool
 
+	// guessed is set if a connection has come while several Runners had a process.
+	guessed atomic.Bool
 	cancel  context.CancelFunc // ends the forwarded connections
 	forward sync.WaitGroup
 }
@@ -115,7 +116,7 @@ func (f *Front) target() (address string) {
 	if f.recorder != "" {
 		return f.recorder
 	}
-	f.guessed = f.guessed || len(f.backends) > 1
+	f.guessed.CompareAndSwap(false, len(f.backends) > 1)
 	for r, backend := range f.backends {
 		if address == "" || r.active.Load() != nil {
 			address = backend
@@ -126,11 +127,7 @@ func (f *Front) target() (address string) {
 
 // HasGuessed reports whether the service has called itself while it had several processes. The call may
 // then have reached another job's process.
-func (f *Front) HasGuessed() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.guessed
-}
+func (f *Front) HasGuessed() bool { return f.guessed.Load() }
 
 // pipe connects a client to an address, until the server closes its connection or ctx ends.
 func pipe(ctx context.Context, client net.Conn, address string) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/hook"
 )
 
 // Two orders are equal if they order all conflicting steps alike. The search gets from one order
@@ -81,12 +82,7 @@ func newTrace(steps []record.Step, copies int) *trace {
 }
 
 func conflict(a, b record.Step) bool {
-	for _, access := range a.Accesses {
-		if slices.ContainsFunc(b.Accesses, access.Conflicts) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(a.Accesses, func(access hook.Access) bool { return slices.ContainsFunc(b.Accesses, access.Conflicts) })
 }
 
 func nameOf(number int, past frontier) uint64 {
