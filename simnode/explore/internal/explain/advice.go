@@ -116,7 +116,7 @@ var adviceByKind = map[report.Kind]advice{
 
 func (a anomaly) writtenTwice() advice {
 	switch {
-	case a.repeatsCall():
+	case oracle.RepeatsCall(a.run, a.Verdict):
 		return a.calledTwice()
 	case a.isWorker() && len(a.run.Struck()) == 0:
 		return advice{
@@ -398,12 +398,12 @@ func (a anomaly) onDSQL(usual advice) advice {
 		return advice{usual.cause, "Retry the whole transaction on 40001, and insert with ON CONFLICT."}
 	case a.Kind == report.Invariant:
 		return advice{usual.cause, "Put the writes that maintain the invariant into one transaction. Read the rows that they depend on with SELECT ... FOR UPDATE, and retry on 40001."}
-	case a.Kind == report.WrittenTwice && isRace && a.repeatsCall() && !a.changesKey():
+	case a.Kind == report.WrittenTwice && isRace && oracle.RepeatsCall(a.run, a.Verdict) && !a.changesKey():
 		return advice{
 			"Each copy made the call before the other had committed." + noLockWaits,
 			fixIdempotencyKey + " Or commit a claim first, and make the call after that commit.",
 		}
-	case a.Kind == report.WrittenTwice && isRace && a.isWorker() && !a.repeatsCall():
+	case a.Kind == report.WrittenTwice && isRace && a.isWorker() && !oracle.RepeatsCall(a.run, a.Verdict):
 		return advice{usual.cause + noLockWaits, "Claim a job with an UPDATE, commit the claim before the handler runs, and poll again after 40001."}
 	}
 	return advice{

@@ -149,8 +149,3 @@ func (a anomaly) checkThenAct() bool {
 func (a anomaly) onlyCallsDiffer() bool {
 	return slices.Equal(oracle.Tables(a.changes), []string{record.CallTable})
 }
-
-// repeatsCall reports whether the run has made a call of the reference too often.
-func (a anomaly) repeatsCall() bool {
-	return slices.ContainsFunc(a.changes, func(c record.Change) bool { return oracle.IsRepeatedCall(c, a.run, a.Reference) })
-}

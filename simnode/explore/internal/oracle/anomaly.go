@@ -19,7 +19,7 @@ func anomaly(run *record.Run, v Verdict) report.Kind {
 	if (v.Difference.InRows() || v.Reference.Copies[0].ResultIsRefusal()) && struck(func(st *record.Statement) bool { return isFailedCheck(run, v.Reference, st) }) {
 		return report.FailedCheck
 	}
-	if repeatsCall(run, v) {
+	if RepeatsCall(run, v) {
 		return report.WrittenTwice
 	}
 	changes, got, want := Changes(v.Difference), historyOf(run), historyOf(v.Reference)

@@ -163,8 +163,8 @@ func (o *Oracle) takenBack(refund call, open []call, surplus map[string]int) int
 	return latest
 }
 
-// repeatsCall reports whether a run has called an endpoint of a stub more often than its reference.
-func repeatsCall(run *record.Run, v Verdict) bool {
+// RepeatsCall reports whether a run has called an endpoint of a stub more often than its reference.
+func RepeatsCall(run *record.Run, v Verdict) bool {
 	return slices.ContainsFunc(v.Difference.Extra, func(row record.Row) bool { return IsRepeatedCall(record.Change{New: &row}, run, v.Reference) })
 }
 

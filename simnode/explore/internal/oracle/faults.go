@@ -27,5 +27,5 @@ func failsAmongUnorderedCommits(s *suspect) (subject string, ok bool) {
 	isUnusual := func(st record.Statement) bool {
 		return st.Committed && st.Wrote() && !slices.ContainsFunc(s.Reference.Statements, func(usual record.Statement) bool { return usual.Shape == st.Shape })
 	}
-	return s.differingTables(), !repeatsWrite(run) && !repeatsCall(run, s.Verdict) && !slices.ContainsFunc(run.Statements, isUnusual)
+	return s.differingTables(), !repeatsWrite(run) && !RepeatsCall(run, s.Verdict) && !slices.ContainsFunc(run.Statements, isUnusual)
 }

@@ -17,12 +17,8 @@ func (o *Oracle) halfDone(run *record.Run) Verdict {
 		return Verdict{Kind: report.HalfDone, Reference: clean, Difference: o.compare(run, clean, len(clean.Commits)).Difference}
 	}
 	isRefused := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.Refused || c.RetryRefused })
-	return Verdict{Kind: report.HalfDone, Difference: o.changeOf(run, rowsOfFailed(run)), IsOfNewRule: !isRefused && !o.AllOrNothing}
-}
-
-// rowsOfFailed returns what the copies that have failed have committed.
-func rowsOfFailed(run *record.Run) record.Delta {
-	return rowsOf(run.Commits, run.CopiesWith(record.Failed)...)
+	kept := rowsOf(run.Commits, run.CopiesWith(record.Failed)...)
+	return Verdict{Kind: report.HalfDone, Difference: o.changeOf(run, kept), IsOfNewRule: !isRefused && !o.AllOrNothing}
 }
 
 // staysUnfinished reports whether the retry of a single request was refused, and rows of the reference are
@@ -83,7 +79,8 @@ func keepsOnlyLogs(s *suspect) (subject string, ok bool) {
 	if !s.isPartOfFailedRequest() {
 		return "", false
 	}
-	kept, logs := rowsOfFailed(s.run), s.oracle.logsOf(s.oracle.Reference(record.Clean(len(s.run.Copies))))
+	kept := rowsOf(s.run.Commits, s.run.CopiesWith(record.Failed)...)
+	logs := s.oracle.logsOf(s.oracle.Reference(record.Clean(len(s.run.Copies))))
 	subject = strings.Join(Tables(kept.Changes()), ", ")
 	return subject, kept.Where(func(row record.Row) bool { return !slices.Contains(logs, row.Table.Name) }).OnlyRefreshes()
 }

@@ -90,13 +90,9 @@ func writesOf(run *record.Run, number int) []*record.Statement {
 }
 
 // readsBack reports whether a copy's last statement on a table is a read.
-func readsBack(run *record.Run, number int, table string) (isRead bool) {
-	for _, st := range run.StatementsOf(number) {
-		if record.Mentions(st.SQL, table) {
-			isRead = st.Role == record.Reads
-		}
-	}
-	return isRead
+func readsBack(run *record.Run, number int, table string) bool {
+	uses := run.Where(func(st *record.Statement) bool { return st.At.Copy == number && record.Mentions(st.SQL, table) })
+	return len(uses) > 0 && uses[len(uses)-1].Role == record.Reads
 }
 
 // repeatedWrite returns a write that a copy doesn't make in the reference, if each such write is another

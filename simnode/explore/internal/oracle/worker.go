@@ -31,7 +31,7 @@ func ofWorker(run *record.Run, v Verdict) Verdict {
 	// A counter of attempts is written twice also when the job's own write is missing.
 	changes := slices.DeleteFunc(Changes(v.Difference), func(c record.Change) bool { return slices.Contains(run.Recovery.JobTables, c.Row().Table.Name) })
 	got, want := historyOf(run), historyOf(v.Reference)
-	if _, missing := compareEffects(changes, got, want); missing && !repeatsAmount(changes, got, want) && !repeatsCall(run, v) {
+	if _, missing := compareEffects(changes, got, want); missing && !repeatsAmount(changes, got, want) && !RepeatsCall(run, v) {
 		more, fewer = false, true
 	}
 	switch {

@@ -1,6 +1,7 @@
 package profile
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -28,9 +29,9 @@ type Profile struct {
 	// repeatable is set if a request has succeeded on a process that had served requests before.
 	repeatable atomic.Bool
 	restarts   atomic.Bool
+	boot       atomic.Pointer[Boot]
 
-	mu   sync.Mutex
-	boot Boot
+	mu sync.Mutex
 	// healthyRuns is how many runs without a fault one process has been seen to serve.
 	healthyRuns int
 	// maxRuns is how many runs one process may serve, or 0 for any number.
@@ -46,7 +47,8 @@ func New() *Profile {
 // depend on the request.
 func (p *Profile) ForOtherRequests() *Profile {
 	other := New()
-	other.Origins, other.StartsSlowly, other.SharesProcess, other.boot = p.Origins, p.StartsSlowly, true, p.Boot()
+	other.Origins, other.StartsSlowly, other.SharesProcess = p.Origins, p.StartsSlowly, true
+	other.SawBoot(p.Boot())
 	return other
 }
 
@@ -144,15 +146,7 @@ type Boot struct {
 }
 
 // SawBoot notes what the first process has sent until it was ready, if it listened before that.
-func (p *Profile) SawBoot(s Boot) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.boot = s
-}
+func (p *Profile) SawBoot(s Boot) { p.boot.Store(&s) }
 
 // Boot returns what a process must have sent before it is ready.
-func (p *Profile) Boot() Boot {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.boot
-}
+func (p *Profile) Boot() Boot { return *cmp.Or(p.boot.Load(), &Boot{}) }
