@@ -101,7 +101,7 @@ func (a *announcer) announce(e dedup.Effect) {
 		return
 	}
 	if _, isKnown := a.causes.LoadOrStore(e.Causes()[0], true); !isKnown {
-		a.found <- e.Finding.Heading()
+		a.found <- a.baseline.WithNewDamage(e).Heading()
 	}
 }
 

@@ -134,7 +134,10 @@ func (b *Baseline) Accepts(e Effect) bool { return b.accepts(e, e.blame.cause) }
 func (b *Baseline) accepts(e Effect, c cause) bool {
 	// A new race without damage mustn't hide behind the accepted damage of a later order.
 	needsPlace := b.hasAllPlaces && e.first != nil && len(e.first.damage) == 0
-	has := func(id string) bool { return b.has(id, e) }
+	has := func(id string) bool {
+		hasName, newDamage := b.lookUp(id, e)
+		return hasName && len(newDamage) == 0
+	}
 	hasOwnID := has(e.id()) && (!needsPlace || has(e.placeID()))
 	if hasOwnID || c.isShared && has(idOf(c.key, e.allDamage())) {
 		return true
@@ -160,15 +163,24 @@ func (a *Anomaly) olderIDs(c cause) []string {
 	return ids
 }
 
-// has reports whether an ID is accepted for an effect's requests, with all of its damage.
-func (b *Baseline) has(id string, e Effect) (hasName bool) {
+// lookUp reports whether the name of an ID is accepted for an effect's requests, and returns the damage that isn't.
+func (b *Baseline) lookUp(id string, e Effect) (hasName bool, damage []string) {
 	name, damage := splitID(b.recording.Hide(id))
 	for _, accepted := range b.entries[name] {
 		if b.hasOperation(accepted.statements, e) {
 			hasName, damage = true, without(damage, accepted.damage)
 		}
 	}
-	return hasName && len(damage) == 0
+	return hasName, damage
+}
+
+// WithNewDamage returns a copy of an effect's finding. If the baseline has the race, the title names its new damage.
+func (b *Baseline) WithNewDamage(e Effect) *report.Finding {
+	f := *e.Finding
+	if hasName, damage := b.lookUp(e.id(), e); hasName && len(damage) > 0 {
+		f.Title += " (damage that the baseline doesn't accept: " + strings.Join(damage, ", ") + ")"
+	}
+	return &f
 }
 
 // hasOperation reports whether an effect's request is one of those in which its ID was accepted. Several

@@ -125,3 +125,17 @@ func TestARaceWithoutDamageIsAcceptedOnlyAtItsTable(t *testing.T) {
 		require.True(t, NewBaseline([]string{r.Findings[0].ID}, nil, recording).Accepts(accepted), r.IDs())
 	}
 }
+
+func TestATitleNamesTheDamageThatTheBaselineLacks(t *testing.T) {
+	e := orderOf("POST /a", "a.x")
+	e.AddOrder(orderOf("POST /a", "b.y"))
+	for id, want := range map[string]string{
+		"v4 race: POST /a; damages a.x": "a.x (damage that the baseline doesn't accept: b.y)",
+		"v4 race: POST /b; damages a.x": "a.x",
+	} {
+		var r report.Report
+		Group(&r, []Effect{e}, NewBaseline([]string{id}, nil, Recording{Hide: strings.Clone}))
+		require.Equal(t, want, r.Findings[0].Title)
+		require.Equal(t, want, r.Findings[0].Effects[0].Title)
+	}
+}

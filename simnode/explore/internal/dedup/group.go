@@ -85,6 +85,8 @@ func Group(r *report.Report, effects []Effect, baseline *Baseline) {
 			p.list = &r.Accepted
 		} else if baseline.isAdvisory(effects[i]) {
 			p.list = &r.Advisory
+		} else {
+			effects[i].Finding = baseline.WithNewDamage(effects[i])
 		}
 		if members[p] == nil {
 			parts = append(parts, p)

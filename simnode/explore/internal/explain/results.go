@@ -67,7 +67,13 @@ func resultDifferences(got, want compared) []string {
 		i = commonPrefix(lines(got.masked), lines(want.masked))
 	}
 	line := func(text string) string { return lines(text)[min(i, len(lines(text))-1)] }
-	return []string{describeDifference(fmt.Sprint("line ", i+1), compared{line(got.text), line(got.masked)}, compared{line(want.text), line(want.masked)})}
+	name := fmt.Sprint("line ", i+1)
+	if isResponse := strings.HasPrefix(got.text, "HTTP "); isResponse && i == 0 {
+		name = "the status"
+	} else if isResponse {
+		name = fmt.Sprintf("line %d of the body", i)
+	}
+	return []string{describeDifference(name, compared{line(got.text), line(got.masked)}, compared{line(want.text), line(want.masked)})}
 }
 
 // fieldDifferences describes the fields that differ. It lists masked fields only if no others differ.

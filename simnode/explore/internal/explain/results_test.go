@@ -19,3 +19,14 @@ func TestDeepResultsAreComparedAsText(t *testing.T) {
 		require.True(t, strings.HasPrefix(differences[0], want), differences[0])
 	}
 }
+
+func TestTheLinesOfAResponseCountFromItsBody(t *testing.T) {
+	const usual = "HTTP 200\na\nb"
+	for got, want := range map[string]string{
+		"HTTP 201\na\nb": "the status is HTTP 201 instead of HTTP 200",
+		"HTTP 200\nx\nb": "line 1 of the body is x instead of a",
+		"HTTP 200\na":    "line 2 of the body is missing instead of b",
+	} {
+		require.Equal(t, []string{want}, resultDifferences(compared{got, got}, compared{usual, usual}))
+	}
+}
