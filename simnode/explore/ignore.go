@@ -64,11 +64,9 @@ func (b *testbed) ignorable(clean *record.Run) catalog {
 		}
 	}
 	// A line of the schema doesn't tell where a name with a blank ends, but rows do.
-	for _, delta := range []record.Delta{b.database.Rows(), clean.Rows(len(clean.Commits))} {
-		for _, row := range delta {
-			if !record.IsSynthetic(row.Table.Name) {
-				known.add(row.Table)
-			}
+	for _, row := range slices.AppendSeq(clean.Rows(len(clean.Commits)).Sorted(), maps.Values(b.database.Rows())) {
+		if !record.IsSynthetic(row.Table.Name) {
+			known.add(row.Table)
 		}
 	}
 	for _, s := range b.cfg.Stubs {
