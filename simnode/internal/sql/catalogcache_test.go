@@ -58,3 +58,34 @@ func TestCatalogSearchesFindAllRows(t *testing.T) {
 		}
 	})
 }
+
+// A search by a list of names, or for a computed name, finds the same rows in the same order as IS TRUE,
+// which hides the condition from the planner.
+func TestCatalogSearchesByNames(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true}), 1)
+		simbed.Exec(t, conn, "create extension citext; create table b (id int primary key); create table a (id int primary key)")
+		for search := range strings.Lines(`pg_class c where relname in ('a', 'b', 'a', 'absent')
+			pg_class c where relname in ('a', null)
+			pg_class c where relname in ('a', 'pg_class', 'pg_type')
+			pg_class c where relname in ('a', relname)
+			pg_class c where relname not in ('a', 'b')
+			pg_type c where typname in ('a', '_b', 'citext')
+			pg_proc c where proname in ('citext_eq', 'citext_ne')
+			pg_constraint c where conname in ('a_pkey', 'b' || '_pkey')
+			pg_extension c where extname in ('citext', 'absent')
+			information_schema.table_constraints c where constraint_name = not_null
+			information_schema.table_constraints c where constraint_name in ('a_pkey', null, not_null)
+			information_schema.check_constraints c where not_null = constraint_name
+			information_schema.check_constraints c where constraint_name not in ('a', 'b')
+			pg_class c where (relname || repeat('a', 59) || '😀')::name = truncated`) {
+			from, condition, _ := strings.Cut(search, " where ")
+			simbed.Exec(t, conn, fmt.Sprintf(`do $$ declare
+				not_null text = format('2200_%%s_1_not_null', 'a'::regclass::oid);
+				truncated text = repeat('a', 60);
+			begin
+				assert (select array_agg(c::text) from %[1]s where %[2]s) = (select array_agg(c::text) from %[1]s where (%[2]s) is true);
+			end $$`, from, condition))
+		}
+	})
+}

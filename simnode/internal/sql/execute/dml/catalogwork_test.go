@@ -54,6 +54,17 @@ func TestWorkOfCatalogQueries(t *testing.T) {
 const beforeDDL = aboutOneTable + `
 select from information_schema.tables where table_name = 't0'
 select from information_schema.table_constraints where table_name = 't0' and constraint_name = 't0_pkey'
+select from information_schema.table_constraints where constraint_name = 'absent'
+select from information_schema.table_constraints where constraint_schema = 'public' and constraint_name = 't0' || '_absent'
+select from information_schema.table_constraints where constraint_name in ('t0_pkey', 'absent')
+select from information_schema.check_constraints where constraint_name = 'absent'
+select from information_schema.key_column_usage where constraint_name = 't0_pkey'
+select from information_schema.referential_constraints where constraint_name = 'absent'
+select from information_schema.constraint_column_usage where constraint_name = 't0_pkey'
+select from information_schema.columns where table_name in ('t0', 'absent') and column_name = 'n'
+select from information_schema.tables where table_schema = 'public' and table_name in ('t0', 'v0')
+select from pg_indexes where indexname in ('t0_pkey', 'absent')
+select from pg_type where typname in ('e0', 'd0')
 select from information_schema.schemata where schema_name = 'public'
 select from information_schema.views where table_name = 'v0'
 select from information_schema.sequences where sequence_name = 't0_id_seq'

@@ -26,12 +26,35 @@ func (c *Compiler) catalogRows(t *catalog.Table, keys []plan.CatalogKey) produce
 		if err != nil {
 			return err
 		}
-		for _, row := range rows {
-			if more, err := yield(row); err != nil || !more {
+		_, err = yieldRows(rows, yield)
+		return err
+	}
+}
+
+// namedCatalogRows gives at least the rows of a system catalog that have one of some names.
+func (c *Compiler) namedCatalogRows(t *catalog.Table, list plan.CatalogNames) producer {
+	values := make([]Eval, len(list.Names))
+	for i, name := range list.Names {
+		values[i] = c.Expr(name)
+	}
+	return func(f *Frame, yield func(types.Row) (bool, error)) (err error) {
+		if kept := f.catalogs[t]; kept != nil {
+			_, err = yieldRows(kept.Rows, yield)
+			return err
+		}
+		names := make([]types.Datum, len(values))
+		for i, value := range values {
+			if names[i], err = value(f); err != nil {
 				return err
 			}
 		}
-		return nil
+		source := pgcatalog.Source{Classes: f.Session.Classes(f.Tx), Session: f.Session}
+		rows, err := source.SearchNames(t, list.Column, names, &f.searches)
+		if err != nil {
+			return err
+		}
+		_, err = yieldRows(rows, yield)
+		return err
 	}
 }
 

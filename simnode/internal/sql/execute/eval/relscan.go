@@ -109,6 +109,9 @@ func (s *relScan) each(f *Frame, yield func() (bool, error)) (bool, error) {
 
 // scanned gives the rows that a scan has to test.
 func (c *Compiler) scanned(n *plan.RelScan) producer {
+	if n.Names.Names != nil && !c.MayRunDDL {
+		return c.namedCatalogRows(n.Of.Table, n.Names)
+	}
 	if n.Of.Table != nil {
 		return c.catalogRows(n.Of.Table, n.Keys)
 	}

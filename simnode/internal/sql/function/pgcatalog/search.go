@@ -70,6 +70,21 @@ func (s *Source) Search(t *catalog.Table, keys []Key, own *Searches) ([]types.Ro
 	return whole.Search(keys), nil
 }
 
+// SearchNames is Search for at least the rows that have one of some names in a column.
+func (s *Source) SearchNames(t *catalog.Table, column int, names []types.Datum, own *Searches) ([]types.Row, error) {
+	limited := *s
+	limited.only = append([]*catalog.Relation{}, catalog.OfKind(s.Reader, catalog.KindExtension)...)
+	for _, name := range names {
+		k, descriptors := s.narrowest(t, []Key{{column, name}})
+		// Only the whole catalog has the order of built-in rows.
+		if descriptors == nil || len(names) > maxSearches || formOf(t).fixedWith(k) != nil {
+			return s.Search(t, nil, own)
+		}
+		limited.only = append(limited.only, descriptors...)
+	}
+	return limited.produce(t, nil)
+}
+
 func (s *Source) whole(t *catalog.Table) (*Contents, error) {
 	if !slices.Contains(small, t.Name) {
 		return s.Contents(t)

@@ -200,6 +200,7 @@ func (p *search) relScan(rel int, quals []qual, alone bool) *RelScan {
 	}
 	if isCatalog(n.Of) {
 		p.searchCatalog(n, quals)
+		p.searchCatalogByNames(n, quals)
 	}
 	return n
 }

@@ -24,6 +24,12 @@ type CatalogKey struct {
 	Value  tree.Expr // the same for the whole scan
 }
 
+// CatalogNames is a condition column IN (names) by which a system catalog can be searched.
+type CatalogNames struct {
+	Column int
+	Names  []tree.Expr // the same for the whole scan
+}
+
 func isCatalog(r *tree.Rel) bool {
 	return r.Table != nil && r.Table.System() && r.Table.Kind() == catalog.KindTable
 }
@@ -74,6 +80,82 @@ func (p *search) searchCatalog(n *RelScan, quals []qual) {
 	}
 }
 
+// searchCatalogByNames gives a list of names to the scan of a system catalog that has no keys, where an
+// index of PostgreSQL begins with their column.
+func (p *search) searchCatalogByNames(n *RelScan, quals []qual) {
+	if n.Keys != nil {
+		return
+	}
+	t := n.Of.Table
+	for _, q := range quals {
+		arg, names := p.comparedWithFixed(q.expr)
+		column := ownColumn(arg, n.Rel)
+		// There are few schemas, and a list of them says little about how many rows a join will find.
+		if column == nil || column.T != types.Name || t.Name == "pg_namespace" {
+			continue
+		}
+		for _, ix := range pgdata.IndexesOf(t.OID) {
+			if ix.Columns[0] == t.Columns[column.Attr].Name {
+				rows := float64(catalogFanout * len(names))
+				n.Names = CatalogNames{column.Attr, names}
+				n.Rows, n.Cost = min(n.Rows, rows), min(n.Cost, rows)
+				return
+			}
+		}
+	}
+}
+
+// comparedWithFixed takes apart arg = value and arg IN (values), where each value is a fixedString.
+// It returns nil for any other condition.
+func (p *search) comparedWithFixed(e tree.Expr) (arg tree.Expr, values []tree.Expr) {
+	switch e := e.(type) {
+	case *tree.Call:
+		for side, value := range e.Args {
+			if p.builtinEquality(e) && p.fixedString(value) {
+				return e.Args[1-side], []tree.Expr{value}
+			}
+		}
+	case *tree.In:
+		for _, test := range e.Tests {
+			left, value := p.comparedWithFixed(test)
+			if e.Not || !held(left) {
+				return nil, nil
+			}
+			values = append(values, value...)
+		}
+		return e.Arg, values
+	}
+	return nil, nil
+}
+
+// fixedString reports whether e is a name or a text that reads no row of the query, and is safe to compute early.
+func (p *search) fixedString(e tree.Expr) bool {
+	if !sameDatum(types.Name, e.Type()) {
+		return false
+	}
+	switch e := bare(e).(type) {
+	case *tree.Const, *tree.Param:
+		return true
+	case *tree.Cast:
+		return e.TypMod < 0 && p.fixedString(e.Arg)
+	case *tree.Call:
+		return p.concatenates(e) && p.fixedString(e.Args[0]) && p.fixedString(e.Args[1])
+	}
+	return false
+}
+
+func (p *search) builtinEquality(c *tree.Call) bool {
+	return c.Op == "=" && len(c.Args) == 2 && !p.usersOwn(c)
+}
+
+// ownColumn returns the column of rel that e is; otherwise nil.
+func ownColumn(e tree.Expr, rel int) *tree.Column {
+	if column, ok := bare(e).(*tree.Column); ok && column.Up == 0 && column.Rel == rel && column.Attr >= 0 {
+		return column
+	}
+	return nil
+}
+
 // searchesByRow reports whether a node finds a few rows of a system catalog by a value of another row.
 // No hash table beats that, because the session keeps the catalog's index.
 func searchesByRow(n Node, fromRow func(tree.Expr) bool) bool {
@@ -85,14 +167,13 @@ func searchesByRow(n Node, fromRow func(tree.Expr) bool) bool {
 // for all its rows. It returns nil for any other condition.
 func (p *search) comparedColumn(e tree.Expr, rel int) (*tree.Column, tree.Expr) {
 	c, ok := e.(*tree.Call)
-	if !ok || c.Op != "=" || len(c.Args) != 2 || p.usersOwn(c) {
+	if !ok || !p.builtinEquality(c) {
 		return nil, nil
 	}
 	for side, arg := range c.Args {
-		column, ok := bare(arg).(*tree.Column)
+		column := ownColumn(arg, rel)
 		value := c.Args[1-side]
-		own := ok && column.Up == 0 && column.Rel == rel && column.Attr >= 0
-		if own && RelsOf(value)&setOf(rel) == 0 && !tree.Volatile(value) {
+		if column != nil && RelsOf(value)&setOf(rel) == 0 && !tree.Volatile(value) {
 			return column, value
 		}
 	}

@@ -52,7 +52,9 @@ type RelScan struct {
 	// Of is the relation with the conditions that it checks itself.
 	Of *tree.Rel
 	// Keys are conditions of Filter by which a system catalog can be searched.
-	Keys   []CatalogKey
+	Keys []CatalogKey
+	// Names is such a condition for a scan without Keys, or zero.
+	Names  CatalogNames
 	Filter tree.Expr
 	Estimated
 }

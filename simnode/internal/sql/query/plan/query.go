@@ -82,7 +82,7 @@ func allRows() goal { return goal{fraction: 1} }
 // and in order.
 func (p *search) complete(out *Plan) {
 	q := p.q
-	gate, where := p.gated(p.where())
+	gate, where := p.gated(p.withSuffixTests(p.where()))
 	out.Gate = gate
 	out.Root = p.join(q.From, where, 0, allRows())
 	if ends := p.ends(where); ends != nil && ends.Cost < out.Root.Estimate().Cost {
