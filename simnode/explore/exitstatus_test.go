@@ -377,7 +377,8 @@ func TestNoVerdictIfTheClientFailsAndMostRoutesAreRefused(t *testing.T) {
 	require.ErrorContains(t, err, "most routes were only refused")
 
 	older := *oneFailure
-	older.IDVersion = 3
+	require.Equal(t, report.IDVersion, older.IDVersion, "released programs compare the two")
+	older.BaselineVersion = 0
 	for _, accepting := range []*report.Report{refused, &older} {
 		lockedOut.BaselineReports = []*report.Report{accepting}
 		sweep(t, lockedOut)

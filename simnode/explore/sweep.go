@@ -71,7 +71,7 @@ func exploreEachRequest(b *testbed) (*report.Report, error) {
 func newSweep(cfg Config, rec *recording) *sweep {
 	s := &sweep{cfg: cfg, recording: rec, budget: newBudget(cfg.Budget, nil), reported: findingSet{confirmed: new(sync.Map)}}
 	s.report = report.Report{
-		Version: report.Version, IDVersion: report.BaselineVersion, Orders: 1,
+		Version: report.Version, IDVersion: report.IDVersion, BaselineVersion: report.BaselineVersion, Orders: 1,
 		Client: rec.client, ClientOutput: rec.clientOutput, Notes: rec.notes.texts(),
 	}
 	rec.lastUse, s.reported.set.Logs = experiment.TimesOfLastUse(rec.requests), experiment.Logs(rec.requests)

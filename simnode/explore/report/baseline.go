@@ -49,8 +49,8 @@ func (r *Report) IDs() (ids []string) {
 	if r.KeyOrder {
 		ids = append(ids, KeyOrderID)
 	}
-	if ids == nil && len(r.Routes) > 0 && r.IDVersion < BaselineVersion {
-		return []string{fmt.Sprintf("v%d no finding", max(r.IDVersion, 2))}
+	if ids == nil && len(r.Routes) > 0 && r.BaselineVersion < BaselineVersion {
+		return []string{fmt.Sprintf("v%d no finding", max(r.BaselineVersion, r.IDVersion, 2))}
 	}
 	return ids
 }

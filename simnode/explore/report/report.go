@@ -7,16 +7,16 @@ const Version = 1
 // From version 4 on, the ID of a race has the tables and columns that it damages.
 const BaselineVersion = 4
 
-// IDVersion is the first BaselineVersion that a report states.
-//
-// Deprecated: It stays 3. Compare Report.IDVersion with [BaselineVersion].
+// IDVersion is the value of Report.IDVersion from [BaselineVersion] 3 on. It no longer changes.
 const IDVersion = 3
 
 // Report is the result of an exploration.
 type Report struct {
 	Version int `json:"version"`
-	// IDVersion is the BaselineVersion, if each request of an API is explored. It is 0 for versions 1 and 2.
+	// IDVersion is 3 if each request of an API is explored. It is 0 for versions 1 and 2.
 	IDVersion int `json:"id_version,omitempty"`
+	// BaselineVersion is set together with IDVersion, from version 4 on.
+	BaselineVersion int `json:"baseline_version,omitempty"`
 	// KeyOrder is set if a baseline has made rows come in the order of their keys. As a baseline, the report does so too.
 	KeyOrder bool `json:"key_order,omitempty"`
 	// Finding is nil if nothing was found.

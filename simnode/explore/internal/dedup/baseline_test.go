@@ -50,6 +50,9 @@ func TestWhatAnOlderIDAccepts(t *testing.T) {
 
 func TestTheVersionOfABaseline(t *testing.T) {
 	empty := func(version int) *report.Report {
+		if version > report.IDVersion {
+			return &report.Report{IDVersion: report.IDVersion, BaselineVersion: version, Routes: make([]report.Route, 1)}
+		}
 		return &report.Report{IDVersion: version, Routes: make([]report.Route, 1)}
 	}
 	require.Equal(t, report.BaselineVersion, VersionOf(nil, nil))
