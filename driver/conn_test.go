@@ -227,7 +227,7 @@ func (c *recordedConn) Prepare(string) (sqldriver.Stmt, error) { return nil, err
 func (c *recordedConn) Close() error                           { c.r.add("close"); return nil }
 func (c *recordedConn) Begin() (sqldriver.Tx, error)           { return nil, errors.ErrUnsupported }
 func (c *recordedConn) ResetSession(context.Context) error     { c.r.add("reset"); return nil }
-func (c *recordedConn) IsValid() bool { c.r.add("valid"); return true }
+func (c *recordedConn) IsValid() bool                          { c.r.add("valid"); return true }
 
 func (c *recordedConn) Commit() error { c.r.add("commit"); return nil }
 
