@@ -29,7 +29,8 @@ type waitLimit struct {
 	// after the search's beginning the last such wait ended, or 0.
 	extended      bool
 	extendedUntil time.Duration
-	// awaitsFailover is set if only a failover that was in sight has allowed the last wait.
+	// awaitsFailover is set if a failover was in sight during the last wait, and the search had used up its
+	// own time at least once. The login of a trial may have renewed that time since.
 	awaitsFailover bool
 }
 
@@ -89,8 +90,8 @@ func (l waitLimit) next(f waitFacts) (_ waitLimit, left time.Duration, limited b
 		l.extendedUntil = f.elapsed // the default time follows, because the failover may just have ended
 	}
 	l, left, limited = l.nextOwn(f)
-	l.awaitsFailover = limited && left <= 0 && f.waitsForFailover()
-	if l.awaitsFailover {
+	l.awaitsFailover = limited && f.waitsForFailover() && (left <= 0 || f.elapsed >= f.timeout)
+	if l.awaitsFailover && left <= 0 {
 		// A node that comes and goes begins new outages, so the search's own wait counts too.
 		left = FailoverTimeout - max(f.outage, f.elapsed-l.noNodeSince)
 		left = min(left, f.trialInterval) // no view is published if a node begins to refuse connections
