@@ -265,7 +265,7 @@ func (c *Cluster) checkOnlyNodesDiffer(next Config) error {
 	was, now := reflect.ValueOf(c.config.Settings), reflect.ValueOf(next.Settings)
 	for i := range was.NumField() {
 		switch name := was.Type().Field(i).Name; name {
-		case "Weights", "Zones", "BalancerSet", "MaxConnsPerNodeSet", "MinIdleSet", "DialTimeoutSet", "FenceResolveTimeoutSet":
+		case "Weights", "Zones", "BalancerSet", "MaxConnsPerNodeSet", "MinIdleSet", "DialTimeoutSet", "FailoverDelaySet", "FenceResolveTimeoutSet":
 		default:
 			if !reflect.DeepEqual(was.Field(i).Interface(), now.Field(i).Interface()) {
 				return fmt.Errorf("anywriter: SetNodes: Settings.%s can't be changed from %v to %v: "+

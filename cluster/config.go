@@ -310,7 +310,7 @@ func (c *Config) checkFenceUsable() error {
 // with those of name.
 func inherited(name, settings Settings) Settings {
 	required := settingsFromDSN(dsn.DefaultSettings())
-	required.MinIdle = 0 // the only field with a default whose zero is valid
+	required.MinIdle = 0 // the only field with a default whose zero is valid by itself
 	if reflect.DeepEqual(overlay(required, settings), overlay(Settings{}, settings)) {
 		return Settings{} // the settings are complete, so the program has cleared the other fields on purpose
 	}
@@ -328,6 +328,9 @@ func overlay(base, over Settings) Settings {
 		if !from.Field(i).IsZero() {
 			to.Field(i).Set(from.Field(i))
 		}
+	}
+	if over.FailoverDelaySet {
+		base.FailoverDelay = over.FailoverDelay
 	}
 	return base
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -32,7 +33,7 @@ func TestMinIdleZero(t *testing.T) {
 
 // everyKey gives each field of Settings another value than zero. Those with a companion field
 // have the value of an unset key, so that only the companion shows that they are set.
-const everyKey = "postgres://u@a,b/db?balancer=zone&max_writers=1&max_lag=5s&weights=1,2&zone=x&zones=x,y&read_from=any&writer_order=listed" +
+const everyKey = "postgres://u@a,b/db?balancer=zone&max_writers=1&max_lag=5s&weights=1,2&zone=x&zones=x,y&read_from=any&writer_order=listed&failover_delay=5s" +
 	"&max_conns_per_node=9&min_idle=2&pool_max_conn_lifetime=5m&pool_max_conn_lifetime_jitter=1m&pool_max_conn_idle_time=2m" +
 	"&acquire_timeout=1s&probe_interval=1s&dial_timeout=10s&discover=off&discover_interval=7s&discover_query=select" +
 	"&retry_max_attempts=30&retry_base=3ms&retry_cap=1s&key_queue=7&conflict_affinity=off&hedge=p95&prepare=lazy&errors=pgx" +
@@ -62,6 +63,27 @@ func TestReplacedSettingsKeepTheKeys(t *testing.T) {
 	parsed.Settings = few
 	want.MaxWriters, want.MaxLag, want.MinIdle, want.MinIdleSet, want.SessionReset = 0, 0, 0, false, ResetAuto
 	assert.Equal(t, want, resolvedSettings(t, parsed), "ParseConfig")
+}
+
+// A program that doesn't know the field must not turn the delay off by accident.
+func TestZeroFailoverDelayNeedsItsFlag(t *testing.T) {
+	const name = "postgres://u@a,b/db"
+	for _, c := range []struct {
+		keys     string
+		settings Settings
+		want     time.Duration
+	}{
+		{"", Settings{MaxConnsPerNode: 8}, 3 * time.Second},
+		{"", Settings{FailoverDelaySet: true}, 0},
+		{"?failover_delay=0", Settings{MaxConnsPerNode: 8}, 0},
+		{"?failover_delay=0", Settings{FailoverDelay: time.Second}, time.Second},
+	} {
+		assert.Equal(t, c.want, resolvedSettings(t, Config{DSNs: []string{name + c.keys}, Settings: c.settings}).FailoverDelay, "%+v", c)
+		parsed, err := ParseConfig(name + c.keys)
+		require.NoError(t, err)
+		parsed.Settings = c.settings
+		assert.Equal(t, c.want, resolvedSettings(t, parsed).FailoverDelay, "after ParseConfig: %+v", c)
+	}
 }
 
 // A field that is cleared after ParseConfig stays so if zero is valid.

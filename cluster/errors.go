@@ -142,8 +142,9 @@ type OpError struct {
 
 	decision  decision.Decision
 	explained *Explanation
-	lostRuns  int  // lostRuns is operation.lostRuns.
-	pgxErrors bool // pgxErrors is set with errors=pgx.
+	lostRuns  int    // lostRuns is operation.lostRuns.
+	pgxErrors bool   // pgxErrors is set with errors=pgx.
+	suffix    string // suffix is topology.RefusedError.Suffix.
 }
 
 // Error returns the cause, and after it the node and, if there were several, the number
@@ -153,7 +154,7 @@ func (e *OpError) Error() string {
 	if e.isOrdinary() {
 		return e.Err.Error()
 	}
-	text := pgerr.Text(e.Err)
+	text := pgerr.Text(e.Err) + e.suffix
 	if e.Node == "" { // the driver itself has refused the statement
 		text = pgerr.Prefix + text
 	}
@@ -590,7 +591,7 @@ func publicError(err error) error {
 	case *topology.MismatchError:
 		return e.Err
 	case *topology.RefusedError:
-		return &OpError{Node: e.Node, SQLState: pgerr.Code(e.Err), Outcome: NotSent, Attempts: 1, Err: publicError(e.Err)}
+		return &OpError{Node: e.Node, SQLState: pgerr.Code(e.Err), Outcome: NotSent, Attempts: 1, Err: publicError(e.Err), suffix: e.Suffix}
 	case *topology.UnavailableError:
 		none := &NoNodeError{
 			Waited: e.Waited, Cause: e.Cause, Writes: e.Writes, Queue: e.Queue, Expected: e.Expected,

@@ -36,6 +36,12 @@ type Settings struct {
 	// so programs agree however they list the nodes. With "listed" the order of the nodes decides, as
 	// with pgx, and all programs of a cluster must list them alike.
 	WriterOrder string
+	// FailoverDelay (failover_delay) is how long the one writer of a mesh, of copies or of multimaster
+	// keeps its writes and its sessions while it is silent. Other programs may still reach it, and
+	// writes on two nodes can lose updates. The default is 3 s. Zero needs FailoverDelaySet.
+	FailoverDelay time.Duration
+	// FailoverDelaySet makes FailoverDelay count even if it is zero.
+	FailoverDelaySet bool
 	// MaxLag (max_lag) is the replication lag at which a node gets no more work. Zero means
 	// no limit.
 	MaxLag time.Duration

@@ -43,6 +43,9 @@ type Node struct {
 	// UploadBytes returns the size of the largest request that the node hasn't answered yet. Probes
 	// may queue behind it on a slow link; see Outlook.UploadBytes.
 	UploadBytes func() int64
+	// PostponeCut reports whether the node must keep its sockets for now although it is judged Frozen.
+	// It stays Suspect meanwhile, with Report.SilentSince set, unless it refuses dials.
+	PostponeCut func() bool
 	// Outside reports whether the node belongs to another cluster or duplicates another
 	// node. Such a node counts neither as a member nor as serving.
 	Outside func() bool
@@ -63,9 +66,9 @@ type Config struct {
 	// ProbeInterval is the time between two probes of a healthy node. Jitter shortens
 	// each interval by up to 20 %, so that clients do not probe in lockstep.
 	ProbeInterval time.Duration
-	// OnChange, if not nil, is called after each View in which the state or the breaker
-	// state of node i changed, and twenty times a second while the node is Recovering and
-	// its weight grows. It must not block.
+	// OnChange, if not nil, is called after each View in which the state, the breaker state
+	// or the SilentSince of node i changed, and twenty times a second while the node is Recovering
+	// and its weight grows. It must not block.
 	OnChange func(v *View, i int)
 	// Seed makes the jitter repeatable.
 	Seed uint64
@@ -93,6 +96,9 @@ func (n Node) withDefaults() Node {
 	}
 	if n.QuietUntil == nil {
 		n.QuietUntil = func() time.Time { return time.Time{} }
+	}
+	if n.PostponeCut == nil {
+		n.PostponeCut = func() bool { return false }
 	}
 	if n.UploadBytes == nil {
 		n.UploadBytes = func() int64 { return 0 }

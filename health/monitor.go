@@ -238,6 +238,7 @@ func (m *Monitor) Forget() {
 	m.runInLoop(func() {
 		for n := range m.all() {
 			n.machine = Machine{breakerOpen: n.machine.breakerOpen}
+			n.report.SilentSince = time.Time{}
 			n.schedule.failed, n.schedule.overdue, n.schedule.next = 0, 0, time.Time{}
 			n.checks.unansweredSince, n.checks.answeredAt = time.Time{}, time.Time{}
 		}
@@ -416,7 +417,7 @@ func (m *Monitor) publish(now time.Time) {
 		if i < len(old.Reports) {
 			was = old.Reports[i]
 		}
-		changed := was.State != r.State || was.Breaker != r.Breaker
+		changed := was.State != r.State || was.Breaker != r.Breaker || !was.SilentSince.Equal(r.SilentSince)
 		if n := m.nodes[i]; r.State == Recovering && (changed || !now.Before(n.nextRampReport)) {
 			n.nextRampReport, changed = now.Add(tickInterval), true
 		}
@@ -509,7 +510,15 @@ func (m *Monitor) judge(n *monitoredNode, now time.Time) {
 	if probeAge >= SuspectFloor { // It visits each socket.
 		outlook.UploadBytes = n.UploadBytes()
 	}
-	switch Judge(silence, n.detector, outlook) {
+	judgement := Judge(silence, n.detector, outlook)
+	cutPostponed := judgement == Frozen && !outlook.Refuses && n.PostponeCut()
+	if cutPostponed {
+		judgement = Late
+		m.reportSilence(n, since)
+	} else {
+		m.reportSilence(n, time.Time{})
+	}
+	switch judgement {
 	case Frozen:
 		if n.readAfterYield(since) {
 			m.detectTotalSilence(now) // This response must not count against the next node.
@@ -527,11 +536,17 @@ func (m *Monitor) judge(n *monitoredNode, now time.Time) {
 			n.OnLate(probeAge)
 		}
 	}
-	mayBeLost := !loggingIn && queryAge >= uploadSilence(outlook.UploadBytes)
+	mayBeLost := !loggingIn && !cutPostponed && queryAge >= uploadSilence(outlook.UploadBytes)
 	if mayBeLost && !n.probe.aborted && m.overdue(n, queryAge, now) {
 		n.schedule.overdue++
 		n.probe.abort()
 	}
+}
+
+// reportSilence sets a node's Report.SilentSince.
+func (m *Monitor) reportSilence(n *monitoredNode, since time.Time) {
+	m.dirty = m.dirty || !since.Equal(n.report.SilentSince)
+	n.report.SilentSince = since
 }
 
 // overdue reports whether the probe's response must be presumed lost although the node is

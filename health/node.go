@@ -94,6 +94,7 @@ func (n *monitoredNode) finishProbe(msg message, now time.Time) Kind {
 	n.probe.cancel()
 	n.probe.cancel, n.schedule.lastEnd = nil, now
 	n.report.Probes++
+	n.report.SilentSince = time.Time{}
 	if msg.err != nil {
 		n.report.LastError = msg.err.Error()
 		n.schedule.failed++

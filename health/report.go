@@ -10,6 +10,9 @@ type Report struct {
 	State  State
 	Reason Reason
 	Since  time.Time
+	// SilentSince is when the node's silence began, while only Node.PostponeCut keeps it from being
+	// cut off. Otherwise it is zero.
+	SilentSince time.Time
 	// Breaker is the state of the node's circuit breaker.
 	Breaker BreakerState
 	// Weight is the slow-start factor in (0, 1].

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // The values of balancer that need more keys.
@@ -29,6 +30,10 @@ const (
 // OrdersAsListed reports whether writer_order is listed.
 func (s *Settings) OrdersAsListed() bool { return s.WriterOrder == WritersAsListed }
 
+// defaultFailoverDelay outlasts the usual stalls of a disk, a virtual machine or a network path, and
+// three retransmissions of a lost packet.
+const defaultFailoverDelay = 3 * time.Second
+
 // maxWeight bounds a weight: a node that should get less than a thousandth of
 // what another one gets is better left out.
 const maxWeight = 1000
@@ -44,6 +49,9 @@ func balanceKeys() []Key {
 		intKey("max_writers", 0, 0, 1000,
 			func(s *Settings) *int { return &s.MaxWriters }),
 		writerOrderKey(),
+		afterSet(durationKey("failover_delay", defaultFailoverDelay, 0, time.Hour,
+			func(s *Settings) *time.Duration { return &s.FailoverDelay }),
+			func(s *Settings) { s.FailoverDelaySet = s.FailoverDelay != defaultFailoverDelay }),
 		{
 			Name: "weights", Type: "list of whole numbers", Default: "none",
 			Range: fmt.Sprintf("1 to %d, one for each host", maxWeight),

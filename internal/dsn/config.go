@@ -55,6 +55,8 @@ type Settings struct {
 	BalancerSet                            bool
 	MaxWriters                             int
 	WriterOrder                            string
+	FailoverDelay                          time.Duration
+	FailoverDelaySet                       bool
 	MaxLag                                 time.Duration
 	Weights                                []int
 	Zone                                   string

@@ -461,6 +461,8 @@ func (c *Choice) describe(x *Candidate, n *Node, k int) {
 		x.Note = "left out, the driver couldn't get a connection to it"
 	case !pickable && c.view.states[slices.Index(c.view.nodes, n)].Offline:
 		x.Note = "left out, it isn't online"
+	case !pickable && c.view.states[slices.Index(c.view.nodes, n)].CutPostponed():
+		x.Note = "left out, it is silent"
 	case !pickable && candidate.State != balancer.State(x.State):
 		x.Note = "left out, it refuses this client"
 	case !pickable && candidate.BreakerOpen:

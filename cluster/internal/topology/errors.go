@@ -84,10 +84,12 @@ type RefusedError struct {
 	// Node is the first node that has refused, or "".
 	Node string
 	Err  error
+	// Suffix follows the text of Err, and says why no other node was used. It may be empty.
+	Suffix string
 }
 
 // Error returns the text of the cause.
-func (e *RefusedError) Error() string { return e.Err.Error() }
+func (e *RefusedError) Error() string { return e.Err.Error() + e.Suffix }
 
 // Unwrap returns the cause.
 func (e *RefusedError) Unwrap() error { return e.Err }

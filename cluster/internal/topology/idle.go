@@ -187,9 +187,9 @@ func (t *Topology) parkedLeases() (parked int64) {
 }
 
 // working reports whether an operation is under way or has a lease that isn't parked, a listener waits
-// for notifications, or the first list of nodes is still missing.
+// for notifications, or the first list of nodes or a writer's answer is still missing.
 func (t *Topology) working() bool {
-	if t.idle.listeners.Load() > 0 {
+	if t.idle.listeners.Load() > 0 || t.tenureInDoubt() {
 		return true
 	}
 	v := t.view.Load()
@@ -205,6 +205,9 @@ func (t *Topology) working() bool {
 
 // fallAsleep stops the probes, and closes the connections that the level doesn't keep.
 func (t *Topology) fallAsleep(level idleLevel) {
+	if level == sleeping {
+		t.pauseReviews()
+	}
 	t.monitor.Pause()
 	if t.shutdown.closed() {
 		return // a probe may still run; Close does the rest when it has ended
@@ -267,8 +270,12 @@ func (t *Topology) restartProbes() {
 	t.idle.wokeAt.Store(now)
 	t.update(func(events map[*Node][]nodestate.Event) {
 		for _, n := range t.nodes {
-			events[n] = []nodestate.Event{nodestate.Woke{}}
+			events[n] = []nodestate.Event{nodestate.Woke{LoginTime: n.usualLoginTime()}}
+			if n.state().Absent() { // its Tenure says how long work waits for it
+				skipped = skipped.With(n.index)
+			}
 		}
+		t.reviews.paused = false
 		t.beginStartup(skipped)
 	})
 	t.monitor.Resume()

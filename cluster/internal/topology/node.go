@@ -509,7 +509,7 @@ func (n *Node) monitored() health.Node {
 		Name: n.addr, Probe: n.prober.probe, Cut: n.cut, Allow: n.pool.warmUp, Forget: n.load.Reset,
 		OnProbe: n.recordRoundTrip, OnLate: n.recordRoundTrip, Held: n.prober.hookWait.LastWait,
 		Outside: func() bool { return !n.state().Counts() || n.state().Mismatch.Found() },
-		Intact:  n.intact, Pulse: n.pulse, Breaker: n.breaker,
+		Intact:  n.intact, PostponeCut: n.keepsSessions, Pulse: n.pulse, Breaker: n.breaker,
 		LastResponse: n.prober.lastResponse, QuietUntil: n.prober.quietEnd, UploadBytes: n.pool.sockets.UploadBytes,
 	}
 }

@@ -423,6 +423,9 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 		return nil, n.topology.divertedError(s.Diverted) // the other cluster isn't dialed for each operation
 	}
 	seq, generation := n.topology.sequence.Load(), n.state().Generation
+	if w.caller == logins.Trial { // the prober may pause for long after a denial
+		n.apply(nodestate.LoginBegan{})
+	}
 	began := time.Now()
 	conn, err := p.dial(ctx)
 	if p.connector.ShouldRefreshCredential(err) {

@@ -366,6 +366,7 @@ func (p *prober) poolAnswers(ctx context.Context, shares bool) bool {
 func (p *prober) login(ctx context.Context) error {
 	n, t := p.node, p.node.topology
 	n.pool.limiter.Record(logins.ProberLoginBegan{})
+	n.apply(nodestate.LoginBegan{})
 	ended, done := n.pulse.Login(), make(chan struct{})
 	defer func() {
 		close(done)

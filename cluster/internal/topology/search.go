@@ -762,6 +762,9 @@ func (s *search) timeLeft(ctx context.Context) (left time.Duration, limited bool
 	} else {
 		f.serverFull, f.loginTimeout, f.trialInterval = s.serverFull(), s.loginTimeout(hasDeadline), t.trialInterval()
 		f.reconfiguration, f.stalled = s.reconfiguration(), s.stalled()
+		if s.blockingIncumbent() != nil && t.settings.FailoverDelay > 0 {
+			f.failoverDelay = t.settings.FailoverDelay + stallDetectionTime
+		}
 		if !f.timeoutSet { // the default is the time in which a trial finds a node that works again
 			f.timeout += t.FarthestRoundTrips(trialRoundTrips)
 		}
@@ -771,6 +774,28 @@ func (s *search) timeLeft(ctx context.Context) (left time.Duration, limited bool
 	}
 	s.limit, left, limited = s.limit.next(f)
 	return left, limited
+}
+
+// blockingIncumbent returns the node whose tenure keeps the search from another writer that works, or nil.
+func (s *search) blockingIncumbent() *Node {
+	n, suitable := s.view.incumbent, s.suitable()
+	if n == nil || s.Node != "" || slices.ContainsFunc(suitable, func(o *Node) bool { return o != n }) {
+		return nil
+	}
+	for _, o := range s.view.routes[nodestate.Named][nodestate.Write].available {
+		if o != n {
+			return n
+		}
+	}
+	return nil
+}
+
+// whyNoOtherNode returns a clause for the errors of a blockingIncumbent, and "" for any other node.
+func (s *search) whyNoOtherNode(n *Node) string {
+	if n != s.blockingIncumbent() {
+		return ""
+	}
+	return "; " + n.state().WhyWritesStay(s.topology.policy())
 }
 
 // loginTimeout returns how long the search waits for a login that may only be slow: the server may
@@ -868,6 +893,9 @@ func (s *search) denial(n *Node) error {
 	if state.FenceRefusal != nil {
 		return state.FenceRefusal.Err
 	}
+	if state.Unanswered() && n == s.blockingIncumbent() {
+		return nil // the refusal isn't PostgreSQL's, so the work moves after failover_delay
+	}
 	if s.elapsed() < openConnTimeout+n.RoundTrips(trialRoundTrips) && s.serverConnected(n) {
 		return nil
 	}
@@ -905,7 +933,7 @@ func (s *search) refused() error {
 	for _, n := range s.suitable() {
 		switch err := s.denial(n); {
 		case err != nil:
-			first = cmp.Or(first, &RefusedError{Node: n.addr, Err: err})
+			first = cmp.Or(first, &RefusedError{Node: n.addr, Err: err, Suffix: s.whyNoOtherNode(n)})
 		case s.absent(n):
 			anyAbsent = true
 		default:
@@ -949,13 +977,13 @@ func (s *search) waitedForSlot(n *Node) bool {
 // describe is Node.describe with what the search has seen of the node.
 func (s *search) describe(n *Node) string {
 	if !slices.Contains(s.suitable(), n) {
-		return n.describe()
+		return n.describe() + s.whyNoOtherNode(n)
 	}
 	text := n.describeWith(s.waitedForSlot(n))
 	if err := s.poolerRefusal(n); err != nil {
 		text += "; its pooler has no server connection: " + pgerr.Text(err)
 	}
-	return text
+	return text + s.whyNoOtherNode(n)
 }
 
 // unavailable returns the error of a search that has ended without a connection.

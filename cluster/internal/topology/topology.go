@@ -113,12 +113,13 @@ type Topology struct {
 	// changeLock holds one element while SetNodes runs.
 	changeLock chan struct{}
 
-	// mu guards the next three fields, and serializes all changes of the nodes' states.
+	// mu guards the next four fields, and serializes all changes of the nodes' states.
 	mu sync.Mutex
 	// nodes has the members in the order of the DSN, and then the nodes that join or leave. The
 	// slice is replaced, never changed.
 	nodes   []*Node
 	startup startup
+	reviews tenureReviews
 	// copiesReported is set once the warning about two writers on one timeline has been logged.
 	copiesReported bool
 
@@ -274,7 +275,8 @@ func (t *Topology) Ping(ctx context.Context, r Request) error {
 				deadline = deadline.Add(time.Since(waitBegan)) // acquire has its own limits
 			}
 			timeout := nodePingLimit(time.Until(deadline), left, query, limited)
-			if !limited && (members == 1 || l.Node.state().Health.Reason == health.ReasonBusy) {
+			keepsPing := l.Node.keepsSessions() && t.view.Load().writeRoute().onlyNode() == l.Node
+			if !limited && (members == 1 || keepsPing || l.Node.state().Health.Reason == health.ReasonBusy) {
 				timeout = math.MaxInt64 // the monitor closes the connection if the node freezes
 			}
 			old := l.Conn.openedAt < began
@@ -284,7 +286,8 @@ func (t *Topology) Ping(ctx context.Context, r Request) error {
 			}
 			_, hasDeadline := ctx.Deadline()
 			facts := waitFacts{timeoutSet: limited, hasDeadline: hasDeadline, everWorked: true, stalled: l.Node.state().Stalled()}
-			if facts.waitsForStall() && t.clock.Since(began) < stallTimeout {
+			failedOver := keepsPing && !limited && !l.Node.isIncumbent()
+			if (facts.waitsForStall() || failedOver) && t.clock.Since(began) < stallTimeout {
 				r.waitingSince = began // the next search continues this wait, and its waitLimit ends it
 				deadline = time.Now().Add(t.settings.AcquireTimeout)
 			}

@@ -28,6 +28,8 @@ type view struct {
 	hasLockNode bool
 	// lockNodePending is set while the lock node isn't known yet.
 	lockNodePending bool
+	// incumbent is the node of nodestate.Ranker.Incumbent, or nil.
+	incumbent *Node
 	// gathering says why some work gathers on one writer, and degraded is nodestate.Policy.Degraded.
 	gathering nodestate.Gathering
 	degraded  balancer.Set
@@ -322,6 +324,7 @@ func (t *Topology) publishLocked(changed map[*Node]nodestate.State) (news afterm
 	}
 	policy := t.policy()
 	nodestate.Reconcile(v.states, policy)
+	t.reviewTenures(v, policy, now)
 	for i, n := range v.nodes {
 		old, next := n.current.Swap(&v.states[i]), &v.states[i]
 		n.limitDials(old, next)
@@ -371,13 +374,17 @@ func (t *Topology) cutReplaced() {
 	v := t.view.Load()
 	for _, n := range v.nodes {
 		s := n.state()
-		if !s.Spared() {
+		if !s.Spared() && !s.CutPostponed() {
 			continue
 		}
-		switch readsMove := v.readRoute().replaces(s); {
-		case v.writeRoute().replaces(s), readsMove && !s.IsPrimary(), t.Closing():
+		writes, reads := v.writeRoute(), v.readRoute()
+		if n == v.incumbent {
+			writes, reads = v.usualWriteRoute(), v.usualReadRoute()
+		}
+		switch readsMove := reads.replaces(s); {
+		case writes.replaces(s), readsMove && !s.IsPrimary(), t.Closing():
 			n.apply(nodestate.Replaced{})
-		case readsMove:
+		case readsMove, s.CutPostponed() && reads.firstGroup() != nil:
 			n.counters.cuts.Add(int64(n.pool.sockets.AbortMovable(nodestate.ReasonDown)))
 		}
 	}
@@ -389,6 +396,7 @@ func (t *Topology) policy() nodestate.Policy {
 		Engine: s.Engine, ReadFrom: s.ReadFrom, MaxWriters: s.MaxWriters, BalancerNamed: s.BalancerNamed(), Mixed: t.config.Mixed,
 		LimitsLag: s.MaxLag > 0, Discovers: t.discovers(), AwaitsDiscovery: t.awaitsDiscovery(), Used: t.used.Load(),
 		Unbalanced: t.quorum.unbalanced.Load(), OrdersAsListed: s.OrdersAsListed(), Hedges: s.Hedges(),
+		FailoverDelay: s.FailoverDelay,
 	}
 }
 
@@ -410,6 +418,9 @@ func (t *Topology) copiesWarning(a, b string, g nodestate.Gathering) func() {
 // buildRoutes gives a view the route of each kind of request. The caller holds t.mu.
 func (t *Topology) buildRoutes(v *view, ranker *nodestate.Ranker) {
 	v.divided, v.lockNodePending, v.gathering = ranker.Divided, ranker.LockNodePending, ranker.Gathering
+	if ranker.Incumbent >= 0 {
+		v.incumbent = v.nodes[ranker.Incumbent]
+	}
 	var rankings []nodestate.Ranking
 	var routes []*route
 	for scope := range nodestate.NumScopes {
@@ -444,7 +455,7 @@ func (t *Topology) newGroup(v *view, indices []int, lastResort bool) *routeGroup
 			Load: n.load, Limit: int64(t.settings.MaxConnsPerNode),
 		}
 		switch {
-		case t.startup.running, v.wrongList != nil:
+		case t.startup.running, v.wrongList != nil, s.CutPostponed():
 			c.State = balancer.Unknown
 		case lastResort:
 			c.State, c.BreakerOpen = balancer.Up, false

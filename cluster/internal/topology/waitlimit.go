@@ -62,6 +62,8 @@ type waitFacts struct {
 	// has been without one then.
 	failoverInSight bool
 	outage          time.Duration
+	// failoverDelay is how long a silent one writer may keep the work from another writer, or 0.
+	failoverDelay time.Duration
 	// reconfiguration is how long a suitable node that is offline may take to come back, or 0.
 	reconfiguration time.Duration
 	// loginTimeout is how long the search waits in all for a pending login, or 0 if there is none.
@@ -121,6 +123,8 @@ func (l waitLimit) nextOwn(f waitFacts) (_ waitLimit, left time.Duration, limite
 		return l, serverFullTimeout - waited, true
 	case f.reconfiguration > 0 && !f.ping:
 		return l, f.reconfiguration - waited, true
+	case waited < f.failoverDelay:
+		return l, f.failoverDelay - waited, true
 	case f.waitsForStall() && login <= stallTimeout-waited:
 		return l, stallTimeout - min(f.elapsed, waited+stallDetectionTime), true
 	}

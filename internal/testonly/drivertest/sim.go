@@ -56,11 +56,17 @@ func InVirtualTime(t *testing.T, params []string, test func(t *testing.T, sim *s
 // is called, once or more.
 func Hold(t *testing.T, db *sql.DB, node *simnode.Node, n int) (release func()) {
 	t.Helper()
+	return HoldAt(t, db, node.Addr(), n)
+}
+
+// HoldAt is Hold for the node with an address.
+func HoldAt(t *testing.T, db *sql.DB, addr string, n int) (release func()) {
+	t.Helper()
 	held := make([]*sql.Conn, n)
 	for i := range held {
 		conn, err := db.Conn(t.Context())
 		require.NoError(t, err)
-		_, err = conn.ExecContext(driver.WithNode(t.Context(), node.Addr()), "select 1")
+		_, err = conn.ExecContext(driver.WithNode(t.Context(), addr), "select 1")
 		require.NoError(t, err)
 		held[i] = conn
 	}

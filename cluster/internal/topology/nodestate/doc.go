@@ -10,6 +10,7 @@
 // Where to look:
 //
 //   - reconcile.go: how the nodes of a list are known to belong together
+//   - tenure.go: whether a writer keeps its place; contact.go has the evidence, incumbent.go the choice
 //   - nextprobe.go: what the prober does next
 //   - silence.go: when a silent node's sessions are cut
 //   - offline.go: what happens to a node that isn't online

@@ -45,7 +45,7 @@ func (r *Ranker) gathering(copies bool) Gathering {
 		return NoGathering
 	case p.Unbalanced:
 		return ForSessionSettings
-	case p.MaxWriters > 1, p.MaxWriters == 0 && p.BalancerNamed:
+	case p.spreadsWrites():
 		return NoGathering
 	case foreignKeys && p.spreadsReads():
 		return ForForeignKeys

@@ -101,11 +101,12 @@ type ProbeFacts struct {
 // NextProbe returns the next step of a probe. If maxBackoff isn't 0, the prober's next login must
 // wait: twice as long as the last one did, but at most for maxBackoff.
 func NextProbe(s *State, f ProbeFacts) (step ProbeStep, maxBackoff time.Duration) {
-	shares := f.OneSession && !s.NeedsTrial()
+	needsLogin := s.pinned && s.contact.shuttingDown // no session shows whether the shutdown goes on
+	shares := f.OneSession && !s.NeedsTrial() && !needsLogin
 	switch {
 	case f.Login != logins.NoLogin:
 		return afterLogin(f)
-	case shares && f.Conn == ConnOpen:
+	case (shares || needsLogin) && f.Conn == ConnOpen:
 		return Disconnect, 0
 	case shares && f.Conn == NoConn && f.Pool == PoolNotAsked:
 		return ProbeOnPool, 0
@@ -136,8 +137,9 @@ func proberConnLifetime(s *State, lifetime time.Duration) time.Duration {
 
 // duringBackoff lets the pool's connections answer in place of the prober's.
 func duringBackoff(s *State, f ProbeFacts) ProbeStep {
+	sessionsMatter := s.Overruled || s.pinned && f.PoolHasConns // to operations, or to the Tenure
 	switch {
-	case s.LoginRefusal != nil && !s.Overruled: // no operation uses the node
+	case s.LoginRefusal != nil && !sessionsMatter:
 		return Skip
 	case f.Pool == PoolNotAsked:
 		return ProbeOnPool

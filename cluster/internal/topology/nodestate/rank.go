@@ -78,17 +78,22 @@ type Ranker struct {
 	LockNodePending bool
 	// Gathering says why some work gathers on one writer; see Place.
 	Gathering Gathering
+	// Incumbent is the index of the node whose Tenure keeps the writes from all others, even while this
+	// program can't use it. It is negative if there is none.
+	Incumbent int
 
 	nodes  []State
 	policy Policy
 	mesh   bool
+	// pinned is the result of pinsWriter.
+	pinned bool
 	// members has the nodes that may get any work, and writers those of them that take writes.
 	members, writers []int
 }
 
 // NewRanker returns a Ranker for states that have been reconciled.
 func NewRanker(nodes []State, p Policy) *Ranker {
-	r := &Ranker{nodes: nodes, policy: p}
+	r := &Ranker{nodes: nodes, policy: p, Incumbent: noIncumbent}
 	r.mesh, r.Divided = authority(nodes, p)
 	first, _ := Copies(nodes)
 	copies := first != "" && !r.mesh && p.Engine != "independent"
@@ -99,8 +104,14 @@ func NewRanker(nodes []State, p Policy) *Ranker {
 		}
 	}
 	r.writers = r.filter(r.members, (*State).TakesWrites)
-	r.LockNodePending = r.any(r.writers, isUnprobed) && r.any(r.writers, func(s *State) bool { return s.Profile.NodeLocalLocks })
 	r.Gathering = r.gathering(copies)
+	r.pinned = r.pinsWriter()
+	if r.pinned {
+		r.Incumbent, r.LockNodePending = r.findIncumbent()
+	}
+	if r.Incumbent == noIncumbent {
+		r.LockNodePending = r.any(r.writers, isAwaited) && r.hasLockNode()
+	}
 	return r
 }
 
@@ -150,14 +161,18 @@ func (r *Ranker) writersFor(scope Scope) []int {
 		}
 	}
 	limit := r.policy.MaxWriters
-	if scope == LockNode || limit == 0 && (r.mesh || hasWorkers) && !r.policy.BalancerNamed && scope != Keyed {
+	usesOneByDefault := (r.mesh || hasWorkers || r.mayBeMesh()) && scope != Keyed
+	if scope == LockNode || usesOneByDefault && !r.policy.spreadsWrites() {
 		limit = 1
 	}
+	followsIncumbent := limit == 1 && r.Incumbent != noIncumbent
 	switch {
 	case limit > 0 && r.policy.AwaitsDiscovery:
 		return nil // the first writer may not be among the seeds
-	case scope == LockNode && r.LockNodePending:
+	case r.LockNodePending && (scope == LockNode || followsIncumbent):
 		return nil
+	case followsIncumbent:
+		return []int{r.Incumbent}
 	case limit > 0 && limit < len(writers):
 		return r.first(writers, limit)
 	default:
@@ -168,7 +183,9 @@ func (r *Ranker) writersFor(scope Scope) []int {
 // freshReadScope returns what PreferLockNode means to a read that must see the lock node's commits. No
 // other node is a second best, and slowness is no reason to leave.
 func (r *Ranker) freshReadScope() Scope {
-	if r.any(r.writersFor(LockNode), (*State).Available) {
+	// The program's own trouble with the lock node is no reason either: its writes stay there.
+	holdsWrites := func(s *State) bool { return s.Available() || r.Incumbent != noIncumbent && s.RoleKnown && !s.Offline }
+	if r.any(r.writersFor(LockNode), holdsWrites) {
 		return LockNode
 	}
 	return Default
@@ -197,9 +214,7 @@ func (r *Ranker) currentWriters() []int {
 	return r.writers
 }
 
-// first returns the first working writers, or all writers if none works. Unless writer_order
-// is listed, the order depends on the servers' identities and not on the list, so that all programs
-// agree on it.
+// first returns the first working writers, or all writers if none works.
 func (r *Ranker) first(writers []int, limit int) []int {
 	if !r.any(writers, isFit) {
 		return writers
@@ -217,12 +232,7 @@ func (r *Ranker) first(writers []int, limit int) []int {
 	}
 	slices.SortFunc(working, func(i, k int) int {
 		a, b := &r.nodes[i], &r.nodes[k]
-		_, nameA := a.Profile.System(a.Identity.Server)
-		_, nameB := b.Profile.System(b.Identity.Server)
-		return cmp.Or(
-			cmp.Compare(precedence(a), precedence(b)), comparePositions(a.ListPosition, b.ListPosition),
-			cmp.Compare(nameA, nameB), cmp.Compare(a.Addr, b.Addr),
-		)
+		return cmp.Or(cmp.Compare(precedence(a), precedence(b)), r.compareWriters(a, b))
 	})
 	return working[:min(limit, len(working))]
 }
@@ -279,6 +289,10 @@ func (r *Ranker) overridable(req Request) []int {
 func isWorker(s *State) bool { return s.Identity.Worker }
 
 func isUnprobed(s *State) bool { return s.Health.State == health.Unknown && s.LastError == nil }
+
+// isAwaited reports whether work may wait for the node's first probe. A pool that wakes doesn't wait
+// anew for a node that it has given up.
+func isAwaited(s *State) bool { return isUnprobed(s) && s.Tenure != Lost }
 
 func isFit(s *State) bool { return s.fitness() != unfit }
 

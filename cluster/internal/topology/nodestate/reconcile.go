@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
@@ -23,6 +24,8 @@ type Policy struct {
 	Hedges bool
 	// OrdersAsListed is set if writer_order is listed.
 	OrdersAsListed bool
+	// FailoverDelay is the value of failover_delay.
+	FailoverDelay time.Duration
 	// Mixed is set if the nodes may belong to different clusters.
 	Mixed bool
 	// Discovers is set if nodes are discovered, and AwaitsDiscovery until the first list is in use.
@@ -42,6 +45,9 @@ type Policy struct {
 func (p Policy) spreadsReads() bool {
 	return p.Hedges || p.ReadFrom == dsn.ReadFromAny || p.ReadFrom == dsn.ReadFromPreferReplicas
 }
+
+// spreadsWrites reports whether the program has asked for writes on several nodes.
+func (p Policy) spreadsWrites() bool { return p.MaxWriters > 1 || p.MaxWriters == 0 && p.BalancerNamed }
 
 // Reconcile updates the Relations of all nodes after an event.
 func Reconcile(nodes []State, p Policy) {

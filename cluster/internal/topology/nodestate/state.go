@@ -38,6 +38,7 @@ type State struct {
 
 	address   addressHistory
 	silence   silence
+	contact   contact
 	timelines timelineHistory
 	// clusterSeenAt is when the address first showed its present cluster.
 	clusterSeenAt time.Time
@@ -146,6 +147,8 @@ type Relations struct {
 	// ListPosition is the Position by which the node's server ranks among the writers. It is 0 unless
 	// writer_order is listed and the DSN names the server.
 	ListPosition int
+	// Tenure is set by ReviewTenures.
+	Tenure Tenure
 	// Role says which work the node may get. Its Successor is 0; SupersededBy has that node's address.
 	Role         role.Assignment
 	SupersededBy string
@@ -153,6 +156,8 @@ type Relations struct {
 	// forbid it as a writer.
 	Overridable bool
 
+	// pinned is set if the Tenure decides which node is the one writer.
+	pinned bool
 	// successor is the claim that the node SupersededBy has shown.
 	successor role.Claim
 	// accepted is set if the server's cluster has been accepted as the members'. everAccepted is

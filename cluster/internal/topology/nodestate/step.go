@@ -61,7 +61,7 @@ type Effects struct {
 
 // Step returns a node's state after an event, and what the caller must do.
 func Step(s State, e Event, now time.Time) (State, Effects) {
-	before := s.Facts
+	before, contactBefore := s.Facts, s.contact
 	effects := e.apply(&s, now)
 	if effects.ResetPool {
 		s.Generation++
@@ -69,7 +69,7 @@ func Step(s State, e Event, now time.Time) (State, Effects) {
 	s.deriveMinTimeline()
 	s.Overruled = s.Overruled && !s.Available()
 	s.RecentlyDemoted = !s.demotedAt.IsZero() && now.Sub(s.demotedAt) < failoverWindow
-	effects.Publish = effects.Publish || s.Facts != before
+	effects.Publish = effects.Publish || s.Facts != before || s.tenureMayChange(contactBefore)
 	return s, effects
 }
 
@@ -97,14 +97,21 @@ func (e HealthReported) apply(s *State, _ time.Time) Effects {
 	if state == health.Down && s.Health.State != health.Down {
 		s.Reachable = false
 	}
+	if e.Report.SilentSince.After(s.contact.answeredAt) { // otherwise the monitor has yet to see the answer
+		s.contact.fail(e.Report.SilentSince)
+	}
 	s.Health, s.Cut = e.Report, s.Cut && (state == health.Down || state == health.Unknown)
 	return Effects{}
 }
 
 // Woke says that probing resumes after a pause. The node keeps its claim: an old primary stays one.
-type Woke struct{}
+type Woke struct {
+	// LoginTime is how long the server usually needs to accept a login and tell its identity.
+	LoginTime time.Duration
+}
 
-func (Woke) apply(s *State, _ time.Time) Effects {
+func (e Woke) apply(s *State, now time.Time) Effects {
+	s.contact.wake(e.LoginTime, now)
 	s.Identified, s.RoleKnown, s.Overruled, s.Unresponsive, s.Offline = false, false, false, false, false
 	s.LastError, s.LoginRefusal, s.FenceRefusal = nil, nil, nil
 	s.address.lostProbeAt, s.silence = time.Time{}, silence{}
@@ -162,6 +169,7 @@ type Identified struct {
 func (e Identified) apply(s *State, now time.Time) (effects Effects) {
 	was, id, cluster := s.Identity, e.Server.Identity, s.address.cluster
 	s.Server, s.Identified, s.IdentifiedAt, s.Reachable = e.Server, true, now, true
+	s.contact.answer(now)
 	if id.Cluster != "" {
 		s.address.cluster = id
 	}
@@ -207,6 +215,7 @@ func (e Probed) apply(s *State, now time.Time) Effects {
 		return Effects{} // the node has moved to another server meanwhile
 	}
 	claim := e.Claim
+	s.contact.answer(now)
 	s.standby, s.Reachable, s.silence.sparedSince = claim.Reason == role.ReasonRecovery, true, time.Time{}
 	s.address.unprobed, s.Offline, s.LastError = false, false, cmp.Or(e.Unanswered, s.LastError)
 	if e.SentAt.After(s.claimedAt) {
@@ -266,7 +275,10 @@ type CheckFailed struct {
 	OtherServer bool
 }
 
-func (e CheckFailed) apply(s *State, _ time.Time) Effects {
+func (e CheckFailed) apply(s *State, now time.Time) Effects {
+	if kind := health.KindOf(e.Err); kind != health.EventNotReady && kind != health.EventNoServer {
+		s.contact.answer(now)
+	}
 	if e.OtherServer || s.address.unprobed { // the node's claim is that of its former server
 		s.RoleKnown, s.Overruled, s.LastError = false, false, e.Err
 	}
@@ -291,6 +303,7 @@ func (e ProbeEnded) apply(s *State, now time.Time) Effects {
 		s.answeredProbeAt, s.Unresponsive, s.silence.passed = e.SentAt, false, true
 		return s.leaveFrozenServer()
 	}
+	s.contact.recordFailedProbe(e, now)
 	s.LastError, s.answeredProbeAt = e.Err, time.Time{}
 	s.Reachable = s.Reachable && s.Health.State != health.Down && e.OnOpenConn
 	if !e.TimedOut {
@@ -329,6 +342,7 @@ type Dialed struct {
 }
 
 func (e Dialed) apply(s *State, now time.Time) Effects {
+	s.contact.recordLogin(e, now)
 	if e.Err == nil {
 		s.LoginRefusal, s.dialsFailingSince = nil, time.Time{}
 		return Effects{}
@@ -399,11 +413,20 @@ func (e LagMeasured) apply(s *State, now time.Time) (effects Effects) {
 		}
 		s.lagReported = s.Lagging && (s.lagReported || l.Age > limit)
 	}
-	switch state := s.Health.State; {
-	case state == health.Down, state == health.Draining, state == health.Recovering:
+	switch {
+	case s.outOfService():
 		s.CatchingUp, s.returnedAt = true, now
 	case l.Age <= caughtUpLag, now.Sub(s.returnedAt) > catchUpTimeout:
 		s.CatchingUp = false
 	}
 	return effects
+}
+
+// outOfService reports whether other nodes have the node's writes, or had them a moment ago.
+func (s *State) outOfService() bool {
+	if s.pinned {
+		return s.Tenure.away()
+	}
+	state := s.Health.State
+	return state == health.Down || state == health.Draining || state == health.Recovering
 }

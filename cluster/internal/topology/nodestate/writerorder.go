@@ -9,7 +9,15 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 )
 
-// This file has what writer_order=listed adds to the ranking, and the hint that names that key.
+// This file has the order of the writers, and the hint that names the key writer_order.
+
+// compareWriters orders two writers by writer_order. Unless that is listed, the order depends on the
+// servers and not on the list, so that all programs agree on it.
+func (r *Ranker) compareWriters(a, b *State) int {
+	_, nameA := a.Profile.System(a.Identity.Server)
+	_, nameB := b.Profile.System(b.Identity.Server)
+	return cmp.Or(comparePositions(a.ListPosition, b.ListPosition), cmp.Compare(nameA, nameB), cmp.Compare(a.Addr, b.Addr))
+}
 
 // assignListPositions sets each node's ListPosition. A server with several addresses gets the
 // position of the first one that accepts logins, whichever of them is in use. pgx would skip the
@@ -42,7 +50,7 @@ func (s *State) acceptsLogins() bool {
 
 // reservesPosition reports whether the node keeps its ListPosition although it can't get work yet. A far
 // host answers its first probe after the near ones, which must not take its writes meanwhile.
-func (s *State) reservesPosition() bool { return s.ListPosition > 0 && isUnprobed(s) && !isFit(s) }
+func (s *State) reservesPosition() bool { return s.ListPosition > 0 && isAwaited(s) && !isFit(s) }
 
 // HomePriority returns the node's claim to contended work, which goes to the node with the highest
 // value. hash is that of the node's name. It decides among the nodes without a ListPosition, and

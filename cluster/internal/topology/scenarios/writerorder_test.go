@@ -112,7 +112,7 @@ func TestListedWriterMayBeFar(t *testing.T) {
 }
 
 func TestSilentFirstHostDelaysTheFirstWriteBriefly(t *testing.T) {
-	for _, keys := range []string{"host=silent,b,a", "host=c,b,a", "host=silent,b,a engine=mesh", "host=c,b,a engine=synchronous"} {
+	for _, keys := range []string{"host=silent,b,a", "host=c,b,a", "host=silent,b,a engine=mesh failover_delay=0", "host=c,b,a engine=synchronous"} {
 		t.Run(keys, func(t *testing.T) {
 			inWorld(t, func(w *world) {
 				defer w.sim.Node(3).Freeze()()

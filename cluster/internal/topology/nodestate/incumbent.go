@@ -1,0 +1,106 @@
+package nodestate
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+)
+
+// This file chooses the one writer by the nodes' Tenure, where writes on two nodes damage data.
+
+// pinsWriter reports whether all programs must agree on one writer, whatever their own trouble with it.
+func (r *Ranker) pinsWriter() bool {
+	if r.Gathering == NoGathering {
+		return r.mayBeMesh()
+	}
+	return r.mesh || r.any(r.members, func(s *State) bool { return s.Profile.NodeLocalForeignKeys })
+}
+
+// mayBeMesh reports whether a member that has never answered may turn the cluster into a mesh with one
+// writer. Without an extension, it takes two servers to show a mesh.
+func (r *Ranker) mayBeMesh() bool {
+	replicatesBothWays := func(s *State) bool { return s.Claim.UpstreamSlots != "" && s.Claim.Slots != "" }
+	if r.policy.spreadsWrites() || r.policy.Engine == "independent" || r.any(r.members, isWorker) {
+		return false
+	}
+	return r.any(r.writers, replicatesBothWays) && r.any(r.writers, func(s *State) bool { return s.Role.Role == role.Unknown })
+}
+
+// awaitsFirstProbes reports whether work waits for a writer's first probe even without a failover_delay.
+func (r *Ranker) awaitsFirstProbes() bool { return r.policy.OrdersAsListed || r.hasLockNode() }
+
+func (r *Ranker) hasLockNode() bool {
+	return r.any(r.writers, func(s *State) bool { return s.Profile.NodeLocalLocks })
+}
+
+// findIncumbent returns Ranker.Incumbent. pending is set if that host is only awaited for its identity.
+func (r *Ranker) findIncumbent() (index int, pending bool) {
+	// A server that was read-only before a sleep may have become the one writer again.
+	writers := r.filter(r.members, func(s *State) bool { return s.TakesWrites() || s.Overridable && !s.RoleKnown })
+	known := r.filter(writers, func(s *State) bool { return s.everIdentified() && r.contends(s) })
+	if len(writers) < 2 || len(known) == 0 {
+		return noIncumbent, false
+	}
+	index = slices.MinFunc(known, func(i, k int) int {
+		a, b := &r.nodes[i], &r.nodes[k]
+		return cmp.Or(cmp.Compare(a.staleness(), b.staleness()), r.compareWriters(a, b))
+	})
+	first := &r.nodes[index]
+	for _, i := range r.filter(writers, func(s *State) bool { return !s.everIdentified() && r.contends(s) }) {
+		host := &r.nodes[i]
+		order := comparePositions(host.Placement.Position, first.Placement.Position)
+		switch {
+		case host.Tenure == Returning, order > 0 && r.policy.OrdersAsListed:
+		case order < 0 && host.Tenure == Unidentified:
+			return i, false
+		case host.Tenure != Unidentified:
+			index, pending = i, true
+		}
+	}
+	return index, pending
+}
+
+const noIncumbent = -1
+
+// contends reports whether a writer has a place in the order.
+func (r *Ranker) contends(s *State) bool {
+	switch {
+	case s.Tenure == TenureUnknown, s.Tenure == Lost, s.FenceRefusal != nil:
+		return false
+	case r.policy.FailoverDelay > 0:
+		return true
+	case isUnprobed(s):
+		return r.awaitsFirstProbes()
+	default:
+		return s.everIdentified()
+	}
+}
+
+// staleness orders writers by how likely they are to lack recent writes, least first. A writer that has
+// had the writes all along comes before one that returns, even if it exceeds max_lag.
+func (s *State) staleness() int {
+	switch {
+	case s.Tenure == Returning, s.CatchingUp:
+		return 2
+	case s.Lagging:
+		return 1
+	default:
+		return 0
+	}
+}
+
+// WhyWritesStay says why no other node gets the writes of a Ranker.Incumbent.
+func (s *State) WhyWritesStay(p Policy) string {
+	const risk = "other programs may write there, and writes on two nodes can damage data"
+	switch {
+	case s.Tenure == Unidentified:
+		return "no other node is used, because this host is listed before them and may be the one writer: " + risk
+	case !s.everIdentified():
+		return "no other node is used for failover_delay=" + p.FailoverDelay.String() + ", because this host may be the one writer: " + risk
+	case s.responds() || isLiveRefusal(s.LastError) && !s.contact.failed:
+		return "no other node is used, because this is the one writer and its server still answers: " + risk
+	default:
+		return "no other node is used until this one writer has been silent for failover_delay=" + p.FailoverDelay.String() + ": " + risk
+	}
+}

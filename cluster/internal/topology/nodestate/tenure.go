@@ -1,0 +1,215 @@
+package nodestate
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/anywriter/anywriter/health"
+)
+
+// On a mesh and on multimaster, each instance of a program chooses the one writer by itself, and
+// two that disagree damage data. So only evidence that all instances share takes a writer's place
+// from it. judgeTenure is that rule; see docs/internals/adr/0037-work-gathers-on-one-writer.md.
+
+// Tenure says whether a node keeps its place in the order of the writers.
+type Tenure uint8
+
+const (
+	// TenureUnknown is that of the nodes of a cluster whose work waits for no particular node.
+	TenureUnknown Tenure = iota
+	// Kept is a node that works, or may work for other programs.
+	Kept
+	// Unidentified is a node that has answered with nothing but refusals since the program began, and for
+	// longer than the delay. Its place in the list stands in for its identity.
+	Unidentified
+	// Rechecked is a node that was Lost when the pool fell asleep. It has its place for one login.
+	Rechecked
+	// Returning is a node that was Lost, and has only just answered again.
+	Returning
+	// Lost is a node that has stopped, or has been silent for the whole delay.
+	Lost
+)
+
+// String returns the name of t.
+func (t Tenure) String() string {
+	return [...]string{"Unknown", "Kept", "Unidentified", "Rechecked", "Returning", "Lost"}[t]
+}
+
+// away reports whether another writer has the node's place, or had it a moment ago.
+func (t Tenure) away() bool { return t == Lost || t == Rechecked || t == Returning }
+
+// tenureFacts is what judgeTenure needs to know beside a node's state.
+type tenureFacts struct {
+	// delay is failover_delay, or 0 where that doesn't apply.
+	delay time.Duration
+	// sessionReadAt is when any open session of the pool last received data, or zero without a session.
+	sessionReadAt time.Time
+	// otherPresent is set if another writer isn't absent, and otherAnswers if one responds now.
+	otherPresent, otherAnswers bool
+	// otherRecoveredAt is the earliest contact.recoveredAt of the other writers that aren't absent.
+	otherRecoveredAt time.Time
+}
+
+// judgeTenure says whether a writer keeps its place. reviewAt is when time alone may change that, or zero.
+func judgeTenure(s *State, f tenureFacts, now time.Time) (tenure Tenure, reviewAt time.Time) {
+	c := &s.contact
+	switch {
+	case c.absent && now.Before(c.recheckUntil):
+		return Rechecked, c.recheckUntil
+	case c.absent:
+		return Lost, time.Time{}
+	}
+	// If the other writers are silent too, the program's own network is the likely cause.
+	if c.silent() && (f.otherAnswers || f.delay == 0) {
+		switch deadline := s.silenceDeadline(f); {
+		case now.Before(deadline):
+			reviewAt = deadline
+		case s.onlySlow(f):
+			reviewAt = now.Add(health.DefaultProbeInterval)
+		default:
+			return Lost, time.Time{}
+		}
+	}
+	wasReplaced := s.Tenure.away() && f.otherPresent && c.recoveredAt.Sub(f.otherRecoveredAt) > health.Ceiling
+	steadyAt, identityDueAt := c.absentAt.Add(health.RampDuration), cmp.Or(c.firstAskedAt, now).Add(f.delay)
+	switch {
+	case wasReplaced && now.Before(steadyAt):
+		return Returning, earliest(reviewAt, steadyAt)
+	case wasReplaced && c.failed:
+		return Returning, reviewAt
+	case s.everIdentified(), c.answeredAt.IsZero():
+		return Kept, reviewAt
+	case now.Before(identityDueAt):
+		return Kept, earliest(reviewAt, identityDueAt)
+	default:
+		return Unidentified, reviewAt
+	}
+}
+
+// silenceDeadline returns when the wait for a silent node ends.
+func (s *State) silenceDeadline(f tenureFacts) time.Time {
+	since := s.contact.silentSince
+	if poolerAnswersLogins := s.Pooler && s.LoginRefusal == nil; !poolerAnswersLogins {
+		since = later(since, f.sessionReadAt)
+	}
+	// After a stall of all nodes, this one gets some time to follow the first that has recovered.
+	return later(since.Add(s.allowedSilence(f.delay)), f.otherRecoveredAt.Add(min(f.delay, health.Ceiling)))
+}
+
+// allowedSilence returns the delay. Without one, a login that hasn't failed gets the monitor's limit.
+func (s *State) allowedSilence(delay time.Duration) time.Duration {
+	if delay == 0 && !s.contact.failed {
+		return health.Ceiling
+	}
+	return delay
+}
+
+// onlySlow reports whether the monitor explains a node's silence: by an upload, a stall of this process,
+// or a busy server or pooler. That doesn't excuse a server on which the pool can't get a single session.
+func (s *State) onlySlow(f tenureFacts) bool {
+	loginsHang := s.Health.State == health.Suspect && !s.Pooler && f.sessionReadAt.IsZero()
+	return s.fitness() < overruled && !s.CutPostponed() && !loginsHang
+}
+
+// CutPostponed reports whether the node is silent, and only its Tenure keeps the monitor from cutting
+// it off. It gets no new work then, because the outcome of a write that is cut is unknown.
+func (s *State) CutPostponed() bool { return !s.Health.SilentSince.IsZero() }
+
+// WithinDelay reports whether the node hasn't been silent for the whole of a failover_delay.
+func (s *State) WithinDelay(delay time.Duration, now time.Time) bool {
+	return now.Sub(cmp.Or(s.contact.silentSince, now)) < delay
+}
+
+// TenureInDoubt reports whether a writer's answer is outstanding, and may soon change its Tenure. A
+// pool that fell asleep now would have to wait for that writer again, or would miss its return.
+func (s *State) TenureInDoubt(delay time.Duration, now time.Time) bool {
+	c := &s.contact
+	if s.Tenure == TenureUnknown || !s.TakesWrites() || c.absent && c.failed {
+		return false
+	}
+	return c.silent() && s.WithinDelay(s.allowedSilence(delay), now)
+}
+
+// Unanswered reports whether a login or a probe has failed since the server itself last answered.
+func (s *State) Unanswered() bool { return s.contact.failed }
+
+// Absent reports whether the node has lost its place, and hasn't answered since.
+func (s *State) Absent() bool { return s.Tenure == Lost || s.Tenure == Rechecked }
+
+func (s *State) everIdentified() bool { return !s.IdentifiedAt.IsZero() }
+
+// responds reports whether the node's server answers this program now, if only with refusals.
+func (s *State) responds() bool {
+	c := &s.contact
+	if c.failed || s.Health.State == health.Suspect && s.Health.Reason == health.ReasonLate {
+		return false
+	}
+	return s.Available() || !c.silent() && !c.answeredAt.IsZero()
+}
+
+// tenureMayChange reports whether an event that has changed the node's contact needs a review.
+// The probes of a healthy node don't.
+func (s *State) tenureMayChange(before contact) bool {
+	c := &s.contact
+	switch {
+	case s.Tenure == TenureUnknown:
+		return false
+	case c.absent != before.absent, c.failed != before.failed:
+		return true
+	default:
+		return c.silent() != before.silent() && (!s.Health.Serving() || !s.Available())
+	}
+}
+
+// ReviewTenures updates the Tenure of states that have been reconciled. sessionReadAt returns
+// tenureFacts.sessionReadAt for a node's index. The result is when to call it again, or zero.
+func ReviewTenures(nodes []State, p Policy, sessionReadAt func(int) time.Time, now time.Time) (reviewAt time.Time) {
+	r := NewRanker(nodes, p)
+	tracked := len(r.members) > 1 && (r.pinned || r.awaitsFirstProbes())
+	for i := range nodes {
+		s := &nodes[i]
+		s.pinned = r.pinned
+		if !tracked {
+			s.Tenure = TenureUnknown
+			continue
+		}
+		f := r.tenureFacts(i)
+		if s.contact.silent() {
+			f.sessionReadAt = sessionReadAt(i)
+		}
+		tenure, at := judgeTenure(s, f, now)
+		s.Tenure, reviewAt = tenure, earliest(reviewAt, at)
+		if tenure == Lost {
+			s.contact.markAbsent(now)
+		}
+	}
+	return reviewAt
+}
+
+// tenureFacts returns the facts that a node's cluster contributes.
+func (r *Ranker) tenureFacts(node int) (f tenureFacts) {
+	if r.pinned {
+		f.delay = r.policy.FailoverDelay
+	}
+	for _, i := range r.writers {
+		other := &r.nodes[i]
+		if i == node || other.contact.absent {
+			continue
+		}
+		// A writer that responds outweighs those that don't.
+		responds, recoveredAt := other.responds(), other.contact.recoveredAt
+		isFirst := !f.otherPresent || responds && !f.otherAnswers
+		if isFirst || responds == f.otherAnswers && recoveredAt.Before(f.otherRecoveredAt) {
+			f.otherPresent, f.otherAnswers, f.otherRecoveredAt = true, responds, recoveredAt
+		}
+	}
+	return f
+}
+
+// earliest returns the earlier of two times. The zero time stands for never.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
