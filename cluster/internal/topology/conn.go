@@ -144,7 +144,9 @@ func (c *Conn) AnsweredAt(started int64) int64 {
 // MarkAnswered records that the server has answered what was sent at started.
 func (c *Conn) MarkAnswered(started int64) {
 	c.answeredAt = c.AnsweredAt(started)
-	c.endRequest()
+	if c.socket != nil {
+		c.socket.CompleteRequest()
+	}
 }
 
 // endRequest records that no upload is under way on the connection, so none explains a late probe.

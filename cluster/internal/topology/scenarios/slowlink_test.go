@@ -66,6 +66,14 @@ func (l *slowLink) arrival(q *linkQueue, sizeBytes int) time.Time {
 	return q.emptyAt.Add(l.roundTrip / 2)
 }
 
+func (l *slowLink) setRate(bitsPerSecond int64) {
+	l.up.mu.Lock()
+	defer l.up.mu.Unlock()
+	l.down.mu.Lock()
+	defer l.down.mu.Unlock()
+	l.bitsPerSecond = bitsPerSecond
+}
+
 func reached(ctx context.Context, at time.Time) bool {
 	select {
 	case <-time.After(time.Until(at)):
@@ -574,4 +582,66 @@ func TestOneWriterFreezesDuringUpload(t *testing.T) {
 		require.NoError(t, transfers["insert"](within(t, time.Minute), pool, 1))
 		require.Less(t, time.Since(began), 32*time.Second)
 	})
+}
+
+// TestUploadOnAFastLinkHoldsUpNoFailover: the link's last upload shows that this one can't explain the silence.
+func TestUploadOnAFastLinkHoldsUpNoFailover(t *testing.T) {
+	t.Parallel()
+	const megabyte = 1_000_000
+	for keys, limit := range map[string]time.Duration{"max_writers=1": time.Second, "engine=mesh": failoverDelay + detectionTime} {
+		for _, name := range []string{"insert", "copy", "batch"} {
+			t.Run(keys+" "+name, func(t *testing.T) {
+				virtualtime.Test(t, func(t *testing.T) {
+					sim, pool := openThrottled(t, func() *slowLink { return &slowLink{roundTrip: time.Millisecond, bitsPerSecond: 1e9} }, keys)
+					require.NoError(t, transfers["insert"](t.Context(), pool, 1))
+					require.NoError(t, transfers[name](t.Context(), pool, megabyte))
+					defer sim.Node(1).Freeze()()
+					ctx := within(t, limit)
+					var upload sync.WaitGroup
+					defer upload.Wait()
+					upload.Go(func() { // ends when the node is cut off
+						_ = transfers["insert"](t.Context(), pool, megabyte)
+					})
+					time.Sleep(700 * time.Millisecond)
+					require.NoError(t, transfers["insert"](ctx, pool, 1))
+				})
+			})
+		}
+	}
+}
+
+// TestLinkSlowsBetweenUploads: only a link that suddenly loses nearly all of its rate costs an upload, and only one.
+func TestLinkSlowsBetweenUploads(t *testing.T) {
+	t.Parallel()
+	const fastBitsPerSecond, megabyte = 100_000_000, 1_000_000
+	for name, c := range map[string]struct {
+		slowdown int64
+		pause    time.Duration
+		firstCut bool
+	}{
+		"to a twelfth":               {slowdown: 12},
+		"to a hundredth":             {slowdown: 100, firstCut: true},
+		"to a hundredth, much later": {slowdown: 100, pause: 11 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if c.pause > 0 {
+				longtest.SkipBelow(t, longtest.Full)
+			}
+			virtualtime.Test(t, func(t *testing.T) {
+				var links []*slowLink
+				sim, pool := openThrottled(t, func() *slowLink {
+					links = append(links, &slowLink{roundTrip: time.Millisecond, bitsPerSecond: fastBitsPerSecond})
+					return links[len(links)-1]
+				})
+				ctx := cluster.WithNode(within(t, time.Hour), sim.Node(1).Addr())
+				require.NoError(t, transfers["insert"](ctx, pool, megabyte))
+				time.Sleep(c.pause)
+				links[0].setRate(fastBitsPerSecond / c.slowdown)
+				if c.firstCut {
+					require.ErrorAs(t, transfers["insert"](ctx, pool, megabyte), new(*cluster.OutcomeUnknownError))
+				}
+				require.NoError(t, transfers["insert"](ctx, pool, megabyte))
+			})
+		})
+	}
 }

@@ -54,13 +54,7 @@ type Conn struct {
 	aborted     atomic.Bool
 	abortReason atomic.Pointer[string] // abortReason may be nil after an abort. The first reason is kept.
 
-	// requestBytes is the size of the latest run of writes without a read between them, or 0 after
-	// EndRequest. A read alone doesn't clear it: the server answers the first statements of a batch
-	// while the others are still on their way. readSinceWrite makes the next write begin a new run.
-	requestBytes   atomic.Int64
-	readSinceWrite atomic.Bool
-	// uploadedAt is when the last write of a run of at least minUploadBytes began, or nil.
-	uploadedAt atomic.Pointer[time.Time]
+	request request
 
 	movableMu sync.Mutex
 	movable   Movable
@@ -96,7 +90,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.direct.Read(c.Conn, b)
 	if n > 0 {
 		c.lastRead.Store(int64(c.beat.Touch()))
-		c.readSinceWrite.Store(true)
+		c.request.readSinceWrite.Store(true)
 	}
 	switch {
 	case err == nil:
@@ -110,7 +104,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 // Write writes to the node and counts the bytes. It stops counting after a failure, because
 // pgx then sends Terminate, which isn't part of the statement.
 func (c *Conn) Write(b []byte) (n int, err error) {
-	c.countRequestBytes(len(b))
+	c.request.count(len(b))
 	err = ErrAborted
 	if !c.aborted.Load() {
 		n, err = c.direct.Write(c.Conn, b)
@@ -125,33 +119,18 @@ func (c *Conn) Write(b []byte) (n int, err error) {
 	return n, c.ioError(err)
 }
 
-func (c *Conn) countRequestBytes(n int) {
-	size := int64(n)
-	if !c.readSinceWrite.Swap(false) {
-		size += c.requestBytes.Load()
-	}
-	if size >= minUploadBytes {
-		now := time.Now()
-		c.uploadedAt.Store(&now)
-	}
-	c.requestBytes.Store(size)
-}
-
-// uploadBytes returns the size of a large request that may still be on its way, or 0. A statement may run for
-// much longer than the slowest link needs for it.
-func (c *Conn) uploadBytes() int64 {
-	size := c.requestBytes.Load()
-	if size < minUploadBytes || time.Since(*c.uploadedAt.Load()).Seconds()*health.SlowestUploadRate > float64(size) {
-		return 0
-	}
-	return size
-}
-
 // EndRequest records that nothing that was written is still on its way; see Set.UploadBytes.
-func (c *Conn) EndRequest() {
-	if c.requestBytes.Load() >= minUploadBytes {
-		c.requestBytes.Store(0)
+func (c *Conn) EndRequest() { c.request.end() }
+
+// CompleteRequest is EndRequest for a request that the server has answered in full. An upload then
+// shows the rate of the link.
+func (c *Conn) CompleteRequest() {
+	if shown := c.request.shownRate(); shown != nil {
+		c.mu.Lock()
+		c.owner.uploadRate.Store(shown)
+		c.mu.Unlock()
 	}
+	c.EndRequest()
 }
 
 // ioError returns the error to report for a failed read or write.

@@ -26,6 +26,8 @@ type Set struct {
 	limiter *dials.Limiter
 	pulse   *health.Pulse
 	opened  atomic.Int64
+	// uploadRate is that of the last upload, or nil.
+	uploadRate atomic.Pointer[linkRate]
 
 	mu      sync.Mutex
 	open    map[*Conn]struct{}
@@ -159,6 +161,9 @@ func (s *Set) abortConns(match func(*Conn) bool) int {
 	closing := slices.DeleteFunc(slices.Collect(maps.Keys(s.closing)), spared) // an operation may wait in Close
 	s.mu.Unlock()
 	for _, c := range slices.Concat(open, closing) {
+		if c.request.uploadBytes() > 0 {
+			s.uploadRate.Store(nil) // the link may have become slow, and the next upload must get through
+		}
 		c.Abort()
 	}
 	return len(open)
@@ -204,16 +209,16 @@ func (s *Set) LastRead() (last time.Duration) {
 	return last
 }
 
-// minUploadBytes is the size from which a request counts as an upload. A smaller one fits in TCP's
-// initial window, and delays no probe for long.
-const minUploadBytes = 12_000
-
-// UploadBytes returns the size of the largest upload that hasn't ended, or 0.
-func (s *Set) UploadBytes() (largest int64) {
+// UploadBytes returns the size of the largest upload that hasn't ended, or 0. On a link that has
+// recently been fast it returns less: the size that would take as long at health.SlowestUploadRate.
+func (s *Set) UploadBytes() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	var largest, total int64
 	for c := range s.open {
-		largest = max(largest, c.uploadBytes())
+		size := c.request.uploadBytes()
+		largest = max(largest, size)
+		total += size
 	}
-	return largest
+	return min(largest, total*health.SlowestUploadRate/s.uploadRate.Load().assumed())
 }
