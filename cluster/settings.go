@@ -34,7 +34,8 @@ type Settings struct {
 	// WriterOrder (writer_order) decides which writers come first, and so which one is the lock
 	// node or the one writer of a mesh. With "identity" (the default) the servers' identities decide,
 	// so programs agree however they list the nodes. With "listed" the order of the nodes decides, as
-	// with pgx, and all programs of a cluster must list them alike.
+	// with pgx, and all programs of a cluster must list them alike. With "uptime" the server that has run
+	// longest comes first, so one that restarts or joins doesn't take the writes over.
 	WriterOrder string
 	// FailoverDelay (failover_delay) is how long the one writer of a mesh, of copies or of multimaster
 	// keeps its writes and its sessions while it is silent. Other programs may still reach it, and

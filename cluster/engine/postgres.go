@@ -91,7 +91,8 @@ func postgresProgress(logical string) string {
 		"case when r then pg_catalog.pg_last_wal_replay_lsn() else pg_catalog.pg_current_wal_flush_lsn() end, " +
 		"case when r then pg_catalog.pg_last_wal_receive_lsn() end, " +
 		"case when r then pg_catalog.pg_is_wal_replay_paused() or not exists (select from pg_catalog.pg_stat_wal_receiver) end, " +
-		"case when r then pg_catalog.date_part('epoch', pg_catalog.now() - pg_catalog.pg_last_xact_replay_timestamp()) end, " +
+		"pg_catalog.date_part('epoch', pg_catalog.now() - " +
+		"case when r then pg_catalog.pg_last_xact_replay_timestamp() else pg_catalog.pg_postmaster_start_time() end), " +
 		logical + " from pg_catalog.pg_is_in_recovery() r"
 }
 

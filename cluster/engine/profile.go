@@ -35,7 +35,8 @@ type Profile struct {
 	// its own part of Identity, which changes when it restarts; the position up to which it
 	// has written or, as a standby, replayed the log; a standby's position of receipt,
 	// whether its replication has stopped, and the seconds since the last commit that it has
-	// replayed; the names of the logical slots that it reads on other servers; and its own
+	// replayed, or on a primary since its start;
+	// the names of the logical slots that it reads on other servers; and its own
 	// such slots, each as name:position:active; whether a subscription has yet to copy a
 	// table; and whether an enabled subscription isn't streaming. Lists are comma-separated. With
 	// SharedStorage the row says only whether the server is a standby, and its lag in

@@ -25,10 +25,14 @@ func (s *Settings) BalancerNamed() bool {
 const (
 	WritersByIdentity = "identity"
 	WritersAsListed   = "listed"
+	WritersByUptime   = "uptime"
 )
 
 // OrdersAsListed reports whether writer_order is listed.
 func (s *Settings) OrdersAsListed() bool { return s.WriterOrder == WritersAsListed }
+
+// OrdersByUptime reports whether writer_order is uptime.
+func (s *Settings) OrdersByUptime() bool { return s.WriterOrder == WritersByUptime }
 
 // defaultFailoverDelay outlasts the usual stalls of a disk, a virtual machine or a network path, and
 // three retransmissions of a lost packet.
@@ -101,7 +105,7 @@ func balanceKeys() []Key {
 // writerOrderKey describes writer_order. Its default lets programs with different lists agree on
 // the one writer.
 func writerOrderKey() Key {
-	return optionalNameKey("writer_order", []string{WritersByIdentity, WritersAsListed}, WritersByIdentity,
+	return optionalNameKey("writer_order", []string{WritersByIdentity, WritersAsListed, WritersByUptime}, WritersByIdentity,
 		func(s *Settings) *string { return &s.WriterOrder })
 }
 

@@ -449,6 +449,9 @@ func (n *Node) changes(old, next *nodestate.State) (news []func()) {
 	if refusal := next.Refusal(); refusal != nil && old.Refusal() == nil {
 		news = append(news, func() { t.warning("node %s refuses this client: %s", n.addr, pgerr.Text(refusal.Err))() })
 	}
+	if t.settings.OrdersByUptime() && next.HidesStartTime() && !old.HidesStartTime() {
+		news = append(news, t.warning("node %s doesn't tell its start time, so writer_order=uptime puts it last, in the default order", n.addr))
+	}
 	if next.Role != old.Role {
 		news = append(news, func() { t.events.RoleChanged(n.addr, next.Role.Role, next.WhyReadOnly()) })
 	}

@@ -450,21 +450,26 @@ func (t *Topology) resetInBackground(l Lease) bool {
 // recordProgress records how far a node's replication is, and updates the lag. A node's first
 // report may show at once that other nodes lag. It returns the report as the successor of the last.
 func (t *Topology) recordProgress(n *Node, r lag.Report) lag.Report {
-	measured := map[*Node]lag.Lag{}
+	measured := map[*Node]nodestate.LagMeasured{}
 	t.lags.mu.Lock()
 	history, nodes := t.lags.of(n), []*Node{n}
 	r = r.Merge(history.Last())
-	if history.Add(r, time.Now(), time.Second+2*t.settings.ProbeInterval) {
+	now, gap := time.Now(), time.Second+2*t.settings.ProbeInterval
+	if n.state().Health.State == health.Down {
+		history.Returned(now)
+	}
+	if history.Add(r, now, gap) {
 		nodes = t.all()
 	}
 	for _, o := range nodes {
 		if history := t.lags.nodes[o]; history != nil {
-			measured[o] = history.Lag(t.lagPeers(o))
+			peers := t.lagPeers(o)
+			measured[o] = nodestate.LagMeasured{Lag: history.Lag(peers), Backlog: history.Backlog(peers, gap), MaxLag: t.settings.MaxLag}
 		}
 	}
 	t.lags.mu.Unlock()
-	for o, l := range measured {
-		o.apply(nodestate.LagMeasured{Lag: l, MaxLag: t.settings.MaxLag})
+	for o, event := range measured {
+		o.apply(event)
 	}
 	return r
 }
@@ -479,7 +484,8 @@ func (t *Topology) lagPeers(except *Node) (peers []lag.Peer) {
 		}
 		peer := lag.Peer{
 			Server: history, Writer: s.TakesWrites() || s.Subscriber(),
-			Down: s.Health.State == health.Down || s.Health.State == health.Draining,
+			Down:     s.Health.State == health.Down || s.Health.State == health.Draining,
+			Unprobed: s.Health.State == health.Unknown && s.LastError == nil && !s.Absent(),
 		}
 		if s.Subscriber() {
 			peer.Inherited = s.Lag

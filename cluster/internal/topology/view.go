@@ -396,7 +396,7 @@ func (t *Topology) policy() nodestate.Policy {
 		Engine: s.Engine, ReadFrom: s.ReadFrom, MaxWriters: s.MaxWriters, BalancerNamed: s.BalancerNamed(), Mixed: t.config.Mixed,
 		LimitsLag: s.MaxLag > 0, Discovers: t.discovers(), AwaitsDiscovery: t.awaitsDiscovery(), Used: t.used.Load(),
 		Unbalanced: t.quorum.unbalanced.Load(), OrdersAsListed: s.OrdersAsListed(), Hedges: s.Hedges(),
-		FailoverDelay: s.FailoverDelay,
+		FailoverDelay: s.FailoverDelay, OrdersByUptime: s.OrdersByUptime(),
 	}
 }
 

@@ -5,5 +5,5 @@
 // causes no lag, and the servers' clocks needn't agree.
 //
 // The package owns the history of positions and the arithmetic. It queries no server and
-// reads no clock. Open lag.go first.
+// reads no clock. Open lag.go first; mesh.go has what differs among the members of a mesh.
 package lag

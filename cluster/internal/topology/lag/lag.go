@@ -45,6 +45,8 @@ type Peer struct {
 	Writer bool
 	// Down is set if the server doesn't answer, so that its last report is old.
 	Down bool
+	// Unprobed is set while the peer's first probe after a sleep is awaited.
+	Unprobed bool
 	// Inherited is the peer's own lag if it is a one-way subscriber. Its subscribers lack
 	// the same changes.
 	Inherited Lag
@@ -61,6 +63,9 @@ type Server struct {
 	samples []sample
 	// stoppedSince is when replication was first seen stopped. It is valid if last.Stopped is set.
 	stoppedSince time.Time
+	// uptime and readers serve the lag among the members of a mesh.
+	uptime  uptime
+	readers readers
 }
 
 // sample records when a server's WAL was first seen to reach a position.
@@ -69,6 +74,8 @@ type sample struct {
 	at       time.Time
 	// afterGap is set if no probe came shortly before, so the position may be much older than at.
 	afterGap bool
+	// downtime is uptime.downtime at that time.
+	downtime time.Duration
 }
 
 const (
@@ -94,13 +101,17 @@ func (s *Server) Add(r Report, now time.Time, gap time.Duration) (afterGap bool)
 		reached -= min(reached, maxPartialRecord)
 	}
 	if r.Standby != s.last.Standby || r.Position < s.last.Position {
-		s.samples = nil // the server was promoted, rewound or replaced
+		s.samples, s.readers = nil, nil // the server was promoted, rewound or replaced
 	}
+	if r.RunID != s.last.RunID {
+		s.uptime.recordStart(now.Add(-r.Uptime), s.reportedAt)
+	}
+	s.readers = s.readers.after(r.Slots, now)
 	if len(s.samples) == maxSamples {
 		s.downsample()
 	}
 	if len(s.samples) == 0 || reached > s.samples[len(s.samples)-1].position {
-		s.samples = append(s.samples, sample{reached, now, afterGap || len(s.samples) == 0})
+		s.samples = append(s.samples, sample{reached, now, afterGap || len(s.samples) == 0, s.uptime.downtime})
 	}
 	if !r.Stopped || !s.last.Stopped {
 		s.stoppedSince = now
@@ -108,6 +119,9 @@ func (s *Server) Add(r Report, now time.Time, gap time.Duration) (afterGap bool)
 	s.last, s.reportedAt = r, now
 	return afterGap
 }
+
+// Returned says that the server has been down since its last report. Call it before Add.
+func (s *Server) Returned(now time.Time) { s.uptime.recordOutage(s.reportedAt, now) }
 
 // Last returns the latest report, or the zero value.
 func (s *Server) Last() Report { return s.last }
@@ -126,11 +140,16 @@ func (s *Server) downsample() {
 // oldestMissing returns the age, at a time, of the server's oldest change beyond a position.
 // ageUnknown is set if the change may be older. A change keeps ageing after its server has died.
 func (s *Server) oldestMissing(position uint64, at time.Time) (age time.Duration, ageUnknown bool) {
-	i := sort.Search(len(s.samples), func(i int) bool { return s.samples[i].position > position })
+	i := s.firstBeyond(position)
 	if i == len(s.samples) {
 		return 0, false
 	}
 	return max(0, at.Sub(s.samples[i].at)), s.samples[i].afterGap
+}
+
+// firstBeyond returns the index of the oldest sample beyond a position, or the number of samples.
+func (s *Server) firstBeyond(position uint64) int {
+	return sort.Search(len(s.samples), func(i int) bool { return s.samples[i].position > position })
 }
 
 // Lag returns the lag of a server at its last report. A standby of a subscriber also has the
@@ -209,10 +228,7 @@ func (s *Server) subscriberLag(peers []Peer) (l Lag) {
 // the best counts, because the others may have other readers. A provider that is down counts
 // only if no other has the slot.
 func (s *Server) feedLag(feed string, peers []Peer) (best Lag) {
-	providers := slices.DeleteFunc(slices.Clone(peers), func(p Peer) bool {
-		_, has := p.last.Slots[feed]
-		return !has || p.last.Standby
-	})
+	providers := providersOf(feed, peers)
 	if slices.ContainsFunc(providers, func(p Peer) bool { return !p.Down }) {
 		providers = slices.DeleteFunc(providers, func(p Peer) bool { return p.Down })
 	}
@@ -222,10 +238,22 @@ func (s *Server) feedLag(feed string, peers []Peer) (best Lag) {
 			at = s.reportedAt // a reader that was connected may have had more than it had confirmed
 		}
 		age, ageUnknown := p.oldestMissing(slot.Confirmed, at)
-		l := Lag{Known: true, Age: age, Stopped: !slot.Active, Uncertain: ageUnknown && !slot.Active}.combine(p.Inherited)
+		l := Lag{Known: true, Age: age, Stopped: !slot.Active, Uncertain: ageUnknown && !slot.Active}
+		if s.last.inMesh() && p.last.inMesh() {
+			l = p.memberLag(feed)
+		}
+		l = l.combine(p.Inherited)
 		if !best.Known || l.Age < best.Age || l.Age == best.Age && best.Stopped {
 			best = l
 		}
 	}
 	return best
+}
+
+// providersOf returns the primaries that have a slot.
+func providersOf(feed string, peers []Peer) []Peer {
+	return slices.DeleteFunc(slices.Clone(peers), func(p Peer) bool {
+		_, has := p.last.Slots[feed]
+		return !has || p.last.Standby
+	})
 }

@@ -24,6 +24,8 @@ type Report struct {
 	Standby, Stopped bool
 	// ReplayAge is the age of the last commit that a standby has replayed; 0 if there is none.
 	ReplayAge time.Duration
+	// Uptime is how long a primary has been running; 0 if that isn't known.
+	Uptime time.Duration
 	// ServerLag is the lag as the server reports it, on engines that measure it themselves. If it
 	// isn't nil, ParseReport sets no other field but Standby.
 	ServerLag *Lag
@@ -48,6 +50,9 @@ func (r Report) Merge(previous Report) Report {
 	}
 	return r
 }
+
+// inMesh reports whether the server both subscribes to others and provides changes itself.
+func (r Report) inMesh() bool { return !r.Standby && len(r.UpstreamSlots) > 0 && len(r.Slots) > 0 }
 
 // SlotNames returns the names of Slots, sorted.
 func (r Report) SlotNames() []string { return slices.Sorted(maps.Keys(r.Slots)) }
@@ -81,7 +86,11 @@ func ParseReport(row [][]byte) (Report, bool) {
 		Copying: string(row[7]) == "t", Disconnected: string(row[8]) == "t",
 	}
 	if seconds, err := strconv.ParseFloat(string(row[4]), 64); err == nil && seconds > 0 {
-		r.ReplayAge = time.Duration(seconds * float64(time.Second))
+		if age := time.Duration(seconds * float64(time.Second)); r.Standby {
+			r.ReplayAge = age
+		} else {
+			r.Uptime = age
+		}
 	}
 	slices.Sort(r.UpstreamSlots)
 	for _, slot := range splitList(row[6]) {

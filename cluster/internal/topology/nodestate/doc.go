@@ -11,6 +11,7 @@
 //
 //   - reconcile.go: how the nodes of a list are known to belong together
 //   - tenure.go: whether a writer keeps its place; contact.go has the evidence, incumbent.go the choice
+//   - catchup.go: how long a writer that lags or has returned waits for its place
 //   - nextprobe.go: what the prober does next
 //   - silence.go: when a silent node's sessions are cut
 //   - offline.go: what happens to a node that isn't online

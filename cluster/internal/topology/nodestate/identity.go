@@ -1,7 +1,9 @@
 package nodestate
 
 import (
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -34,6 +36,17 @@ func (id Identity) Foreign(other Identity) bool {
 
 // HidesCluster reports whether the server tells only the engine of its cluster; see engine.Profile.Peers.
 func (id Identity) HidesCluster() bool { return id.Cluster == id.Engine }
+
+// startTime returns when the server started, in microseconds by its own clock, or else a time after
+// all others. Server ends in a timestamptz in its binary form, unless the engine tells none.
+func (id Identity) startTime() (micros int64, known bool) {
+	_, digits, _ := strings.Cut(id.Server, `/\x`)
+	bits, err := strconv.ParseUint(digits, 16, 64)
+	if err != nil {
+		return math.MaxInt64, false
+	}
+	return int64(bits), true
+}
 
 // sameServer reports whether two identities are known to be those of one server.
 func (id Identity) sameServer(other Identity) bool {

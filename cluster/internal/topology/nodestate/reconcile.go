@@ -22,8 +22,8 @@ type Policy struct {
 	BalancerNamed bool
 	// Hedges is set if hedge is on.
 	Hedges bool
-	// OrdersAsListed is set if writer_order is listed.
-	OrdersAsListed bool
+	// OrdersAsListed is set if writer_order is listed, and OrdersByUptime if it is uptime.
+	OrdersAsListed, OrdersByUptime bool
 	// FailoverDelay is the value of failover_delay.
 	FailoverDelay time.Duration
 	// Mixed is set if the nodes may belong to different clusters.

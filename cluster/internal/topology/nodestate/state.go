@@ -39,6 +39,7 @@ type State struct {
 	address   addressHistory
 	silence   silence
 	contact   contact
+	catchUp   catchUp
 	timelines timelineHistory
 	// clusterSeenAt is when the address first showed its present cluster.
 	clusterSeenAt time.Time
@@ -50,8 +51,8 @@ type State struct {
 	demotedAt time.Time
 	// offlineSince is when Offline was set.
 	offlineSince time.Time
-	// returnedAt is when the node was last out of service. It is valid while CatchingUp is set.
-	returnedAt time.Time
+	// lagExceededAt is when the lag last exceeded max_lag.
+	lagExceededAt time.Time
 	// lagReported is set if the present period of too much lag has been logged.
 	lagReported bool
 	// sessionsWrite is set if the pool's sessions take writes although the prober's is read-only.
@@ -94,7 +95,8 @@ type Facts struct {
 	MultipleWriters bool
 	// Lagging is set while the node is further behind than max_lag allows.
 	Lagging bool
-	// CatchingUp is set while a node that was out of service may still lack recent writes.
+	// CatchingUp is set while a node that was out of service may still lack recent writes, and while
+	// any writer is far behind; see catchUp.
 	CatchingUp bool
 
 	// LoginRefusal is set if the last login failed for a reason that waiting doesn't fix.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/pgpool"
@@ -19,12 +18,6 @@ const (
 	// failoverWindow is how long another node may take to replace a writer that has become
 	// read-only. Planned switchovers take seconds.
 	failoverWindow = 30 * time.Second
-	// caughtUpLag is the lag at which a node of a mesh counts as current again. Subscribers
-	// confirm their position about once a second.
-	caughtUpLag = time.Second
-	// catchUpTimeout bounds the wait for caughtUpLag. Programs that start later don't know that
-	// the node was down, and all programs must agree on the first writers in the end.
-	catchUpTimeout = 30 * time.Second
 )
 
 // Event is something that has happened to a node.
@@ -395,38 +388,4 @@ type SessionReadOnly struct{}
 func (SessionReadOnly) apply(s *State, _ time.Time) Effects {
 	s.sessionsWrite = false
 	return Effects{ProbeNow: s.TakesWrites()}
-}
-
-// LagMeasured carries a measurement of the node's replication. MaxLag is 0 if there is no limit.
-type LagMeasured struct {
-	Lag    lag.Lag
-	MaxLag time.Duration
-}
-
-func (e LagMeasured) apply(s *State, now time.Time) (effects Effects) {
-	l, limit := e.Lag, e.MaxLag
-	s.Lag = l
-	if limit > 0 {
-		s.Lagging = l.Exceeds(limit) || s.Lagging && l.Age > limit/2 // a node at the limit must not flap
-		if l.Age > limit && !s.lagReported {
-			effects.Warning = fmt.Sprintf("node %s %s", s.Addr, s.WhyLagging(limit))
-		}
-		s.lagReported = s.Lagging && (s.lagReported || l.Age > limit)
-	}
-	switch {
-	case s.outOfService():
-		s.CatchingUp, s.returnedAt = true, now
-	case l.Age <= caughtUpLag, now.Sub(s.returnedAt) > catchUpTimeout:
-		s.CatchingUp = false
-	}
-	return effects
-}
-
-// outOfService reports whether other nodes have the node's writes, or had them a moment ago.
-func (s *State) outOfService() bool {
-	if s.pinned {
-		return s.Tenure.away()
-	}
-	state := s.Health.State
-	return state == health.Down || state == health.Draining || state == health.Recovering
 }

@@ -14,9 +14,22 @@ import (
 // compareWriters orders two writers by writer_order. Unless that is listed, the order depends on the
 // servers and not on the list, so that all programs agree on it.
 func (r *Ranker) compareWriters(a, b *State) int {
+	if r.policy.OrdersByUptime {
+		startA, _ := a.Identity.startTime()
+		startB, _ := b.Identity.startTime()
+		if startA != startB {
+			return cmp.Compare(startA, startB)
+		}
+	}
 	_, nameA := a.Profile.System(a.Identity.Server)
 	_, nameB := b.Profile.System(b.Identity.Server)
 	return cmp.Or(comparePositions(a.ListPosition, b.ListPosition), cmp.Compare(nameA, nameB), cmp.Compare(a.Addr, b.Addr))
+}
+
+// HidesStartTime reports whether the node is a writer that writer_order=uptime can't place.
+func (s *State) HidesStartTime() bool {
+	_, known := s.Identity.startTime()
+	return s.Role.Role == role.Writer && !known
 }
 
 // assignListPositions sets each node's ListPosition. A server with several addresses gets the
@@ -105,6 +118,8 @@ func (r *Ranker) WriterOrderHint() string {
 	advice := "Set writer_order=listed in all programs to let the order of the hosts decide."
 	if r.policy.OrdersAsListed {
 		advice = "With writer_order=listed, the first host takes over once it is a healthy and current writer."
+	} else if r.policy.OrdersByUptime {
+		advice = "With writer_order=uptime, the server that has run longest comes first."
 	}
 	return fmt.Sprintf("The %s is %s, not the first host %s%s. %s %s",
 		title, writer.Addr, hosts[0].Addr, r.whyPassedOver(hosts[0]), r.wherePgxWrites(hosts, writer), advice)

@@ -53,6 +53,16 @@ func TestStatusAndDoctorNameWriterOrder(t *testing.T) {
 	}
 }
 
+func TestDoctorWarnsOfAMissingStartTime(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim, err := simnode.Start(t.Context(), simnode.Config{InMemory: true})
+		require.NoError(t, err)
+		defer sim.Close()
+		assert.Contains(t, diagnose(t, sim.Dial, sim.DSN()+"&writer_order=uptime"), "doesn't tell its start time")
+		assert.NotContains(t, diagnose(t, sim.Dial, sim.DSN()), "start time")
+	})
+}
+
 // observe returns what status reports.
 func observe(t *testing.T, sim *simnode.Sim, dsn string) status.Report {
 	config, err := cluster.ParseConfig(dsn)
