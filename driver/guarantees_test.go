@@ -143,6 +143,10 @@ var promiseTests = map[string][]string{
 	"Simulated nodes without a majority still answer reads.": {
 		"TestMajorityLost", "TestANodeThatHearsNoNodeReads",
 	},
+	"Only evidence that all instances share moves the one writer.": {
+		"TestTenure", "TestWritesStayThroughOwnTrouble", "TestWritesStayWithAServerThatRefusesLogins", "TestFailoverDelay",
+		"TestSharedEvidenceMovesTheWritesAtOnce", "TestFirstWriteWaitsForASlowHost",
+	},
 	"Work is spread over the writers only where that can't change its result.": {
 		"TestPlainTransactionsDoNotConflict", "TestWorkersWithSkipLockedTakeDifferentJobs", "TestAllWritesGoToTheLockNode",
 		"TestOneOfTwoCopiesGetsAllWork", "TestFirstPlainTransactionWaitsForWritesElsewhere", "TestPlace",

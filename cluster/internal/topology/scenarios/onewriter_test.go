@@ -184,7 +184,12 @@ func TestWritesStayThroughOwnTrouble(t *testing.T) {
 			}
 		},
 		"a stall just below the delay": func(w *world) { stallFor(w, 2900*time.Millisecond) },
-		"ended sessions":               (*world).endSessions,
+		"ended sessions": func(w *world) {
+			for range 3 { // two within a second look like a shutdown
+				w.endSessions()
+				pass(400 * time.Millisecond)
+			}
+		},
 		"ended sessions and slow logins": func(w *world) {
 			w.slowLogins(1100 * time.Millisecond)
 			w.endSessions()
