@@ -40,7 +40,7 @@ func (t Tenure) away() bool { return t == Lost || t == Rechecked || t == Returni
 
 // tenureFacts is what judgeTenure needs to know beside a node's state.
 type tenureFacts struct {
-	// delay is failover_delay, or 0 where that doesn't apply.
+	// delay is the result of State.tenureDelay.
 	delay time.Duration
 	// sessionReadAt is when any open session of the pool last received data, or zero without a session.
 	sessionReadAt time.Time
@@ -86,6 +86,14 @@ func judgeTenure(s *State, f tenureFacts, now time.Time) (tenure Tenure, reviewA
 	}
 }
 
+// tenureDelay returns failover_delay where that applies. Elsewhere, work waits only for a first probe.
+func (s *State) tenureDelay(failoverDelay time.Duration) time.Duration {
+	if s.pinned {
+		return failoverDelay
+	}
+	return health.Ceiling
+}
+
 // silenceDeadline returns when the wait for a silent node ends.
 func (s *State) silenceDeadline(f tenureFacts) time.Time {
 	since := s.contact.silentSince
@@ -127,7 +135,7 @@ func (s *State) TenureInDoubt(delay time.Duration, now time.Time) bool {
 	if s.Tenure == TenureUnknown || !s.TakesWrites() || c.absent && c.failed {
 		return false
 	}
-	return c.silent() && s.WithinDelay(s.allowedSilence(delay), now)
+	return c.silent() && s.WithinDelay(s.allowedSilence(s.tenureDelay(delay)), now)
 }
 
 // Unanswered reports whether a login or a probe has failed since the server itself last answered.
@@ -188,9 +196,7 @@ func ReviewTenures(nodes []State, p Policy, sessionReadAt func(int) time.Time, n
 
 // tenureFacts returns the facts that a node's cluster contributes.
 func (r *Ranker) tenureFacts(node int) (f tenureFacts) {
-	if r.pinned {
-		f.delay = r.policy.FailoverDelay
-	}
+	f.delay = r.nodes[node].tenureDelay(r.policy.FailoverDelay)
 	for _, i := range r.writers {
 		other := &r.nodes[i]
 		if i == node || other.contact.absent {

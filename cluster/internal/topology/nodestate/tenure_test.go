@@ -121,6 +121,16 @@ func TestFirstWriteWaitsForAPossibleMesh(t *testing.T) {
 	}
 }
 
+func TestFailureBeforeTheMeshIsKnownGetsTheDelay(t *testing.T) {
+	c := newCluster(t, 2)
+	c.policy = Policy{OrdersAsListed: true, FailoverDelay: testDelay}
+	c.review(0, ProbeEnded{Err: io.EOF}, down)
+	member := identified(t, "", "b/1")
+	member.Server.Profile = profile(t, "pglogical")
+	c.review(1, member, Probed{Claim: primary(1)}, up)
+	require.Empty(t, c.oneWriter())
+}
+
 func TestOrderByUptime(t *testing.T) {
 	c := newCluster(t, 3)
 	c.policy = Policy{Engine: "mesh", OrdersByUptime: true}
