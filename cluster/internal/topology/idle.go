@@ -270,7 +270,7 @@ func (t *Topology) restartProbes() {
 	t.idle.wokeAt.Store(now)
 	t.update(func(events map[*Node][]nodestate.Event) {
 		for _, n := range t.nodes {
-			events[n] = []nodestate.Event{nodestate.Woke{LoginTime: n.usualLoginTime()}}
+			events[n] = []nodestate.Event{nodestate.Woke{LoginTime: n.usualLoginTime(t.nodes)}}
 			if n.state().Absent() { // its Tenure says how long work waits for it
 				skipped = skipped.With(n.index)
 			}

@@ -29,10 +29,26 @@ func (t *Topology) reviewTenures(v *view, policy nodestate.Policy, now time.Time
 	if r.paused || t.shutdown.closed() {
 		return
 	}
-	sessionReadAt := func(i int) time.Time { return v.nodes[i].sessionReadAt() }
-	if at := nodestate.ReviewTenures(v.states, policy, sessionReadAt, now); !at.IsZero() {
-		r.timer = time.AfterFunc(at.Sub(now), t.publish)
+	review := nodestate.ReviewTenures(v.states, policy, func(i int) nodestate.PoolFacts { return v.nodes[i].poolFacts(v.nodes) }, now)
+	if !review.At.IsZero() {
+		r.timer = time.AfterFunc(review.At.Sub(now), t.publish)
 	}
+	for _, i := range review.LogIn {
+		t.tasks.start(v.nodes[i].logInOnceMore) // ends with the wait for one login
+	}
+}
+
+// logInOnceMore is the login of nodestate.Review.LogIn. It spares the open sessions, which a failed ping would close.
+func (n *Node) logInOnceMore() {
+	if !n.state().Identified { // there is no session yet, and the server must tell its identity
+		n.requestTrial()
+	} else if found := n.redialForPrimary(n.topology.Context()); found {
+		n.apply(nodestate.Dialed{}) // the pool doesn't report a login at a pooler
+	}
+}
+
+func (n *Node) poolFacts(all []*Node) nodestate.PoolFacts {
+	return nodestate.PoolFacts{ReadAt: n.sessionReadAt(), Running: n.pool.sockets.AwaitsResponse(), LoginTime: n.usualLoginTime(all)}
 }
 
 // pauseReviews stops the reviews until restartProbes.
@@ -67,9 +83,9 @@ func (n *Node) keepsSessions() bool {
 
 // usualLoginTime is the node's nodestate.Woke.LoginTime. A node that has never accepted a login is taken
 // to be as slow as the slowest of the others.
-func (n *Node) usualLoginTime() time.Duration {
+func (n *Node) usualLoginTime(all []*Node) time.Duration {
 	var slowest time.Duration
-	for _, o := range n.topology.all() {
+	for _, o := range all {
 		slowest = max(slowest, o.fastestLogin())
 	}
 	return cmp.Or(n.fastestLogin(), slowest) + poolWait

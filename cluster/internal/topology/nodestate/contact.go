@@ -18,6 +18,10 @@ type contact struct {
 	silentSince time.Time
 	// failed is set if one of those has failed or is overdue. Otherwise they may only be slow.
 	failed bool
+	// refused is set if a login has been refused since, though not by a working server.
+	refused bool
+	// lastLoginAt is when the last login of Review.LogIn began.
+	lastLoginAt time.Time
 	// recoveredAt is when the server last answered after an absence or a stall, or zero.
 	recoveredAt time.Time
 
@@ -63,7 +67,7 @@ func (c *contact) answer(now time.Time) {
 		c.recoveredAt = now
 	}
 	c.answeredAt, c.silentSince = now, time.Time{}
-	c.failed, c.absent = false, false
+	c.failed, c.refused, c.absent = false, false, false
 }
 
 // recordLogin records the result of a login.
@@ -76,7 +80,8 @@ func (c *contact) recordLogin(e Dialed, now time.Time) {
 		c.shuttingDown = true
 		c.fail(now)
 		c.markAbsent(now)
-	case e.Refusal != nil: // the prober passes such a node, so no failed probe follows
+	case e.Refusal != nil, health.KindOf(e.Err) == health.EventNoServer: // the probe may pass nevertheless
+		c.refused = true
 		c.fail(now)
 	}
 }
@@ -99,7 +104,7 @@ func (c *contact) recordFailedProbe(e ProbeEnded, now time.Time) {
 
 // wake begins a new silence, because nothing was asked during the sleep.
 func (c *contact) wake(loginTime time.Duration, now time.Time) {
-	c.silentSince, c.failed = now, false
+	c.silentSince, c.failed, c.refused = now, false, false
 	c.recheckUntil = now.Add(loginTime)
 }
 

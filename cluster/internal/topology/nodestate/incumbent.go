@@ -3,6 +3,7 @@ package nodestate
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 )
@@ -37,7 +38,7 @@ func (r *Ranker) hasLockNode() bool {
 // findIncumbent returns Ranker.Incumbent. pending is set if that host is only awaited for its identity.
 func (r *Ranker) findIncumbent() (index int, pending bool) {
 	// A server that was read-only before a sleep may have become the one writer again.
-	writers := r.filter(r.members, func(s *State) bool { return s.TakesWrites() || s.Overridable && !s.RoleKnown })
+	writers := r.filter(r.members, func(s *State) bool { return s.TakesWrites() || s.Overridable && !s.RoleKnown && isAwaited(s) })
 	known := r.filter(writers, func(s *State) bool { return s.everIdentified() && r.contends(s) })
 	if len(writers) < 2 || len(known) == 0 {
 		return noIncumbent, false
@@ -52,7 +53,7 @@ func (r *Ranker) findIncumbent() (index int, pending bool) {
 		order := comparePositions(host.Placement.Position, first.Placement.Position)
 		switch {
 		case host.Tenure == Returning, order > 0 && r.policy.OrdersAsListed:
-		case order < 0 && host.Tenure == Unidentified:
+		case order < 0 && r.mayHoldUpWrites(host):
 			return i, false
 		case host.Tenure != Unidentified:
 			index, pending = i, true
@@ -62,6 +63,14 @@ func (r *Ranker) findIncumbent() (index int, pending bool) {
 }
 
 const noIncumbent = -1
+
+// mayHoldUpWrites reports whether a host that refuses all logins is awaited beyond the delay, if it is
+// listed first. A mere guess at a mesh isn't enough for that. Nor does a host that comes up later stop a
+// program that has been working, unless it is known to come first.
+func (r *Ranker) mayHoldUpWrites(host *State) bool {
+	thereSinceStart := host.contact.absentAt.IsZero()
+	return host.Tenure == Unidentified && r.Gathering != NoGathering && (thereSinceStart || r.policy.OrdersAsListed)
+}
 
 // contends reports whether a writer has a place in the order.
 func (r *Ranker) contends(s *State) bool {
@@ -79,14 +88,31 @@ func (r *Ranker) contends(s *State) bool {
 
 // staleness orders writers by how likely they are to lack recent writes, least first. A writer that has
 // had the writes all along comes before one that returns, even if it exceeds max_lag.
-func (s *State) staleness() int {
+type staleness uint8
+
+const (
+	current staleness = iota
+	beyondMaxLag
+	catchingUp
+)
+
+func (s *State) staleness() staleness {
 	switch {
 	case s.Tenure == Returning, s.CatchingUp:
-		return 2
+		return catchingUp
 	case s.Lagging:
-		return 1
+		return beyondMaxLag
 	default:
-		return 0
+		return current
+	}
+}
+
+// expireLag ends the effects of a lag that no measurement has renewed. A program that gets no session can't
+// see the writer catch up, and would stay away from it for ever.
+func (s *State) expireLag(now time.Time) {
+	s.CatchingUp = s.CatchingUp && now.Before(s.catchUp.until)
+	if s.TakesWrites() && now.Sub(s.lagExceededAt) > returnWindow {
+		s.Lagging = false
 	}
 }
 

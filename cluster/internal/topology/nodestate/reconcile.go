@@ -269,7 +269,8 @@ func authority(nodes []State, p Policy) (mesh bool, divided error) {
 		}
 		// Without timelines, a server that is gone may have been replaced by the other one.
 		heldBack := s.Reachable && (s.Claim.TimelinePending || s.Claim.ProgressPending)
-		if s.Claim.Timeline > 0 || s.fitness() != unfit || heldBack {
+		mayBeRunning := s.fitness() != unfit || heldBack || s.pinned && !s.Absent()
+		if s.Claim.Timeline > 0 || mayBeRunning {
 			claim := s.Claim
 			if claim.RunID == "" && claim.Timeline == 0 && s.Profile.Timeline != "" { // the server refuses the WAL functions
 				claim.RunID = s.Identity.Server
@@ -289,8 +290,8 @@ type fitness uint8
 
 const (
 	fit fitness = iota
-	// returning is a node that was down, and may lack what the others have written meanwhile.
-	returning
+	// recovering is a node that was down, and may lack what the others have written meanwhile.
+	recovering
 	// overruled is a node that only a trial has found working.
 	overruled
 	unfit
@@ -307,7 +308,7 @@ func (s *State) fitness() fitness {
 	case !s.healthy(), r.Breaker == health.BreakerOpen, r.State == health.Suspect && !transient:
 		return unfit
 	case r.State == health.Recovering, s.CatchingUp:
-		return returning
+		return recovering
 	default:
 		return fit
 	}

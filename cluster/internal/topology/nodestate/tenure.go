@@ -35,15 +35,21 @@ func (t Tenure) String() string {
 	return [...]string{"Unknown", "Kept", "Unidentified", "Rechecked", "Returning", "Lost"}[t]
 }
 
-// away reports whether another writer has the node's place, or had it a moment ago.
-func (t Tenure) away() bool { return t == Lost || t == Rechecked || t == Returning }
+// PoolFacts is what the connections to a silent node show.
+type PoolFacts struct {
+	// ReadAt is when any open session last received data, or zero without a session.
+	ReadAt time.Time
+	// Running is set if a session awaits a response.
+	Running bool
+	// LoginTime is that of Woke.
+	LoginTime time.Duration
+}
 
 // tenureFacts is what judgeTenure needs to know beside a node's state.
 type tenureFacts struct {
+	pool PoolFacts
 	// delay is the result of State.tenureDelay.
 	delay time.Duration
-	// sessionReadAt is when any open session of the pool last received data, or zero without a session.
-	sessionReadAt time.Time
 	// otherPresent is set if another writer isn't absent, and otherAnswers if one responds now.
 	otherPresent, otherAnswers bool
 	// otherRecoveredAt is the earliest contact.recoveredAt of the other writers that aren't absent.
@@ -59,9 +65,10 @@ func judgeTenure(s *State, f tenureFacts, now time.Time) (tenure Tenure, reviewA
 	case c.absent:
 		return Lost, time.Time{}
 	}
-	// If the other writers are silent too, the program's own network is the likely cause.
-	if c.silent() && (f.otherAnswers || f.delay == 0) {
-		switch deadline := s.silenceDeadline(f); {
+	if lastLoginDue, counts := s.lastLoginDue(f); counts {
+		switch deadline := later(lastLoginDue, c.lastLoginAt).Add(f.lastLoginTime()); {
+		case now.Before(lastLoginDue):
+			reviewAt = lastLoginDue
 		case now.Before(deadline):
 			reviewAt = deadline
 		case s.onlySlow(f):
@@ -70,7 +77,8 @@ func judgeTenure(s *State, f tenureFacts, now time.Time) (tenure Tenure, reviewA
 			return Lost, time.Time{}
 		}
 	}
-	wasReplaced := s.Tenure.away() && f.otherPresent && c.recoveredAt.Sub(f.otherRecoveredAt) > health.Ceiling
+	hadNoPlace := s.Absent() || s.Tenure == Returning
+	wasReplaced := hadNoPlace && f.otherPresent && c.recoveredAt.Sub(f.otherRecoveredAt) > health.Ceiling
 	steadyAt, identityDueAt := c.absentAt.Add(health.RampDuration), cmp.Or(c.firstAskedAt, now).Add(f.delay)
 	switch {
 	case wasReplaced && now.Before(steadyAt):
@@ -94,14 +102,28 @@ func (s *State) tenureDelay(failoverDelay time.Duration) time.Duration {
 	return health.Ceiling
 }
 
-// silenceDeadline returns when the wait for a silent node ends.
-func (s *State) silenceDeadline(f tenureFacts) time.Time {
+// lastLoginDue returns when the last login of a silent node must begin, so that it can end within the delay.
+// counts is false if the other writers are silent too: the program's own network is the likely cause then.
+func (s *State) lastLoginDue(f tenureFacts) (at time.Time, counts bool) {
 	since := s.contact.silentSince
-	if poolerAnswersLogins := s.Pooler && s.LoginRefusal == nil; !poolerAnswersLogins {
-		since = later(since, f.sessionReadAt)
+	if poolerAnswersLogins := s.Pooler && !s.contact.refused; !poolerAnswersLogins {
+		since = later(since, f.pool.ReadAt)
 	}
 	// After a stall of all nodes, this one gets some time to follow the first that has recovered.
-	return later(since.Add(s.allowedSilence(f.delay)), f.otherRecoveredAt.Add(min(f.delay, health.Ceiling)))
+	deadline := later(since.Add(s.allowedSilence(f.delay)), f.otherRecoveredAt.Add(min(f.delay, health.Ceiling)))
+	return deadline.Add(-f.lastLoginTime()), s.contact.silent() && (f.otherAnswers || f.delay == 0)
+}
+
+func (f tenureFacts) lastLoginTime() time.Duration { return min(f.pool.LoginTime, f.delay) }
+
+// needsLastLogin reports whether a silent node must be asked once more. Its fault may have ended unseen: during
+// the prober's backoff, TCP's backoff, or a pause of this process.
+func (s *State) needsLastLogin(f tenureFacts, now time.Time) bool {
+	if !s.pinned || s.contact.absent || f.delay == 0 {
+		return false
+	}
+	due, counts := s.lastLoginDue(f)
+	return counts && !now.Before(due) && s.contact.lastLoginAt.Before(due)
 }
 
 // allowedSilence returns the delay. Without one, a login that hasn't failed gets the monitor's limit.
@@ -113,10 +135,11 @@ func (s *State) allowedSilence(delay time.Duration) time.Duration {
 }
 
 // onlySlow reports whether the monitor explains a node's silence: by an upload, a stall of this process,
-// or a busy server or pooler. That doesn't excuse a server on which the pool can't get a single session.
+// or a busy server or pooler. That doesn't excuse an address that gives no session while no statement runs there.
 func (s *State) onlySlow(f tenureFacts) bool {
-	loginsHang := s.Health.State == health.Suspect && !s.Pooler && f.sessionReadAt.IsZero()
-	return s.fitness() < overruled && !s.CutPostponed() && !loginsHang
+	loginsHang := s.Health.State == health.Suspect && !s.Pooler
+	givesNoSession := (loginsHang || s.contact.refused) && !f.pool.Running
+	return s.fitness() < overruled && !s.CutPostponed() && !givesNoSession
 }
 
 // CutPostponed reports whether the node is silent, and only its Tenure keeps the monitor from cutting
@@ -169,9 +192,16 @@ func (s *State) tenureMayChange(before contact) bool {
 	}
 }
 
-// ReviewTenures updates the Tenure of states that have been reconciled. sessionReadAt returns
-// tenureFacts.sessionReadAt for a node's index. The result is when to call it again, or zero.
-func ReviewTenures(nodes []State, p Policy, sessionReadAt func(int) time.Time, now time.Time) (reviewAt time.Time) {
+// Review is what the caller of ReviewTenures must do.
+type Review struct {
+	// At is when to call it again, or zero.
+	At time.Time
+	// LogIn has the indices of the nodes that get a last login before they are given up.
+	LogIn []int
+}
+
+// ReviewTenures updates the Tenure of states that have been reconciled. poolOf describes the node with an index.
+func ReviewTenures(nodes []State, p Policy, poolOf func(int) PoolFacts, now time.Time) (review Review) {
 	r := NewRanker(nodes, p)
 	tracked := len(r.members) > 1 && (r.pinned || r.awaitsFirstProbes())
 	for i := range nodes {
@@ -183,15 +213,19 @@ func ReviewTenures(nodes []State, p Policy, sessionReadAt func(int) time.Time, n
 		}
 		f := r.tenureFacts(i)
 		if s.contact.silent() {
-			f.sessionReadAt = sessionReadAt(i)
+			f.pool = poolOf(i)
+		}
+		if s.needsLastLogin(f, now) {
+			s.contact.lastLoginAt = now
+			review.LogIn = append(review.LogIn, i)
 		}
 		tenure, at := judgeTenure(s, f, now)
-		s.Tenure, reviewAt = tenure, earliest(reviewAt, at)
+		s.Tenure, review.At = tenure, earliest(review.At, at)
 		if tenure == Lost {
 			s.contact.markAbsent(now)
 		}
 	}
-	return reviewAt
+	return review
 }
 
 // tenureFacts returns the facts that a node's cluster contributes.

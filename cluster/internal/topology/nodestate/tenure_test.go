@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/health"
 )
@@ -25,7 +26,7 @@ func (c *testCluster) review(node int, events ...Event) {
 			e = ended
 		}
 		c.apply(node, e)
-		ReviewTenures(c.nodes, c.policy, func(int) time.Time { return time.Time{} }, c.now)
+		ReviewTenures(c.nodes, c.policy, func(int) PoolFacts { return PoolFacts{} }, c.now)
 	}
 }
 
@@ -52,6 +53,7 @@ func TestTenure(t *testing.T) {
 		terminated    = ProbeEnded{Err: &pgconn.PgError{Code: "57P01"}, OnOpenConn: true}
 		answer        = Probed{Claim: primary(2)}
 		busy          = reported(health.Suspect, health.ReasonBusy)
+		behind        = LagMeasured{Backlog: lag.Backlog{Age: time.Hour, Estimate: time.Hour}}
 		woke          = Woke{LoginTime: time.Second}
 	)
 	for name, c := range map[string]struct {
@@ -79,6 +81,9 @@ func TestTenure(t *testing.T) {
 		"it has just returned":                {[]Event{closed, down, delay, answer, up, almost}, Returning, "b"},
 		"it has returned":                     {[]Event{closed, down, delay, answer, delay}, Kept, "a"},
 		"it fails again":                      {[]Event{closed, down, answer, almost, eof, almost}, Returning, "b"},
+		"it is full while it catches up":      {[]Event{behind, loginRefused("53300")}, Kept, "b"},
+		"its lag can no longer be measured":   {[]Event{behind, wait(time.Minute), loginRefused("53300")}, Kept, "a"},
+		"read-only, and full after a sleep":   {[]Event{WriteRefused{}, woke, HealthReported{}, loginRefused("53300")}, Kept, "b"},
 		"the pool wakes":                      {[]Event{closed, down, woke}, Rechecked, "a"},
 		"it misses its login":                 {[]Event{closed, down, woke, wait(time.Second)}, Lost, "b"},
 	} {
@@ -113,10 +118,10 @@ func TestFirstWriteWaitsForAPossibleMesh(t *testing.T) {
 	} {
 		c := newCluster(t, 2)
 		c.policy.FailoverDelay = testDelay
-		c.review(0, LoginBegan{})
+		c.review(0, Placed{Placement{Position: 1}}, LoginBegan{})
 		c.review(1, identified(t, "x", "b/1"), Probed{Claim: claim}, up)
 		require.Equal(t, want, c.oneWriter())
-		c.review(0, wait(testDelay))
+		c.review(0, loginRefused("53300"), wait(testDelay))
 		require.Equal(t, "b", usable(c, Request{}))
 	}
 }
@@ -129,6 +134,15 @@ func TestFailureBeforeTheMeshIsKnownGetsTheDelay(t *testing.T) {
 	member.Server.Profile = profile(t, "pglogical")
 	c.review(1, member, Probed{Claim: primary(1)}, up)
 	require.Empty(t, c.oneWriter())
+}
+
+func TestMeshWithoutTimelinesOutlastsOwnTrouble(t *testing.T) {
+	c := newCluster(t, 2)
+	c.policy.FailoverDelay = testDelay
+	c.review(0, identified(t, "", "a/1"), Probed{Claim: role.Claim{Role: role.Writer, RunID: "1", UpstreamSlots: "ba", Slots: "ab"}}, up)
+	c.review(1, identified(t, "", "b/2"), Probed{Claim: role.Claim{Role: role.Writer, RunID: "2", UpstreamSlots: "ab", Slots: "ba"}}, up)
+	c.review(0, ProbeEnded{Err: io.EOF}, down, loginRefused("53300"))
+	require.Equal(t, "a", c.oneWriter())
 }
 
 func TestOrderByUptime(t *testing.T) {

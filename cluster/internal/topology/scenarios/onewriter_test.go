@@ -310,6 +310,41 @@ func TestSilentLoginsMoveTheWritesAfterTheDelay(t *testing.T) {
 	})
 }
 
+func TestHeldDeadSessionHoldsUpNoFailover(t *testing.T) {
+	eachWorld(t, silentLogins, func(w *world, _ string, dial hostDial) {
+		w.openWarm("host=a,b,c" + asMesh)
+		defer drivertest.HoldAt(w.T, w.db, "a:5432", 1)()
+		w.routes.Store("a", dial)
+		w.sim.Node(1).Reset()
+		node, err := plainWrite(within(w.T, failoverDelay+detectionTime), w.db, "select 1")
+		require.NoError(w, err)
+		require.Equal(w, "2", node)
+	})
+}
+
+// No call waits during the fault, so no trial finds its end.
+func TestQuietProgramSeesTheEndOfAShortFault(t *testing.T) {
+	eachWorld(t, silentLogins, func(w *world, _ string, dial hostDial) {
+		w.openWarm("host=a,b,c" + asMesh)
+		w.routes.Store("a", dial)
+		w.sim.Node(1).Reset()
+		pass(2800 * time.Millisecond)
+		w.route("a", w.sim, 1)
+		pass(700 * time.Millisecond)
+		w.writesGoTo("1")
+	})
+}
+
+func TestHostThatComesUpRefusingStopsNoProgram(t *testing.T) {
+	eachWorld(t, liveRefusals, func(w *world, _ string, dial hostDial) {
+		w.routes.Delete("c")
+		w.openWarm("host=c,a,b" + asMesh)
+		w.routes.Store("c", dial)
+		pass(10 * time.Second)
+		w.nextWrite("1", 0)
+	})
+}
+
 func TestFailoverDelay(t *testing.T) {
 	eachWorld(t, map[string]time.Duration{
 		asMesh:                         failoverDelay,

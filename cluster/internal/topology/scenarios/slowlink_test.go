@@ -595,6 +595,8 @@ func TestUploadOnAFastLinkHoldsUpNoFailover(t *testing.T) {
 					sim, pool := openThrottled(t, func() *slowLink { return &slowLink{roundTrip: time.Millisecond, bitsPerSecond: 1e9} }, keys)
 					require.NoError(t, transfers["insert"](t.Context(), pool, 1))
 					require.NoError(t, transfers[name](t.Context(), pool, megabyte))
+					_, err := pool.Exec(t.Context(), "insert into blobs select 3, $1 from pg_sleep(0.03)", make([]byte, 15_000))
+					require.NoError(t, err, "a small upload for which the server takes its time")
 					defer sim.Node(1).Freeze()()
 					ctx := within(t, limit)
 					var upload sync.WaitGroup

@@ -127,7 +127,9 @@ func (c *Conn) EndRequest() { c.request.end() }
 func (c *Conn) CompleteRequest() {
 	if shown := c.request.shownRate(); shown != nil {
 		c.mu.Lock()
-		c.owner.uploadRate.Store(shown)
+		if rate := &c.owner.uploadRate; shown.replaces(rate.Load()) {
+			rate.Store(shown)
+		}
 		c.mu.Unlock()
 	}
 	c.EndRequest()

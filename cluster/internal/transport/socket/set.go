@@ -26,7 +26,7 @@ type Set struct {
 	limiter *dials.Limiter
 	pulse   *health.Pulse
 	opened  atomic.Int64
-	// uploadRate is that of the last upload, or nil.
+	// uploadRate is what recent uploads have shown, or nil.
 	uploadRate atomic.Pointer[linkRate]
 
 	mu      sync.Mutex
@@ -207,6 +207,18 @@ func (s *Set) LastRead() (last time.Duration) {
 		}
 	}
 	return last
+}
+
+// AwaitsResponse reports whether an established connection has written since it last read.
+func (s *Set) AwaitsResponse() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.open {
+		if c.established.Load() && !c.request.readSinceWrite.Load() {
+			return true
+		}
+	}
+	return false
 }
 
 // UploadBytes returns the size of the largest upload that hasn't ended, or 0. On a link that has

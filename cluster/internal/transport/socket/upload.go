@@ -73,7 +73,7 @@ func (r *request) shownRate() *linkRate {
 	}
 	times, now := r.upload.Load(), time.Now()
 	took := max(now.Sub(times.firstAt), time.Microsecond)
-	return &linkRate{bytesPerSecond: int64(float64(times.sizeBytes) / took.Seconds()), shownAt: now}
+	return &linkRate{bytesPerSecond: int64(float64(times.sizeBytes) / took.Seconds()), sizeBytes: times.sizeBytes, shownAt: now}
 }
 
 func (r *request) end() {
@@ -84,8 +84,14 @@ func (r *request) end() {
 
 // linkRate is the rate that an upload has had, the server's own time included.
 type linkRate struct {
-	bytesPerSecond int64
-	shownAt        time.Time
+	bytesPerSecond, sizeBytes int64
+	shownAt                   time.Time
+}
+
+// replaces reports whether r says more than an earlier rate, which may be nil. The server's time weighs
+// more in a much smaller upload, so that doesn't show a slower link.
+func (r *linkRate) replaces(earlier *linkRate) bool {
+	return earlier == nil || r.assumed() >= earlier.assumed() || 2*r.sizeBytes >= earlier.sizeBytes
 }
 
 // assumed returns the bytes a second that the link is taken to carry at least. r may be nil.
