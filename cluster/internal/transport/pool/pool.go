@@ -132,7 +132,7 @@ func New[T any](config Config[T]) *Pool[T] {
 // expired reports whether a connection is too old to be acquired.
 func (c *Conn[T]) expired(now int64) bool { return now >= c.expires.Load() }
 
-// Release returns a reusable connection. now may be the time of its last response.
+// Release returns a reusable connection. now may be the time of its last response, or 0.
 func (p *Pool[T]) Release(c *Conn[T], now int64) { p.ReleaseOrDestroy(c, now, true) }
 
 // ReleaseOrDestroy is Release if the connection is usable, and else Destroy.
@@ -145,7 +145,7 @@ func (p *Pool[T]) ReleaseOrDestroy(c *Conn[T], now int64, usable bool) {
 			return
 		}
 	}
-	c.idleSince.Store(now)
+	c.idleSince.Store(max(now, 1)) // 0 would mean that it is in use
 	if p.fastPathOpen() {
 		p.local.Put(c)
 		return
