@@ -3,7 +3,6 @@ package differential_test
 import (
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -41,10 +40,7 @@ func TestDifferentialApps(t *testing.T) {
 		}
 		watchdog.Stop()
 	}
-	for _, rule := range slices.Sorted(maps.Keys(seedsByRule)) {
-		seeds := seedsByRule[rule]
-		t.Errorf("%d seeds, such as %v: %s", len(seeds), seeds[:min(len(seeds), 20)], rule)
-	}
+	reportSeeds(t, seedsByRule)
 	uses.check(t, sample{}, int(last-first+1))
 }
 

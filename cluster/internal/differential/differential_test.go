@@ -60,11 +60,17 @@ func searchFaults(t *testing.T, generate func(seed uint64) scenario, measured sa
 			}
 		})
 	}
-	for _, kind := range slices.Sorted(maps.Keys(seedsByKind)) {
-		seeds := seedsByKind[kind]
-		t.Errorf("%d seeds, such as %v: %s", len(seeds), seeds[:min(len(seeds), 20)], kind)
-	}
+	reportSeeds(t, seedsByKind)
 	uses.check(t, measured, int(last-first+1))
+}
+
+// reportSeeds fails the test with a line for each rule that some seeds have broken.
+func reportSeeds(t *testing.T, seedsByRule map[string][]uint64) {
+	t.Helper()
+	for _, rule := range slices.Sorted(maps.Keys(seedsByRule)) {
+		seeds := seedsByRule[rule]
+		t.Errorf("%d seeds, such as %v: %s", len(seeds), seeds[:min(len(seeds), 20)], rule)
+	}
 }
 
 // reportHang ends the process with the stacks of all goroutines. A goroutine that never

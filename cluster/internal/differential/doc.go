@@ -22,6 +22,12 @@
 // writers, where work can conflict. app_test.go and apptask_test.go generate an app, apprun_test.go and
 // appjob_test.go record its history, and applimits_test.go says which of its events have an excuse.
 //
+// TestInstancesAgree, in serviceoracle_test.go, runs several instances of a program, and measures for how
+// long two nodes get their writes. service_test.go generates them, with the faults of serviceincident_test.go.
+// servicerun_test.go runs them on the fake servers, which fakereplication_test.go turns into writers, and
+// serviceexpectation_test.go says what an instance may do about each fault. pgx has no part in this test.
+// servicelag_test.go has fixed services whose writers lag.
+//
 // excuses_test.go has the table of what these tests excuse, and the ceilings on its use.
 //
 // The other tests each cover one situation, most of them on real servers.

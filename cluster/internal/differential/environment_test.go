@@ -1,6 +1,7 @@
 package differential_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,8 @@ type setup struct {
 	distances []time.Duration
 	// commitTime is how long a commit of rows takes.
 	commitTime time.Duration
+	// replication, if set, makes every server a writer.
+	replication replicationKind
 
 	// The remaining fields are keys of the driver.
 
@@ -141,18 +144,25 @@ type address struct {
 	refusal refusal
 	// loginTime is how long each login takes.
 	loginTime time.Duration
+	// stalledUntil is the time before which no byte passes. dialsHangUntil is the same for dials, which the
+	// kernel of a frozen server still accepts.
+	stalledUntil, dialsHangUntil time.Time
 	// conns has the client's end of every connection that was dialed.
 	conns []*memoryConn
 	// backends has the server's end of every connection that the pooler has opened to its target.
 	backends map[net.Conn]*fakeServer
 }
 
-// refusal is an SQLSTATE with which logins fail, or one of the constants.
+// refusal is one of the constants, or an SQLSTATE with which logins fail. A space and a message may follow that.
 type refusal string
 
 const (
-	closedPort refusal = "a closed port"
-	hangUp     refusal = "a hang-up"
+	closedPort  refusal = "a closed port"
+	hangUp      refusal = "a hang-up"
+	noRoute     refusal = "no route"
+	unknownHost refusal = "an unknown host"
+	// shuttingDown keeps the port of a stopped server open.
+	shuttingDown refusal = "57P03 the database system is shutting down"
 )
 
 // environment is a cluster of fake servers with the addresses and poolers in front of
@@ -198,6 +208,8 @@ type environment struct {
 	servedBy map[int64]source
 	// ranOn describes the session of that statement.
 	ranOn map[int64]sessionFacts
+	// inserts has each INSERT that a server has accepted, if the setup has a replication.
+	inserts []insertion
 	// pingedForbidden is set if a forbidden server has answered a ping in this step.
 	pingedForbidden bool
 }
@@ -212,7 +224,7 @@ func newEnvironment(t *testing.T, s setup) *environment {
 		fenceRows: map[int64]bool{}, outages: outageLog{ends: map[string]time.Time{}},
 	}
 	for i := range s.servers {
-		standby := i > 0 && s.engine == ""
+		standby := i > 0 && s.engine == "" && s.replication == ""
 		e.servers = append(e.servers, &fakeServer{number: i, running: true, standby: standby, system: 7000, timeline: 1, sessions: map[net.Conn]bool{}})
 	}
 	e.primary = e.servers[0]
@@ -270,6 +282,14 @@ func (a *address) closeConns() {
 	a.conns = nil
 }
 
+// stall holds up the open connections to the address, and new ones.
+func (a *address) stall(length time.Duration) {
+	a.stalledUntil = time.Now().Add(length)
+	for _, conn := range a.conns {
+		conn.stall(a.stalledUntil)
+	}
+}
+
 func (e *environment) locked(f func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -285,9 +305,11 @@ func (e *environment) apply(change func(*environment)) {
 	})
 }
 
-func (e *environment) dsn() string {
+func (e *environment) dsn() string { return dsnOf(e.addresses) }
+
+func dsnOf(addresses []*address) string {
 	var hosts []string
-	for _, a := range e.addresses {
+	for _, a := range addresses {
 		hosts = append(hosts, a.host)
 	}
 	return "host=" + strings.Join(hosts, ",") + " port=5432 user=app password=token dbname=shop sslmode=disable"
@@ -326,9 +348,17 @@ func connectionRefused() error {
 
 // dial is the program's DialFunc.
 func (e *environment) dial(ctx context.Context, _, addr string) (net.Conn, error) {
+	return e.dialAmong(ctx, e.addresses, addr)
+}
+
+// dialAmong is dial for a program that has only some of the addresses.
+func (e *environment) dialAmong(ctx context.Context, addresses []*address, addr string) (net.Conn, error) {
 	host, _, _ := net.SplitHostPort(addr)
-	i := slices.IndexFunc(e.addresses, func(a *address) bool { return a.host == host })
-	if err := sleep(ctx, roundTripTime+e.setup.distance(max(i, 0))); err != nil {
+	i := slices.IndexFunc(addresses, func(a *address) bool { return a.host == host })
+	a := addresses[max(i, 0)]
+	var hang time.Duration
+	e.locked(func() { hang = max(0, time.Until(a.dialsHangUntil)) })
+	if err := sleep(ctx, hang+roundTripTime+a.distance); err != nil {
 		return nil, err
 	}
 	e.mu.Lock()
@@ -336,11 +366,17 @@ func (e *environment) dial(ctx context.Context, _, addr string) (net.Conn, error
 	if i < 0 || e.ctx.Err() != nil {
 		return nil, connectionRefused()
 	}
-	a := e.addresses[i]
-	if a.refusal == closedPort || a.pooler == nil && !e.resolve(a.target).running {
+	switch {
+	case a.refusal == noRoute:
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.EHOSTUNREACH}
+	case a.refusal == unknownHost:
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}}
+	case a.refusal == shuttingDown:
+	case a.refusal == closedPort, a.pooler == nil && !e.resolve(a.target).running:
 		return nil, connectionRefused()
 	}
 	client, server := memoryPipe(addr, a.distance)
+	client.stall(a.stalledUntil)
 	a.conns = append(a.conns, client)
 	e.running.Go(func() { e.serveClient(a, server) })
 	return e.setup.dialer.wrap(client), nil
@@ -357,9 +393,10 @@ func (e *environment) serveClient(a *address, conn *memoryConn) {
 	server, refused := e.awaitLogin(a)
 	conn.loggingIn.Store(false)
 	switch open, _ := conn.state(); {
-	case !open, refused == closedPort, refused == hangUp:
+	case !open, refused == closedPort, refused == hangUp, refused == noRoute, refused == unknownHost:
 	case refused != "":
-		sendFatal(conn, string(refused), "login refused")
+		code, message, _ := strings.Cut(string(refused), " ")
+		sendFatal(conn, code, cmp.Or(message, "login refused"))
 	case a.pooler != nil:
 		a.pooler.serveLogin(conn, startup)
 	default:

@@ -79,6 +79,14 @@ const (
 	notifiedFormerWriter
 	triggerOnOtherNode
 
+	// The excuses of TestInstancesAgree.
+	partialPartition
+	unidentifiedWriter
+	unidentifiedHostBlocks
+	missedOutage
+	sleptThroughReturn
+	unrecognisedCopies
+
 	excuseCount
 )
 
@@ -86,6 +94,8 @@ const (
 	comparisonLimits  = "reference/guarantees.md#limits-of-the-comparison-with-pgx"
 	comparisonDetails = "internals/routing.md#the-comparison-with-pgx"
 	oneWriterLimits   = "guides/choosing-nodes.md#work-that-stays-on-one-writer"
+	agreementLimits   = "guides/choosing-nodes.md#when-the-writes-move"
+	returnLimits      = "guides/choosing-nodes.md#a-writer-that-returns"
 )
 
 // excuses is the table of all excuses.
@@ -94,7 +104,7 @@ var excuses = [excuseCount]struct {
 	// limit is the page below docs, and the anchor of the section that states the limit.
 	limit string
 	// uses is how often the first seeds of its test have used the excuse, as a search with -v logs it. One
-	// use is one round of operations, one phase of load, one seed of callers or one app.
+	// use is one round of operations, one phase of load, one seed of callers, one app or one service.
 	uses, seeds int
 }{
 	forbiddenNode:      {"pgx has used a standby or an old primary", "guides/choosing-nodes.md#what-forbids-a-node", 15, 500},
@@ -151,6 +161,13 @@ var excuses = [excuseCount]struct {
 	listenerReconnects:      {"a notification is sent while the listener reconnects", "guides/migrating.md#listen", 27, 1000},
 	notifiedFormerWriter:    {"a notification goes to the former lock node", "guides/migrating.md#listen", 0, 1000},
 	triggerOnOtherNode:      {"a trigger notifies on another node, and the listener has warned", "guides/migrating.md#listen", 15, 1000},
+
+	partialPartition:       {"only some instances lose the writer, for longer than failover_delay", agreementLimits, 46, 500},
+	unidentifiedWriter:     {"the writer refuses a new instance, which lists another writer before it or has no delay", agreementLimits, 7, 500},
+	unidentifiedHostBlocks: {"a host refuses a new instance, which lists it before the writer", agreementLimits, 3, 500},
+	missedOutage:           {"an instance that hasn't given the writer up uses it before the others go back", returnLimits, 79, 500},
+	sleptThroughReturn:     {"a pool has slept through the writer's return, and wakes while it is silent again", agreementLimits, 2, 500},
+	unrecognisedCopies:     {"only one of the copies has answered a new instance", agreementLimits, 22, 500},
 }
 
 // sample is how often the first seeds of a test have used each excuse.

@@ -26,8 +26,16 @@ type fakeServer struct {
 	// system is the system identifier.
 	system   int
 	timeline int
-	// starts counts the starts, and stands for pg_postmaster_start_time.
+	// starts counts the starts, and stands for pg_postmaster_start_time unless startedAt is set.
 	starts int
+	// startedAt and stoppedAt are the times of the last start and stop, if the setup has a replication. The
+	// server needs catchUpTime after its start for the changes that it has missed.
+	startedAt, stoppedAt time.Time
+	catchUpTime          time.Duration
+	// reconnectDelay may extend usualReconnectDelay for the server's subscriptions. pglogical can take minutes.
+	reconnectDelay time.Duration
+	// scriptedLag, if set, returns the server's lag while it runs, and whether its subscriptions are streaming.
+	scriptedLag func() (lag time.Duration, streaming bool)
 	// readOnlyDefault is default_transaction_read_only in the server's configuration.
 	readOnlyDefault bool
 	// sessions has the connection of each session.
@@ -41,6 +49,18 @@ func (s *fakeServer) endSessions() {
 		sendFatal(conn, "57P01", "terminating connection due to administrator command")
 	}
 	s.closeSessions()
+}
+
+// endSessionsAt is endSessions for the oldest sessions that have come through an address without a pooler.
+func (s *fakeServer) endSessionsAt(a *address, count int) {
+	for _, conn := range a.conns {
+		if count > 0 && s.sessions[conn.peer] {
+			sendFatal(conn.peer, "57P01", "terminating connection due to administrator command")
+			_ = conn.peer.Close()
+			delete(s.sessions, conn.peer)
+			count--
+		}
+	}
 }
 
 // closeSessions ends all sessions without a message, as a crash does.
@@ -72,6 +92,8 @@ type fakeSession struct {
 
 	// status is the transaction status that ReadyForQuery reports.
 	status byte
+	// txSentAt is when the client sent the first request of the current transaction.
+	txSentAt time.Time
 	// inserted has the rows of the current transaction.
 	inserted []int64
 	// fenceRows has its rows of the fence table, as environment.fenceRows.
@@ -103,7 +125,7 @@ type portal struct {
 }
 
 // serveSession logs a client in and answers its requests until the connection ends.
-func (e *environment) serveSession(server *fakeServer, conn net.Conn, splitRead bool) {
+func (e *environment) serveSession(server *fakeServer, conn *memoryConn, splitRead bool) {
 	defer conn.Close()
 	s := &fakeSession{env: e, server: server, splitRead: splitRead, prepared: map[string]*fakeStatement{}, status: 'I'}
 	if !s.login(conn) {
@@ -117,6 +139,9 @@ func (e *environment) serveSession(server *fakeServer, conn net.Conn, splitRead 
 		request, err := readRequest(reader)
 		if err != nil {
 			return
+		}
+		if s.status == 'I' {
+			s.txSentAt = conn.lastSentAt()
 		}
 		e.locked(func() {
 			if server.sessions[conn] {

@@ -75,7 +75,8 @@ func query(columns int, row func(*fakeSession) []any) *fakeStatement {
 func (e *environment) parse(sql string) *fakeStatement {
 	if e.statements[sql] == nil {
 		text := strings.TrimSpace(strings.TrimSuffix(sql, stmtclass.HousekeepingSuffix))
-		e.statements[sql] = cmp.Or(workloadStatement(text), fenceStatement(text), profileStatement(text), sessionStatement(strings.ToLower(text)))
+		e.statements[sql] = cmp.Or(workloadStatement(text), fenceStatement(text), e.setup.replication.statement(text),
+			profileStatement(text), sessionStatement(strings.ToLower(text)))
 	}
 	if e.statements[sql] == nil {
 		e.t.Errorf("the fake server doesn't know this statement; add it to fakesql_test.go: %s", sql)
@@ -122,6 +123,9 @@ func (s *fakeSession) insert(args []int64) ([]any, string) {
 		return nil, "25006"
 	}
 	s.inserted = append(s.inserted, args[0])
+	if s.env.setup.replication != "" {
+		s.env.inserts = append(s.env.inserts, insertion{args[0], s.server.number, s.txSentAt})
+	}
 	return nil, ""
 }
 
@@ -217,7 +221,20 @@ func (s *fakeSession) role() string {
 	}
 }
 
-func (s *fakeServer) startTime() string { return fmt.Sprintf(`\x%08x%08x`, s.number, s.starts) }
+func (s *fakeServer) startTime() string {
+	if s.startedAt.IsZero() {
+		return fmt.Sprintf(`\x%08x%08x`, s.number, s.starts)
+	}
+	return fmt.Sprintf(`\x%016x`, sinceEpoch(s.startedAt).Microseconds())
+}
+
+// uptime returns the seconds since the start.
+func (s *fakeServer) uptime() string {
+	if s.startedAt.IsZero() {
+		return "3600.0"
+	}
+	return fmt.Sprintf("%.6f", time.Since(s.startedAt).Seconds())
+}
 
 func (s *fakeServer) identity() []any {
 	return []any{s.system, fmt.Sprintf("%d/5432/%s", s.system, s.startTime()), "plpgsql"}
@@ -226,9 +243,9 @@ func (s *fakeServer) identity() []any {
 // progress describes a server without lag and without logical replication.
 func (s *fakeServer) progress(columns int) []any {
 	const position = "0/1000000"
-	row := []any{s.startTime(), position, nil, nil, nil, "", ""}
+	row := []any{s.startTime(), position, nil, nil, s.uptime(), "", ""}
 	if s.standby {
-		row[2], row[3] = position, "f"
+		row[2], row[3], row[4] = position, "f", nil
 	}
 	for len(row) < columns {
 		row = append(row, "f")
@@ -298,7 +315,7 @@ func sessionStatement(sql string) *fakeStatement {
 	case sql == "show transaction_read_only":
 		return query(1, func(s *fakeSession) []any { return []any{onOff(s.readOnly())} })
 	case sql == "select pg_is_in_recovery()":
-		return query(1, func(s *fakeSession) []any { return []any{fmt.Sprint(s.server.standby)[:1]} })
+		return query(1, func(s *fakeSession) []any { return []any{boolText(s.server.standby)} })
 	case sql == "select 1":
 		return query(1, func(*fakeSession) []any { return []any{1} })
 	case strings.Contains(sql, "from pg_catalog.pg_proc"), strings.Contains(sql, "from pg_catalog.pg_depend"):

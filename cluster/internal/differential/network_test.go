@@ -33,13 +33,17 @@ type memoryConn struct {
 	readDeadline, writeDeadline time.Time
 	// usedByProgram is set once a statement of the workload has been written to this end.
 	usedByProgram bool
+	// stalledUntil is the time before which nothing arrives at this end.
+	stalledUntil time.Time
+	// sentAt is when the peer sent the first of the bytes that were last received together.
+	sentAt time.Time
 }
 
 // segment is the bytes of one Write on their way, or a Close.
 type segment struct {
-	arrival time.Time
-	bytes   []byte
-	eof     bool
+	sentAt, arrival time.Time
+	bytes           []byte
+	eof             bool
 }
 
 type memoryAddr string
@@ -79,24 +83,47 @@ func (c *memoryConn) Read(b []byte) (int, error) {
 
 // deliver takes the segments that have arrived.
 func (c *memoryConn) deliver() {
-	for len(c.inFlight) > 0 && expired(c.inFlight[0].arrival) {
+	for len(c.inFlight) > 0 && expired(c.nextArrival()) {
+		if c.received.Len() == 0 {
+			c.sentAt = c.inFlight[0].sentAt
+		}
 		c.received.Write(c.inFlight[0].bytes)
 		c.sawEOF = c.sawEOF || c.inFlight[0].eof
 		c.inFlight = c.inFlight[1:]
 	}
 }
 
+// nextArrival returns when the first segment in flight arrives.
+func (c *memoryConn) nextArrival() time.Time {
+	if arrival := c.inFlight[0].arrival; arrival.After(c.stalledUntil) {
+		return arrival
+	}
+	return c.stalledUntil
+}
+
+// stall holds up both directions. As with TCP, nothing is lost.
+func (c *memoryConn) stall(until time.Time) {
+	c.update(func() { c.stalledUntil, c.peer.stalledUntil = until, until })
+}
+
+func (c *memoryConn) lastSentAt() time.Time {
+	c.changed.L.Lock()
+	defer c.changed.L.Unlock()
+	return c.sentAt
+}
+
 // send puts a segment on its way to the peer.
 func (c *memoryConn) send(s segment) {
-	s.arrival = time.Now().Add(c.delay)
+	s.sentAt = time.Now()
+	s.arrival = s.sentAt.Add(c.delay)
 	c.peer.inFlight = append(c.peer.inFlight, s)
 }
 
 // wait waits for a change, for the next segment, or for the read deadline.
 func (c *memoryConn) wait() {
 	until := c.readDeadline
-	if len(c.inFlight) > 0 && (until.IsZero() || c.inFlight[0].arrival.Before(until)) {
-		until = c.inFlight[0].arrival
+	if len(c.inFlight) > 0 && (until.IsZero() || c.nextArrival().Before(until)) {
+		until = c.nextArrival()
 	}
 	if !until.IsZero() {
 		defer time.AfterFunc(time.Until(until), func() { c.update(func() {}) }).Stop()

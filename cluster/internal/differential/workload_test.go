@@ -246,20 +246,27 @@ func openDriverClient(t *testing.T, env *environment, s scenario) (client, error
 	}
 	config.DialFunc, config.BeforeConnect, config.Seed = env.dial, env.beforeConnect, s.seed
 	config.Logger = slog.New(&env.outages)
-	if s.databaseSQL {
+	c, closeClient, err := openConfig(t, config, s.databaseSQL, s.program)
+	if err == nil {
+		t.Cleanup(closeClient)
+	}
+	return c, err
+}
+
+// openConfig opens the driver as the program's sql.DB, or else as a cluster.Pool.
+func openConfig(t *testing.T, config cluster.Config, databaseSQL bool, program sqlProgram) (_ client, closeClient func(), _ error) {
+	if databaseSQL {
 		connector := driver.NewConnector(config)
-		db := s.program.open(connector)
-		t.Cleanup(func() {
+		db := program.open(connector)
+		return sqlClient{db}, func() {
 			opened, err := connector.Cluster()
 			require.NoError(t, errors.Join(err, db.Close()))
 			opened.Close() // db.Close doesn't wait for work in the background
-		})
-		return sqlClient{db}, nil
+		}, nil
 	}
 	p, err := cluster.NewWithConfig(context.Background(), config)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	t.Cleanup(p.Close)
-	return poolClient{p}, nil
+	return poolClient{p}, p.Close, nil
 }

@@ -1,0 +1,137 @@
+package differential_test
+
+import (
+	"cmp"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
+)
+
+// TestLaggingWriter runs an old instance, one that sleeps between its calls, and a new one on a mesh
+// whose first writer is db0. They may disagree only between the periods that a case names.
+func TestLaggingWriter(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	const s = time.Second
+	// In most cases db0 returns at 45 s, and is 40 s behind then.
+	outage := sharedIncident(0, "is killed", period{5 * s, 45 * s})
+	catchingUpIn := func(length time.Duration) []incident {
+		i := outage
+		i.catchUpTime = length
+		return []incident{i}
+	}
+	growingTo := func(limit time.Duration) lagScript {
+		return func(at time.Duration) (time.Duration, bool) { return min(max(at-outage.from, 0), limit), true }
+	}
+	stopped := func(at time.Duration) (time.Duration, bool) { return max(at-outage.from, 0), at < outage.from }
+	frozenUntil := func(thaw time.Duration) lagScript {
+		return func(at time.Duration) (time.Duration, bool) {
+			if at > thaw {
+				return 0, true
+			}
+			return growingTo(thaw)(at)
+		}
+	}
+	for name, c := range map[string]struct {
+		incidents       []incident
+		lags            map[int]lagScript
+		reconnectDelays map[int]time.Duration
+		order           writerOrder
+		limitsLag       bool
+		// newAt is when the new instance starts. unused is when the sleeping one makes no call.
+		newAt  time.Duration
+		unused period
+		// writers has the server that gets all writes in each period.
+		writers map[period]int
+	}{
+		"the backlog shrinks for 45 s": {
+			incidents: catchingUpIn(45 * s), newAt: 20 * s,
+			writers: map[period]int{{6 * s, 88 * s}: 1, {91 * s, 96 * s}: 0},
+		},
+		"the backlog shrinks for more than a minute": {
+			incidents: catchingUpIn(80 * s), newAt: 20 * s,
+			writers: map[period]int{{6 * s, 121 * s}: 1, {126 * s, 131 * s}: 0},
+		},
+		"a pool sleeps through the outage": {
+			incidents: catchingUpIn(20 * s), newAt: 20 * s, unused: period{4 * s, 50 * s},
+			writers: map[period]int{{6 * s, 63 * s}: 1, {66 * s, 71 * s}: 0},
+		},
+		"an instance starts while the backlog shrinks, with writer_order=uptime": {
+			incidents: catchingUpIn(20 * s), order: uptimeOrder, newAt: 50 * s,
+			writers: map[period]int{{6 * s, 71 * s}: 1},
+		},
+		"a steady lag of 2 s": {
+			incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(2 * s)}, newAt: 107 * s,
+			writers: map[period]int{{6 * s, 102 * s}: 1, {106 * s, 115 * s}: 0},
+		},
+		"a steady lag of 10 s": {
+			incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(10 * s)}, newAt: 107 * s,
+			writers: map[period]int{{6 * s, 102 * s}: 1, {106 * s, 125 * s}: 0},
+		},
+		"a steady lag of 40 s, which a new instance needs 30 s to measure": {
+			incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(40 * s)}, newAt: 120 * s,
+			writers: map[period]int{{6 * s, 119 * s}: 1, {151 * s, 165 * s}: 1},
+		},
+		"the lag is unknown, because the subscriptions don't start": {
+			incidents: []incident{outage}, lags: map[int]lagScript{0: stopped}, newAt: 107 * s,
+			writers: map[period]int{{6 * s, 102 * s}: 1, {106 * s, 115 * s}: 0},
+		},
+		"the writer returns with writer_order=uptime": {
+			incidents: []incident{sharedIncident(0, "is killed", period{5 * s, 10 * s})}, order: uptimeOrder, newAt: 11 * s,
+			writers: map[period]int{{0, 5 * s}: 0, {6 * s, 20 * s}: 1},
+		},
+		"a node in reserve restarts with max_lag": {
+			incidents: []incident{sharedIncident(2, "is killed", period{5 * s, 20 * s})}, limitsLag: true, newAt: 21 * s,
+			writers: map[period]int{{0, 30 * s}: 0},
+		},
+		"a node in reserve restarts with max_lag, and its subscribers return late": {
+			incidents: []incident{sharedIncident(2, "is killed", period{5 * s, 20 * s})}, limitsLag: true, newAt: 33 * s,
+			reconnectDelays: map[int]time.Duration{0: 30 * s, 1: 20 * s},
+			writers:         map[period]int{{0, 55 * s}: 0},
+		},
+		"the subscriptions of a restarted writer don't start, with max_lag": {
+			incidents: []incident{outage}, lags: map[int]lagScript{0: stopped}, limitsLag: true, newAt: 107 * s,
+			writers: map[period]int{{6 * s, 120 * s}: 1},
+		},
+		"a node in reserve freezes with max_lag": {
+			incidents: []incident{sharedIncident(2, "freezes", period{5 * s, 20 * s})}, lags: map[int]lagScript{2: frozenUntil(21 * s)},
+			limitsLag: true, newAt: 21 * s,
+			writers: map[period]int{{0, 30 * s}: 0},
+		},
+		"all nodes fall 40 s behind": {
+			lags: map[int]lagScript{0: growingTo(40 * s), 1: growingTo(40 * s), 2: growingTo(40 * s)}, newAt: 20 * s,
+			writers: map[period]int{{0, 60 * s}: 0},
+		},
+		"the subscriptions of the writer stop": {
+			lags: map[int]lagScript{0: stopped}, newAt: 20 * s,
+			writers: map[period]int{{0, 60 * s}: 0},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			servers := []int{0, 1, 2}
+			mesh := &service{
+				seed: 1, replication: pglogicalMesh, byIdentity: servers, byUptime: servers, incidents: c.incidents, lags: c.lags,
+				order: cmp.Or(c.order, identityOrder), failoverDelay: defaultFailoverDelay, limitsLag: c.limitsLag, reconnectDelays: c.reconnectDelays,
+			}
+			for p := range c.writers {
+				mesh.length = max(mesh.length, p.to)
+			}
+			old, sleeping, late := mesh.plainInstance(0, s/2), mesh.plainInstance(1, 2*s), mesh.plainInstance(2, s/2)
+			sleeping.databaseSQL = true
+			sleeping.program.maxIdle = -1
+			sleeping.unused = c.unused
+			late.life.from = c.newAt
+			mesh.instances = []instance{old, sleeping, late}
+			h := mesh.run(t)
+			for p, writer := range c.writers {
+				isStray := func(w sentWrite) bool { return p.contains(w.at) && w.server != writer }
+				hasFailed := func(c *instanceCall) bool { return p.contains(c.from) && c.err != nil }
+				isClean := !slices.ContainsFunc(h.writes, isStray) && !slices.ContainsFunc(h.calls, hasFailed)
+				require.True(t, isClean, "from %v, all calls must succeed on db%d:\n%v", p, writer, h)
+			}
+		})
+	}
+}
