@@ -1,0 +1,83 @@
+package lag
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// In these tests two members of a mesh read each other's logs. The server under test reads the slot "in"
+// of its provider, which reads the slot "out".
+
+func providerReport(position, confirmed uint64, active bool) Report {
+	return Report{RunID: "first", Position: position, UpstreamSlots: []string{"out"}, Slots: map[string]Slot{"in": {confirmed, active}}}
+}
+
+func readerReport(position, confirmed uint64) Report {
+	return Report{RunID: "first", Position: position, UpstreamSlots: []string{"in"}, Slots: map[string]Slot{"out": {confirmed, true}}}
+}
+
+const probeGap = 2 * time.Second
+
+func TestBacklog(t *testing.T) {
+	// provider has written for four seconds. Its slot is active from a second on.
+	provider := func(confirmed, activeFrom uint64) *Server {
+		var reports []Report
+		for n := uint64(1); n <= 4; n++ {
+			reports = append(reports, providerReport(10*n, min(confirmed, 10*n), n >= activeFrom))
+		}
+		return seen(reports...)
+	}
+	reader := steady(readerReport(10, 10))
+	unread := seen(readerReport(10, 10), readerReport(20, 10), readerReport(30, 10), readerReport(40, 10))
+	copying := readerReport(10, 10)
+	copying.Copying = true
+	beforeSleep := providerReport(10, 10, true)
+	woken := seen(beforeSleep)
+	woken.Add(providerReport(40, 25, true), second(4), probeGap)
+	const s = time.Second
+	for name, c := range map[string]struct {
+		reader   *Server
+		provider Peer
+		want     Backlog
+	}{
+		"current":                             {reader, Peer{Server: provider(40, 1)}, Backlog{}},
+		"behind":                              {reader, Peer{Server: provider(10, 1)}, Backlog{Age: 2 * s, Estimate: 2 * s}},
+		"behind each other":                   {unread, Peer{Server: provider(10, 1)}, Backlog{Age: 2 * s, Estimate: 2 * s, Mutual: true}},
+		"the subscription has just started":   {reader, Peer{Server: provider(10, 4)}, Backlog{Age: s, Estimate: 2 * s}},
+		"stopped and behind":                  {reader, Peer{Server: provider(10, 5)}, Backlog{Incomplete: true}},
+		"stopped and current":                 {reader, Peer{Server: provider(40, 5)}, Backlog{}},
+		"copying a table":                     {steady(copying), Peer{Server: provider(40, 1)}, Backlog{Incomplete: true}},
+		"the provider is down":                {reader, Peer{Server: provider(10, 1), Down: true}, Backlog{}},
+		"the provider's answer is awaited":    {reader, Peer{Server: seen(beforeSleep), Unprobed: true}, Backlog{Pending: true}},
+		"half of a sleep's writes are absent": {reader, Peer{Server: woken}, Backlog{Estimate: 3 * s / 2}},
+	} {
+		require.Equal(t, c.want, c.reader.Backlog([]Peer{c.provider}, probeGap), name)
+	}
+}
+
+func TestDowntimeOfAProviderIsNoLag(t *testing.T) {
+	// The slot of the restarted server has fallen back to the position that was last saved.
+	restarted := providerReport(30, 5, false)
+	restarted.RunID, restarted.Uptime = "second", time.Second
+	for name, c := range map[string]struct {
+		// report comes at second 60. The reader has lacked a change since second 2.
+		report      Report
+		wasDown     bool
+		age         time.Duration
+		restartedAt time.Time
+	}{
+		"a restart":           {report: restarted, age: time.Second, restartedAt: second(59)},
+		"a freeze":            {report: providerReport(30, 10, true), wasDown: true},
+		"a sleep of the pool": {report: providerReport(30, 10, true), age: 58 * time.Second},
+	} {
+		provider := seen(providerReport(10, 10, true), providerReport(20, 10, true))
+		if c.wasDown {
+			provider.Returned(second(60))
+		}
+		provider.Add(c.report, second(60), probeGap)
+		require.Equal(t, c.age, steady(readerReport(10, 10)).Lag(writers(provider)).Age, name)
+		require.Equal(t, c.restartedAt, provider.Backlog(nil, probeGap).RestartedAt, name)
+	}
+}
