@@ -50,6 +50,9 @@ type Peer struct {
 	// Inherited is the peer's own lag if it is a one-way subscriber. Its subscribers lack
 	// the same changes.
 	Inherited Lag
+
+	// startedLater is set by Server.ownLag for a peer that has started after that server.
+	startedLater bool
 }
 
 // Server is the history of one node's reports. The zero value is an empty history. It isn't
@@ -240,7 +243,7 @@ func (s *Server) feedLag(feed string, peers []Peer) (best Lag) {
 		age, ageUnknown := p.oldestMissing(slot.Confirmed, at)
 		l := Lag{Known: true, Age: age, Stopped: !slot.Active, Uncertain: ageUnknown && !slot.Active}
 		if s.last.inMesh() && p.last.inMesh() {
-			l = p.memberLag(feed)
+			l = p.readerLag(feed)
 		}
 		l = l.combine(p.Inherited)
 		if !best.Known || l.Age < best.Age || l.Age == best.Age && best.Stopped {

@@ -82,6 +82,23 @@ func (s *Server) memberLag(slot string) Lag {
 	return l
 }
 
+// readerLag is memberLag. For a peer with startedLater, it counts only from when the reader has connected.
+func (p Peer) readerLag(slot string) Lag {
+	if p.startedLater {
+		return Lag{Known: true, Age: p.readerBacklog(slot).Age}
+	}
+	return p.memberLag(slot)
+}
+
+// ownLag returns Backlog.Own. RunID is the start time, so all programs compare two servers alike.
+func (s *Server) ownLag(peers []Peer) Lag {
+	peers = slices.Clone(peers)
+	for i, p := range peers {
+		peers[i].startedLater = p.last.RunID > s.last.RunID
+	}
+	return s.Lag(peers)
+}
+
 // Backlog is a writer's lag as far as every program can measure it, also one that has started
 // recently. So it ignores the providers that don't answer. The zero value is a current writer.
 type Backlog struct {
@@ -98,13 +115,16 @@ type Backlog struct {
 	Pending bool
 	// RestartedAt is the server's last start after its first report, or zero.
 	RestartedAt time.Time
+	// Own is the server's Lag without the part that a provider's restart may explain. pglogical can take
+	// minutes to reconnect to such a provider, whose log meanwhile grows only by what it applies.
+	Own Lag
 }
 
 // Backlog returns the backlog of a server's worst subscription. A provider's report counts if it is at
 // most maxAge older than the server's.
 func (s *Server) Backlog(peers []Peer, maxAge time.Duration) Backlog {
 	outdated := func(p Peer) bool { return p.Down || s.reportedAt.Sub(p.reportedAt) > maxAge }
-	b := Backlog{Incomplete: s.last.Copying, RestartedAt: s.uptime.restartedAt}
+	b := Backlog{Incomplete: s.last.Copying, RestartedAt: s.uptime.restartedAt, Own: s.ownLag(peers)}
 	for _, feed := range s.last.UpstreamSlots {
 		providers := providersOf(feed, peers)
 		b.Pending = b.Pending || slices.ContainsFunc(providers, func(p Peer) bool { return p.Unprobed && outdated(p) })

@@ -53,7 +53,33 @@ func TestBacklog(t *testing.T) {
 		"the provider's answer is awaited":    {reader, Peer{Server: seen(beforeSleep), Unprobed: true}, Backlog{Pending: true}},
 		"half of a sleep's writes are absent": {reader, Peer{Server: woken}, Backlog{Estimate: 3 * s / 2}},
 	} {
-		require.Equal(t, c.want, c.reader.Backlog([]Peer{c.provider}, probeGap), name)
+		peers := []Peer{c.provider}
+		c.want.Own = c.reader.Lag(peers)
+		require.Equal(t, c.want, c.reader.Backlog(peers, probeGap), name)
+	}
+}
+
+func TestOwnLag(t *testing.T) {
+	for name, c := range map[string]struct {
+		// runID is the provider's. Its slot is active from a second on.
+		runID      string
+		activeFrom uint64
+		want       time.Duration
+	}{
+		"stopped, and the reader has started later":   {"earlier", 5, 2 * time.Second},
+		"stopped, and the provider has started later": {"later", 5, 0},
+		"reconnected to that provider":                {"later", 4, time.Second},
+		"connected to that provider all along":        {"later", 1, 2 * time.Second},
+	} {
+		var reports []Report
+		for n := uint64(1); n <= 4; n++ {
+			r := providerReport(10*n, 10, n >= c.activeFrom)
+			r.RunID = c.runID
+			reports = append(reports, r)
+		}
+		reader, peers := steady(readerReport(10, 10)), writers(seen(reports...))
+		require.Equal(t, c.want, reader.Backlog(peers, probeGap).Own.Age, name)
+		require.Equal(t, 2*time.Second, reader.Lag(peers).Age, name)
 	}
 }
 

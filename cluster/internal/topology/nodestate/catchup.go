@@ -69,6 +69,7 @@ func (e LagMeasured) apply(s *State, now time.Time) (effects Effects) {
 	s.Lag = e.Lag
 	if e.MaxLag > 0 {
 		effects.Warning = s.applyMaxLag(e.MaxLag, now)
+		s.excuseLag(e.Backlog.Own, e.MaxLag, now)
 	}
 	returnedAt, outOfService := s.lastAbsence(now)
 	if !s.RoleKnown { // the pool may have slept through a restart
@@ -98,6 +99,16 @@ func (s *State) applyMaxLag(limit time.Duration, now time.Time) (warning string)
 	}
 	s.lagReported = s.Lagging && (s.lagReported || l.Age > limit)
 	return warning
+}
+
+// excuseLag sets LagExcused, with the margins of applyMaxLag against flapping.
+func (s *State) excuseLag(own lag.Lag, limit time.Duration, now time.Time) {
+	switch {
+	case own.Exceeds(limit):
+		s.LagExcused, s.ownLagExceededAt = false, now
+	case own.Age <= limit/2, now.Sub(s.ownLagExceededAt) > progressWindow:
+		s.LagExcused = s.Lagging
+	}
 }
 
 // lastAbsence returns when the node was last known to be out of service, or zero. ongoing is set if it

@@ -100,7 +100,7 @@ func (s *State) staleness() staleness {
 	switch {
 	case s.Tenure == Returning, s.CatchingUp:
 		return catchingUp
-	case s.Lagging:
+	case s.Lagging && !s.LagExcused:
 		return beyondMaxLag
 	default:
 		return current

@@ -53,6 +53,8 @@ type State struct {
 	offlineSince time.Time
 	// lagExceededAt is when the lag last exceeded max_lag.
 	lagExceededAt time.Time
+	// ownLagExceededAt is when lag.Backlog.Own last exceeded max_lag.
+	ownLagExceededAt time.Time
 	// lagReported is set if the present period of too much lag has been logged.
 	lagReported bool
 	// sessionsWrite is set if the pool's sessions take writes although the prober's is read-only.
@@ -95,6 +97,9 @@ type Facts struct {
 	MultipleWriters bool
 	// Lagging is set while the node is further behind than max_lag allows.
 	Lagging bool
+	// LagExcused is set while only a provider's restart makes the node Lagging; see lag.Backlog.Own.
+	// The node keeps its place as the one writer then.
+	LagExcused bool
 	// CatchingUp is set while a node that was out of service may still lack recent writes, and while
 	// any writer is far behind; see catchUp.
 	CatchingUp bool
