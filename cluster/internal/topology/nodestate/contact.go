@@ -49,6 +49,9 @@ func (c *contact) ask(at time.Time) {
 func (c *contact) fail(askedAt time.Time) {
 	c.ask(askedAt)
 	c.failed, c.recheckUntil = true, time.Time{}
+	if c.absent {
+		c.absentAt = later(c.absentAt, askedAt)
+	}
 }
 
 func (c *contact) silent() bool { return !c.silentSince.IsZero() }

@@ -96,6 +96,16 @@ func TestTenure(t *testing.T) {
 	}
 }
 
+// Probes that keep failing cause no review, but show that the absence has lasted until the sleep.
+func TestWriterReturnsDuringAShortSleep(t *testing.T) {
+	mesh := clusterOf(t, "W W W", Policy{Engine: "mesh", FailoverDelay: testDelay})
+	mesh.review(0, ProbeEnded{Err: io.EOF}, down, wait(testDelay))
+	mesh.apply(0, wait(time.Minute))
+	mesh.apply(0, ProbeEnded{Err: io.EOF, SentAt: mesh.now})
+	mesh.review(0, Woke{LoginTime: time.Second}, Probed{Claim: primary(2)})
+	require.Equal(t, Returning, mesh.nodes[0].Tenure)
+}
+
 func TestTenureAppliesOnlyToOneWriterOfAMesh(t *testing.T) {
 	for want, policy := range map[string]Policy{
 		"a":   {Engine: "mesh", MaxWriters: 1, BalancerNamed: true},
