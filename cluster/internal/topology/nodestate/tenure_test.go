@@ -96,6 +96,13 @@ func TestTenure(t *testing.T) {
 	}
 }
 
+func TestAbsenceBeforeTheFirstReviewCounts(t *testing.T) {
+	mesh := clusterOf(t, "W W", Policy{Engine: "mesh", FailoverDelay: testDelay})
+	mesh.apply(0, ProbeEnded{Err: syscall.ECONNREFUSED, SentAt: mesh.now})
+	mesh.review(0, Probed{Claim: primary(2)})
+	require.Equal(t, Returning, mesh.nodes[0].Tenure)
+}
+
 // Probes that keep failing cause no review, but show that the absence has lasted until the sleep.
 func TestWriterReturnsDuringAShortSleep(t *testing.T) {
 	mesh := clusterOf(t, "W W W", Policy{Engine: "mesh", FailoverDelay: testDelay})
