@@ -104,6 +104,8 @@ func NextProbe(s *State, f ProbeFacts) (step ProbeStep, maxBackoff time.Duration
 	needsLogin := s.pinned && s.contact.shuttingDown // no session shows whether the shutdown goes on
 	shares := f.OneSession && !s.NeedsTrial() && !needsLogin
 	switch {
+	case f.Login == logins.Denied && s.pinned && s.contact.refused: // all programs must see its return together
+		return Pass, maxFullBackoff
 	case f.Login != logins.NoLogin:
 		return afterLogin(f)
 	case (shares || needsLogin) && f.Conn == ConnOpen:

@@ -53,6 +53,14 @@ func (s *State) spare(now time.Time) Effects {
 	return Effects{FindReplacement: true}
 }
 
+// isLostWithoutCut reports whether a writer has lost its place because its dials fail at once, as without a
+// route. No probe times out then, so the monitor would leave its silent sessions open for ever.
+func (s *State) isLostWithoutCut(e ProbeEnded) bool {
+	failedAtOnce := !e.TimedOut && !e.OnOpenConn && health.KindOf(e.Err) == health.EventProbeFailed
+	isLost := s.pinned && s.Tenure == Lost
+	return failedAtOnce && isLost && !s.Cut && !s.Spared()
+}
+
 // ReasonDown begins the errors of the connections that are closed because their node has failed.
 const ReasonDown = "the node was declared down"
 

@@ -299,6 +299,9 @@ func (e ProbeEnded) apply(s *State, now time.Time) Effects {
 	s.contact.recordFailedProbe(e, now)
 	s.LastError, s.answeredProbeAt = e.Err, time.Time{}
 	s.Reachable = s.Reachable && s.Health.State != health.Down && e.OnOpenConn
+	if s.isLostWithoutCut(e) {
+		return s.spare(now)
+	}
 	if !e.TimedOut {
 		return Effects{}
 	}

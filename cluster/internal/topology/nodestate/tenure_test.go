@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"syscall"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
 	"github.com/anywriter/anywriter/health"
 )
 
@@ -160,6 +162,27 @@ func TestMeshWithoutTimelinesOutlastsOwnTrouble(t *testing.T) {
 	c.review(1, identified(t, "", "b/2"), Probed{Claim: role.Claim{Role: role.Writer, RunID: "2", UpstreamSlots: "ab", Slots: "ba"}}, up)
 	c.review(0, ProbeEnded{Err: io.EOF}, down, loginRefused("53300"))
 	require.Equal(t, "a", c.oneWriter())
+}
+
+func TestWriterMissingInDNSIsAskedEachSecond(t *testing.T) {
+	for err, want := range map[error]time.Duration{
+		&net.DNSError{IsNotFound: true}: maxFullBackoff,
+		&pgconn.PgError{Code: "28P01"}:  logins.MaxDeniedBackoff,
+	} {
+		mesh := clusterOf(t, "W W W", Policy{Engine: "mesh", FailoverDelay: testDelay})
+		mesh.review(0, Dialed{Err: err, Refusal: &Refusal{Err: err}})
+		_, backoff := NextProbe(&mesh.nodes[0], ProbeFacts{Login: logins.Denied})
+		require.Equal(t, want, backoff, err)
+	}
+}
+
+func TestWriterWithoutARouteLosesItsSessionsAfterTheDelay(t *testing.T) {
+	mesh := clusterOf(t, "W W W", Policy{Engine: "mesh", FailoverDelay: testDelay})
+	noRoute := ProbeEnded{Err: syscall.EHOSTUNREACH}
+	mesh.review(0, noRoute, down, noRoute)
+	require.False(t, mesh.nodes[0].Spared())
+	mesh.review(0, wait(testDelay), noRoute)
+	require.True(t, mesh.nodes[0].Spared(), "its sessions must be cut once another node replaces it")
 }
 
 func TestOrderByUptime(t *testing.T) {
