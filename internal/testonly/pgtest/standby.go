@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -44,19 +46,54 @@ func (s *Server) OpenStandby(ctx context.Context) (*Server, error) {
 	return standby, nil
 }
 
-// copyAsStandby makes dir the data folder of a standby that follows s, by
-// pg_basebackup over the unix socket, which asks for no password.
+// copyAsStandby makes dir the data folder of a standby that follows s.
 func (s *Server) copyAsStandby(ctx context.Context, dir string) error {
+	_, err := s.baseBackup(ctx, dir, "--write-recovery-conf")
+	return err
+}
+
+// baseBackup runs pg_basebackup over the unix socket, which asks for no password, and returns
+// its output.
+func (s *Server) baseBackup(ctx context.Context, dir, option string) (string, error) {
 	cmd := exec.CommandContext(ctx, filepath.Join(s.tmpl.bin.Dir, "pg_basebackup"),
-		"--pgdata="+dir, "--dbname="+s.socketDSN(), "--write-recovery-conf", "--wal-method=stream",
+		"--pgdata="+dir, "--dbname="+s.socketDSN(), option, "--wal-method=stream",
 		"--checkpoint=fast", "--no-sync")
 	cmd.Env = serverEnv()
 	cmd.Dir = filepath.Dir(dir)
 	s.tmpl.owner.apply(cmd)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("pg_basebackup: %w: %s", err, tail(string(out)))
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("pg_basebackup: %w: %s", err, tail(string(out)))
 	}
-	return nil
+	return string(out), nil
+}
+
+// RestoreFrom replaces the server's data by a base backup of source, and starts it as a primary on
+// a new timeline. The server keeps its port and its settings, and gets the other settings of source.
+// RestoreFrom returns the LSN at which the backup ends.
+func (s *Server) RestoreFrom(ctx context.Context, source *Server) (endLSN string, err error) {
+	if err := errors.Join(s.Stop(), os.RemoveAll(s.dataDir())); err != nil {
+		return "", err
+	}
+	out, err := source.baseBackup(ctx, s.dataDir(), "--verbose")
+	if err != nil {
+		return "", err
+	}
+	_, out, _ = strings.Cut(out, "end point: ")
+	endLSN, _, _ = strings.Cut(out, "\n")
+
+	settings := map[string]string{
+		"restore_command": "false", "recovery_target": "immediate", "recovery_target_action": "promote", "hot_standby": "off",
+	}
+	maps.Copy(settings, source.opts.Settings)
+	maps.Copy(settings, s.opts.Settings)
+	s.opts.Settings = settings
+	signalFile := filepath.Join(s.dataDir(), "recovery.signal")
+	err = errors.Join(os.WriteFile(signalFile, nil, 0o600), s.tmpl.owner.own(signalFile))
+	if err != nil {
+		return "", err
+	}
+	return endLSN, s.launch(ctx)
 }
 
 // Promote makes a standby a primary of its own and returns when it accepts

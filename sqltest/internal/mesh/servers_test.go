@@ -55,21 +55,8 @@ type mesh struct {
 func start(t *testing.T) *mesh {
 	m := &mesh{}
 	for i := range 3 {
-		s := server{Server: pgtest.Start(t, pgtest.Options{Password: secret, Settings: map[string]string{
-			"wal_level": "logical", "track_commit_timestamp": "on", "max_worker_processes": "16",
-			"pglogical.conflict_resolution": "last_update_wins", "pglogical.synchronous_commit": "on",
-		}})}
+		s := server{Server: pgtest.StartPglogical(t, pgtest.Options{Password: secret})}
 		s.connect(t)
-		if s.number(t, "select count(*) from pg_available_extensions where name = 'pglogical'") == 0 {
-			pgtest.Missing(t, "pglogical isn't installed; on Debian it is postgresql-15-pglogical")
-		}
-		s.exec(t, "alter system set shared_preload_libraries = pglogical")
-		if s.number(t, "select count(*) from pg_settings where name = 'output_plugin_libraries'") > 0 { // newer minor versions
-			s.exec(t, "alter system set output_plugin_libraries = pglogical_output")
-		}
-		require.NoError(t, s.Restart())
-		s.connect(t)
-		s.exec(t, "create extension pglogical")
 		s.exec(t, "select pglogical.create_node($1, $2)", fmt.Sprint("n", i), s.conninfo())
 		s.exec(t, schema)
 		m.servers = append(m.servers, s)
