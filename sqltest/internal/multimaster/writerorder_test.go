@@ -75,8 +75,8 @@ func (r *orphanRaces) run(t *testing.T, step string, inserter, deleter *sql.DB) 
 	return orphans
 }
 
-// TestWriterOrderRecipes follows docs/guides/migrating.md. Each step runs an old and a new instance of a
-// service side by side.
+// TestWriterOrderRecipes follows docs/guides/migrating.md, and then moves the writer by a shutdown.
+// Each step runs an old and a new instance of a service side by side.
 func TestWriterOrderRecipes(t *testing.T) {
 	m, n := startRealAndSlow(t)
 	a := newLockFixture(t, n).index // the writer in the default order
