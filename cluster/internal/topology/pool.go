@@ -499,7 +499,7 @@ func (p *connPool) recordLogin(ctx context.Context, seq uint64, err error, hasCo
 		event := nodestate.Dialed{Err: err, Unreachable: isUnreachable(err)}
 		// A hook's error may be due to one operation's context.
 		w, _ := ctx.Value(waiterKey{}).(waiter)
-		concernsAllCallers := byServer || w.caller == logins.Trial || n.state().LoginRefusal != nil
+		concernsAllCallers := byServer || !errors.As(err, new(*hook.Error)) || w.caller == logins.Trial || n.state().LoginRefusal != nil
 		if denied && concernsAllCallers && !hasConns {
 			event.Refusal = &nodestate.Refusal{Err: err, Seq: seq}
 		}
