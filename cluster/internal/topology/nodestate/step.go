@@ -90,8 +90,10 @@ func (e HealthReported) apply(s *State, _ time.Time) Effects {
 	if state == health.Down && s.Health.State != health.Down {
 		s.Reachable = false
 	}
-	if e.Report.SilentSince.After(s.contact.answeredAt) { // otherwise the monitor has yet to see the answer
-		s.contact.fail(e.Report.SilentSince)
+	if since := e.Report.SilentSince; since.After(s.contact.answeredAt) {
+		s.contact.fail(since)
+	} else if !since.IsZero() { // a part of the probe was answered, or the monitor has yet to see the answer
+		s.contact.ask(since)
 	}
 	s.Health, s.Cut = e.Report, s.Cut && (state == health.Down || state == health.Unknown)
 	return Effects{}

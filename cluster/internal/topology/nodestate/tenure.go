@@ -149,7 +149,11 @@ func (s *State) CutPostponed() bool { return !s.Health.SilentSince.IsZero() }
 
 // WithinDelay reports whether the node hasn't been silent for the whole of a failover_delay.
 func (s *State) WithinDelay(delay time.Duration, now time.Time) bool {
-	return now.Sub(cmp.Or(s.contact.silentSince, now)) < delay
+	since := s.contact.silentSince
+	if since.IsZero() && s.CutPostponed() { // the monitor reports each silence only once
+		since = later(s.Health.SilentSince, s.contact.answeredAt)
+	}
+	return now.Sub(cmp.Or(since, now)) < delay
 }
 
 // TenureInDoubt reports whether a writer's answer is outstanding, and may soon change its Tenure. A

@@ -2,11 +2,13 @@ package scenarios_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -470,6 +472,49 @@ func TestWakingPoolRemembersAHostThatItHasGivenUp(t *testing.T) {
 				require.Equal(w, "2", writeAndSleep(1))
 			}
 			require.Equal(w, "1,1", writeAndSleep(2))
+		})
+	}
+}
+
+// stallingConn calls beforeWrite for each of its requests.
+type stallingConn struct {
+	net.Conn
+	beforeWrite func()
+}
+
+func (c stallingConn) Write(b []byte) (int, error) {
+	c.beforeWrite()
+	return c.Conn.Write(b)
+}
+
+// The writer may have answered a part of a probe when its silence begins.
+func TestWriterStallsAtAnyRequest(t *testing.T) {
+	for request := range int64(8) {
+		t.Run(fmt.Sprint(request), func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				var left atomic.Int64
+				stalled := make(chan func(), 1)
+				w.openWarm("host=a,b,c" + asMesh)
+				w.routes.Store("a", func(ctx context.Context) (net.Conn, error) {
+					conn, err := w.sim.Dial(ctx, "tcp", w.sim.Node(1).Addr())
+					if err != nil {
+						return nil, err
+					}
+					return stallingConn{conn, func() {
+						if left.Add(-1) == 0 {
+							stalled <- w.stall(1)
+						}
+					}}, nil
+				})
+				left.Store(request + 1)
+				drivertest.ClusterOf(w.T, w.db).Reset()
+				resume := <-stalled
+				defer resume()
+				pass(failoverDelay + detectionTime)
+				node, err := plainWrite(within(w.T, detectionTime), w.db, "select 1")
+				require.NoError(w, err)
+				require.Equal(w, "2", node)
+			})
 		})
 	}
 }
