@@ -36,6 +36,7 @@ func setWritable(t *testing.T, servers ...*server) {
 func handOver(t *testing.T, s *service, to *server) {
 	from := s.writer
 	setReadOnly(t, without(s.cluster.members(), from)...)
+	longtest.Elapse(t, time.Second)
 	s.move(t, to, func() {
 		setReadOnly(t, from)
 		s.cluster.awaitReplication(t)
