@@ -1,0 +1,323 @@
+package topology
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
+	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/internal/sqlstate"
+)
+
+// Aurora DSQL reports itself at login like a PostgreSQL 16 without a distribution's suffix. Both
+// accept versionQuery. PostgreSQL adds its platform and compiler to the answer, so it never gets
+// dsqlQuery, which tells DSQL from other imitations of PostgreSQL.
+const (
+	versionQuery = "select pg_catalog.version() as anywriter_probe"
+	dsqlQuery    = "select sys.dsql_major_version() as anywriter_probe"
+	dsqlVersion  = "PostgreSQL 16"
+)
+
+var dsqlServerVersion = regexp.MustCompile(`^16(\.\d+)?$`)
+
+// detectEngine returns the profile of a new connection's server, before any query that depends on
+// it. earlier is the profile of an earlier connection, which saves the queries, or nil. If
+// independent is set, any error of the server counts as a refusal when it comes twice.
+func detectEngine(ctx context.Context, conn *pgconn.PgConn, config *pgx.ConnConfig, earlier *engine.Profile, independent bool) (engine.Profile, error) {
+	profile := engine.Detect(conn.ParameterStatus, config.Host)
+	if expected := engine.ExpectLogin(config.Host, config.RuntimeParams); expected.Name != "" && profile.Name == "postgres" {
+		return expected, nil
+	}
+	switch {
+	case profile.Name == "dsql", !dsqlServerVersion.MatchString(conn.ParameterStatus("server_version")):
+		return profile, nil
+	case earlier != nil && earlier.Name == "dsql":
+		return *earlier, nil
+	case earlier != nil:
+		return profile, nil
+	}
+	var found bool
+	err := (&serverConn{pg: conn, independent: independent}).ask("engine", func() (err error) {
+		found, err = answersAsDSQL(ctx, conn)
+		return err
+	})
+	if found {
+		profile, _ = engine.ByName("dsql")
+	}
+	return profile, err
+}
+
+// answersAsDSQL reports whether a server has the version and the function of Aurora DSQL.
+func answersAsDSQL(ctx context.Context, conn *pgconn.PgConn) (bool, error) {
+	version := conn.ExecParams(ctx, versionQuery, nil, nil, nil, nil).Read()
+	if version.Err != nil || len(version.Rows) != 1 || len(version.Rows[0]) != 1 || string(version.Rows[0][0]) != dsqlVersion {
+		return false, version.Err
+	}
+	err := conn.ExecParams(ctx, dsqlQuery, nil, nil, nil, nil).Read().Err
+	return err == nil || pgerr.Code(err) == sqlstate.InsufficientPrivilege, err
+}
+
+// serverConn runs the driver's own queries on one connection, and keeps their results.
+type serverConn struct {
+	pg *pgconn.PgConn
+	// inTx is set if the queries run in a transaction; see nodestate.Facts.SplitsReads.
+	inTx bool
+	// independent is set if any error counts as a refusal when it comes twice; see Topology.independent.
+	independent bool
+	// profile is nil until identify has succeeded.
+	profile  *engine.Profile
+	identity nodestate.Identity
+	// pooler is set if the session's process ID isn't the one of the login.
+	pooler bool
+	// splitChecked is set once an answer "standby" has been checked in a transaction.
+	splitChecked bool
+	// examined is set if the server has passed Config.Examine since it last became a writer.
+	examined bool
+	// history and progress are the profile's queries. historyKnown is set once the first has
+	// returned a row, and report is the last result of the second.
+	history, progress optionalQuery
+	historyKnown      bool
+	report            lag.Report
+	// fastestExec is the shortest duration of a successful exec since the prober last took it, or 0.
+	fastestExec time.Duration
+}
+
+// serverConnKey is the key of a connection's serverConn in its custom data.
+const serverConnKey = "anywriter.queries"
+
+// serverConnOf returns the serverConn of a connection, which it creates on first use.
+func serverConnOf(pg *pgconn.PgConn) *serverConn {
+	c, ok := pg.CustomData()[serverConnKey].(*serverConn)
+	if !ok {
+		c = &serverConn{pg: pg}
+		pg.CustomData()[serverConnKey] = c
+	}
+	return c
+}
+
+// exec runs queries in one round trip. It returns the results of those before the first error.
+func (c *serverConn) exec(ctx context.Context, queries ...string) (results []*pgconn.Result, err error) {
+	began := time.Now()
+	if c.inTx {
+		// One message, because a pooler in statement mode refuses an open transaction.
+		results, err = c.pg.Exec(ctx, "begin; "+strings.Join(queries, "; ")+"; commit").ReadAll()
+		results = results[min(1, len(results)):min(1+len(queries), len(results))]
+		if !c.pg.IsClosed() && c.pg.TxStatus() != 'I' {
+			err = cmp.Or(c.pg.Exec(ctx, "rollback").Close(), err)
+		}
+	} else {
+		var batch pgconn.Batch
+		for _, sql := range queries {
+			batch.ExecParams(sql, nil, nil, nil, nil)
+		}
+		results, err = c.pg.ExecBatch(ctx, &batch).ReadAll()
+	}
+	if err == nil {
+		took := max(time.Since(began), time.Nanosecond)
+		c.fastestExec = min(cmp.Or(c.fastestExec, took), took)
+	}
+	if errors.Is(err, pgconn.ErrConnClosed) {
+		err = fmt.Errorf("%w: %w", err, io.ErrUnexpectedEOF) // pgx loses the cause if no result has begun
+	}
+	if last := len(results) - 1; last >= 0 && results[last].Err != nil {
+		results = results[:last]
+	}
+	return results, err
+}
+
+// refused reports whether err is a server's error after which the connection is still usable.
+func (c *serverConn) refused(err error) bool { return pgerr.Code(err) != "" && !c.pg.IsClosed() }
+
+// ask runs a query for a fact without which the server must get no work. It returns nil if the
+// server has answered, or refuses the query for good.
+func (c *serverConn) ask(fact string, query func() error) error {
+	err, unknown := query(), engine.Unknown()
+	if c.independent && c.refused(err) && pgerr.MayPass(err) {
+		err = query()
+	}
+	switch {
+	case !c.refused(err), isNotOnline(&unknown, err):
+		return err
+	case pgerr.MayPass(err) && !c.independent:
+		return &pgerr.UnansweredError{Fact: fact, Err: err}
+	default:
+		return nil
+	}
+}
+
+// queryIdentity returns the only row of a query for the server's identity. It returns no row if
+// the server refuses the query for good.
+func (c *serverConn) queryIdentity(ctx context.Context, sql string) (row [][]byte, err error) {
+	err = c.ask("identity", func() error {
+		results, err := c.exec(ctx, sql)
+		row = onlyRow(results, 0)
+		return err
+	})
+	return row, err
+}
+
+// unanswered returns the error of an optional query that the server may yet answer, or nil.
+func (c *serverConn) unanswered() error {
+	switch {
+	case c.history.pending():
+		return &pgerr.UnansweredError{Fact: "timeline", Err: c.history.err}
+	case c.progress.pending():
+		return &pgerr.UnansweredError{Fact: "replication state", Err: c.progress.err}
+	default:
+		return nil
+	}
+}
+
+// onlyRow returns the row of the i-th result if that has exactly one, and otherwise nil.
+func onlyRow(results []*pgconn.Result, i int) [][]byte {
+	if i < len(results) && len(results[i].Rows) == 1 {
+		return results[i].Rows[0]
+	}
+	return nil
+}
+
+// identify asks the server for its engine and its identity, and forgets all earlier results. What
+// the server refuses for good stays unknown. named is the configured engine, or nil. config and
+// earlier are for detectEngine.
+func (c *serverConn) identify(ctx context.Context, named *engine.Profile, config *pgx.ConnConfig, earlier *engine.Profile, inTx, independent bool) error {
+	*c = serverConn{pg: c.pg, inTx: inTx, independent: independent}
+	if named != nil {
+		return c.identifyAs(ctx, *named, false)
+	}
+	profile, err := detectEngine(ctx, c.pg, config, earlier, independent)
+	if err != nil {
+		return err
+	}
+	return c.identifyAs(ctx, profile, true)
+}
+
+// identifyAs is identify with the queries of a profile. If detect is set, the answer may show
+// that another profile applies.
+func (c *serverConn) identifyAs(ctx context.Context, profile engine.Profile, detect bool) error {
+	var id nodestate.Identity
+	var row [][]byte
+	var err error
+	switch {
+	case profile.Identity == "":
+		id.Cluster, id.Server = c.pg.ParameterStatus(profile.ClusterParameter), c.pg.ParameterStatus(profile.NodeParameter)
+	case profile.Processes:
+		row, err = c.queryIdentity(ctx, "select *, pg_catalog.pg_backend_pid() from ("+profile.Identity+") i")
+	default:
+		row, err = c.queryIdentity(ctx, profile.Identity)
+	}
+	if err == nil && row == nil && profile.IdentityFallback != "" && !profile.IsUnprivileged() {
+		return c.identifyAs(ctx, profile.Unprivileged(), detect)
+	}
+	if len(row) >= 3 {
+		c.pooler = len(row) > 3 && string(row[3]) != fmt.Sprint(c.pg.PID())
+		id.Cluster, id.Server = string(row[0]), string(row[1])
+		refined := profile.Refine(string(row[2]))
+		if detect && refined.Identity != profile.Identity && !refined.Mesh { // its servers tell more
+			return c.identifyAs(ctx, refined, detect)
+		}
+		if detect {
+			profile = refined
+		}
+		profile.CommitsInParts = refined.CommitsInParts // whatever the configuration says
+		if profile.Mesh {
+			id.Cluster = "" // each server of a mesh is a PostgreSQL cluster of its own
+		}
+	}
+	id.Engine = profile.Name
+	if err == nil && profile.Peers != "" && !id.HidesCluster() {
+		row, err = c.queryIdentity(ctx, profile.Peers)
+		if len(row) == 2 {
+			id.Coordinator, id.Worker, id.Peers = string(row[0]) == "t", string(row[0]) == "f", string(row[1])
+		}
+	}
+	if err == nil {
+		c.profile, c.identity = &profile, id
+	}
+	return err
+}
+
+// errUnknownAnswer is the error of a probe whose answer isn't one of the possible ones.
+var errUnknownAnswer = errors.New("the server's answer to the probe can't be read: check that the key engine says what the server is")
+
+// queryRole runs a profile's probe and returns the server's claim. The optional queries share the
+// round trip, and the server may refuse them.
+func (c *serverConn) queryRole(ctx context.Context, profile *engine.Profile, optional ...*optionalQuery) (role.Claim, error) {
+	queries := []string{profile.Probe}
+	for _, q := range optional {
+		queries = append(queries, q.sql)
+	}
+	results, err := c.exec(ctx, queries...)
+	if err != nil && (!c.refused(err) || len(results) == 0) {
+		return role.Claim{}, err
+	}
+	for i, q := range optional {
+		if i+1 < len(results) {
+			*q = optionalQuery{sql: q.sql, row: onlyRow(results, i+1)}
+		} else if i+1 == len(results) {
+			q.postpone(err)
+			if i+1 < len(optional) {
+				return c.queryRole(ctx, profile, optional[i+1:]...) // the server has skipped them
+			}
+		}
+	}
+	if !profile.Roles {
+		return role.Claim{Role: role.Writer}, nil
+	}
+	if row := onlyRow(results, 0); len(row) == 1 {
+		if claim, known := role.ParseClaim(string(row[0])); known {
+			return claim, nil
+		}
+	}
+	return role.Claim{}, errUnknownAnswer
+}
+
+// optionalQuery is a query that is sent with the probe, and that the server may refuse.
+type optionalQuery struct {
+	sql string
+	// row is the result of the last probe, or nil if that didn't run the query.
+	row [][]byte
+	// err is the last refusal. The query isn't sent again before next, which is pause later.
+	err   error
+	pause time.Duration
+	next  time.Time
+}
+
+// maxPendingPause bounds the pause after an error that may pass. An error that reaches it has
+// lasted long enough for a warning.
+const maxPendingPause = 10 * time.Second
+
+// pending reports whether the query has last failed with an error that may pass.
+func (q *optionalQuery) pending() bool { return pgerr.MayPass(q.err) }
+
+// postpone delays a refused query for twice as long as before, because the server logs each refusal.
+func (q *optionalQuery) postpone(err error) {
+	q.err, q.pause = err, min(max(2*q.pause, 100*time.Millisecond), time.Hour)
+	if q.pending() {
+		q.pause = min(q.pause, maxPendingPause)
+	} else {
+		q.pause = max(q.pause, time.Minute)
+	}
+	q.next = time.Now().Add(q.pause)
+}
+
+// timeline returns the result of engine.Profile.History, or 0 if there is none.
+func (q *optionalQuery) timeline() uint32 {
+	if len(q.row) != 1 {
+		return 0
+	}
+	timeline, _ := strconv.ParseUint(string(q.row[0]), 10, 32)
+	return uint32(timeline)
+}
