@@ -12,7 +12,7 @@ import (
 	"github.com/anywriter/anywriter/internal/friend"
 )
 
-// driverAPI has the functions that package driver needs and applications don't.
+// driverAPI has the functions that package driver and the command need, and applications don't.
 type driverAPI struct{}
 
 // driverAccess lets package driver obtain a driverAPI. The alias hides the embedded field.
@@ -53,6 +53,9 @@ func (driverAPI) Return(s *Session) bool {
 func (driverAPI) CloseHandle(s *Session, returnsHidden bool) {
 	s.cluster.topology.Follower().Close(s.handle.followed, returnsHidden)
 }
+
+// WatchReplication makes every probe ask for the timeline and the lag, for a command that reports them.
+func (driverAPI) WatchReplication(c *Cluster) { c.topology.WatchReplication() }
 
 // Busy reports whether Close would wait for an operation.
 func (driverAPI) Busy(c *Cluster) bool { return c.topology.Busy() }

@@ -72,7 +72,8 @@ type NodeStats struct {
 	// Role says what it may be given.
 	Role Role
 	// Lag is the age of the oldest change that the node is known to lack, if LagKnown: it
-	// is a standby or a node of a mesh. Lagging says that max_lag keeps work from it.
+	// is a standby or a node of a mesh. Lagging says that max_lag keeps work from it. Without
+	// max_lag, a standby's Lag may be 5 s old, and too low by as much.
 	Lag               time.Duration
 	LagKnown, Lagging bool
 	// ReplicationStopped says that the node isn't connected to a server that it follows,

@@ -2,6 +2,7 @@ package differential_test
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net"
@@ -74,6 +75,9 @@ func (s *fakeServer) closeSessions() {
 // fakeSession is a session of a fakeServer. This file has its protocol, and
 // fakesql_test.go has its statements.
 type fakeSession struct {
+	// reported has the parameters as the client knows them.
+	reported map[string]string
+
 	env    *environment
 	server *fakeServer
 	pid    uint32
@@ -178,10 +182,26 @@ func (s *fakeSession) login(conn net.Conn) bool {
 	s.server.sessions[conn] = true
 	s.server.usage.logins++
 	s.server.usage.record(len(s.server.sessions))
-	_ = sendLoginOK(conn, s.pid, map[string]string{ // after an error the first read fails
-		"in_hot_standby": onOff(s.server.standby), "default_transaction_read_only": onOff(s.server.readOnlyDefault),
-	})
+	s.reported = s.roleParameters()
+	_ = sendLoginOK(conn, s.pid, s.reported) // after an error the first read fails
 	return true
+}
+
+func (s *fakeSession) roleParameters() map[string]string {
+	return map[string]string{
+		"in_hot_standby":                onOff(s.server.standby),
+		"default_transaction_read_only": cmp.Or(s.sessionReadOnly, onOff(s.server.readOnlyDefault)),
+	}
+}
+
+// reportParameters sends the changed ones, as PostgreSQL does before each ReadyForQuery.
+func (s *fakeSession) reportParameters() {
+	for name, value := range s.roleParameters() {
+		if s.reported[name] != value {
+			s.reported[name] = value
+			s.send(&pgproto3.ParameterStatus{Name: name, Value: value})
+		}
+	}
 }
 
 func onOff(on bool) string {
@@ -209,6 +229,7 @@ func (s *fakeSession) answer(request []message) {
 	if s.status == 'I' {
 		s.commit()
 	}
+	s.reportParameters()
 	s.send(&pgproto3.ReadyForQuery{TxStatus: s.status})
 }
 

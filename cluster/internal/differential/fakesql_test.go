@@ -171,6 +171,8 @@ func profileStatement(sql string) *fakeStatement {
 	case sql == profile.Progress:
 		columns := countColumns(sql)
 		return query(columns, func(s *fakeSession) []any { return s.server.progress(columns) })
+	case strings.HasPrefix(profile.Progress, sql+", "):
+		return query(1, func(s *fakeSession) []any { return []any{s.server.startTime()} })
 	case sql == profile.Identity:
 		return query(3, func(s *fakeSession) []any { return s.server.identity() })
 	case strings.Contains(sql, profile.Identity) && strings.Contains(sql, "pg_backend_pid"):

@@ -336,6 +336,7 @@ func (sc *ServerConn) deallocateAll(ctx context.Context) error {
 	sc.Prepared = false
 	sc.Stmts.Clear()
 	sc.raw.names.Clear()
+	sc.ForgetStatements()
 	return sc.Pgx.DeallocateAll(ctx)
 }
 

@@ -156,6 +156,9 @@ func (c *Conn) endRequest() {
 	}
 }
 
+// ForgetStatements says that all prepared statements of the session are deallocated.
+func (c *Conn) ForgetStatements() { clear(serverConnOf(c.PG).statements) }
+
 // Pooled reports whether the connection is known to lead to a pooler.
 func (c *Conn) Pooled() bool { return c.Node.behindPooler() }
 

@@ -100,12 +100,12 @@ func (n *Node) queryRole(ctx context.Context, c *serverConn, trial bool, optiona
 	}
 	c.inTx = s.SplitsReads
 	claim, err := c.queryRole(ctx, s.Profile, optional...)
-	maySplit := s.Pooler && !c.splitChecked || trial && !s.Profile.SharedStorage
+	maySplit := s.Pooler && !c.known.splitChecked || trial && !s.Profile.SharedStorage
 	if err != nil || claim.Reason != role.ReasonRecovery || c.inTx || !maySplit {
 		return claim, err
 	}
 	inside, err := (&serverConn{pg: c.pg, inTx: true}).queryRole(ctx, s.Profile)
-	c.splitChecked = !pgerr.MayPass(err)
+	c.known.splitChecked = !pgerr.MayPass(err)
 	if c.pg.IsClosed() {
 		return claim, err
 	}
@@ -154,46 +154,6 @@ func (n *Node) claimWithoutProbe(c *serverConn, err error) (role.Claim, bool) {
 	}
 }
 
-// queryClaim asks a connection's server for its role, its timeline and the progress of its
-// replication. If lenient is set, a server that only refuses the probe counts as working.
-func (n *Node) queryClaim(ctx context.Context, c *serverConn, lenient bool) (role.Claim, error) {
-	t, s := n.topology, n.state()
-	c.history.sql, c.progress.sql = s.Profile.History, s.Profile.Progress
-	// Nothing changes on an only primary for as long as a session on it lasts.
-	settled := c.historyKnown && s.Claim.Role == role.Writer && len(t.all()) == 1 && !n.behindPooler()
-	var due []*optionalQuery
-	for _, q := range []*optionalQuery{&c.history, &c.progress} {
-		q.row = nil
-		if q.sql != "" && !settled && (!time.Now().Before(q.next) || q.pending() && !s.RoleKnown) {
-			due = append(due, q)
-		}
-	}
-	query := n.queryRole
-	if lenient {
-		query = n.queryRoleOrGuess
-	}
-	claim, err := query(ctx, c, lenient, due...)
-	if err != nil {
-		return claim, err
-	}
-	system, _ := s.Profile.System(c.identity.Server)
-	if r, ok := lag.ParseReport(c.progress.row); ok {
-		if c.identity.Server != "" && !strings.HasSuffix(c.identity.Server, r.RunID) {
-			err = errOtherServer
-		}
-		r.System = system
-		c.report = t.recordProgress(n, r)
-	}
-	n.warnOfMissingFacts(c)
-	c.historyKnown = c.historyKnown || c.history.row != nil
-	claim.Timeline, claim.RunID, claim.Disconnected = c.history.timeline(), c.report.RunID, c.report.Disconnected
-	claim.UpstreamSlots, claim.Slots = strings.Join(c.report.UpstreamSlots, ","), strings.Join(c.report.SlotNames(), ",")
-	claim.TimelinePending, claim.ProgressPending = c.history.pending(), c.progress.pending()
-	claim.Independent = t.independent()
-	claim.System = n.systemOf(c)
-	return claim, err
-}
-
 // systemOf returns role.Claim.System for the server of an identified connection.
 func (n *Node) systemOf(c *serverConn) string {
 	if n.topology.config.Mixed {
@@ -206,9 +166,9 @@ func (n *Node) systemOf(c *serverConn) string {
 // warnOfMissingFacts logs once what the driver can't notice because a server refuses its queries.
 func (n *Node) warnOfMissingFacts(c *serverConn) {
 	switch t := n.topology; {
-	case c.history.pause >= maxPendingPause && !n.warnedOfPrivileges.Swap(true):
+	case c.known.history.pause >= maxPendingPause && !n.warnedOfPrivileges.Swap(true):
 		t.events.Warn(fmt.Sprintf("node %s doesn't tell its timeline (%v): "+
-			"an old primary that is started again can't be told from the new one", n.addr, c.history.err))
+			"an old primary that is started again can't be told from the new one", n.addr, c.known.history.err))
 	case n.Profile().IsUnprivileged() && len(t.all()) > 1 && !n.warnedOfPrivileges.Swap(true):
 		t.events.Warn(fmt.Sprintf("node %s doesn't let this role call pg_control_system(): "+
 			"the driver can't recognise a server of another cluster, or an old primary", n.addr))
@@ -255,7 +215,7 @@ func (n *Node) refresh(ctx context.Context, c *serverConn, mode probeMode) (err 
 		_ = n.recordTimeline(claim, sentAt)
 	}
 	if claim.Role != role.Writer {
-		c.examined = false // it may be promoted
+		c.known.examined = false // it may be promoted
 	} else if !s.BehindPromoted(claim) && !s.Mismatch.Found() {
 		err := n.examine(ctx, c, claim.ClientReadOnly)
 		if err != nil && t.config.Unfit(err) {
@@ -280,7 +240,7 @@ func (n *Node) refresh(ctx context.Context, c *serverConn, mode probeMode) (err 
 // writes, so it overrides the default of a session that is read-only.
 func (n *Node) examine(ctx context.Context, c *serverConn, readOnly bool) (err error) {
 	examine := n.topology.config.Examine
-	if examine == nil || c.examined {
+	if examine == nil || c.known.examined {
 		return nil
 	}
 	if readOnly {
@@ -298,7 +258,7 @@ func (n *Node) examine(ctx context.Context, c *serverConn, readOnly bool) (err e
 		}()
 	}
 	err = examine(ctx, n, c.pg)
-	c.examined = err == nil
+	c.known.examined = err == nil
 	return err
 }
 
@@ -307,7 +267,7 @@ func (n *Node) examine(ctx context.Context, c *serverConn, readOnly bool) (err e
 // would refuse writes for good, so it is closed.
 func (n *Node) examineReadOnlyServer(ctx context.Context, conn *Conn) error {
 	c := serverConnOf(conn.PG)
-	if n.topology.config.Examine == nil || c.examined {
+	if n.topology.config.Examine == nil || c.known.examined {
 		return nil
 	}
 	if err := n.examine(ctx, c, true); err != nil {

@@ -82,6 +82,15 @@ type serverConn struct {
 	identity nodestate.Identity
 	// pooler is set if the session's process ID isn't the one of the login.
 	pooler bool
+	known  serverFindings
+	// statements is nil unless frequent queries may be prepared.
+	statements probeStatements
+	// fastestExec is the shortest duration of a successful exec since the prober last took it, or 0.
+	fastestExec time.Duration
+}
+
+// serverFindings is what the probes of one server have found so far.
+type serverFindings struct {
 	// splitChecked is set once an answer "standby" has been checked in a transaction.
 	splitChecked bool
 	// examined is set if the server has passed Config.Examine since it last became a writer.
@@ -91,8 +100,20 @@ type serverConn struct {
 	history, progress optionalQuery
 	historyKnown      bool
 	report            lag.Report
-	// fastestExec is the shortest duration of a successful exec since the prober last took it, or 0.
-	fastestExec time.Duration
+	// detailsAt is when a probe last asked for both, and detailsEpoch was view.epoch then.
+	detailsAt    time.Time
+	detailsEpoch uint64
+	// claim is the last answer to the profile's probe, and parameters is what its session had reported then.
+	claim      role.Claim
+	parameters roleParameters
+}
+
+// roleParameters has the settings on which the role of a PostgreSQL server depends. Since version 14,
+// a session reports their changes with its next response.
+type roleParameters struct{ inHotStandby, readOnlyDefault string }
+
+func (c *serverConn) roleParameters() roleParameters {
+	return roleParameters{c.pg.ParameterStatus("in_hot_standby"), c.pg.ParameterStatus("default_transaction_read_only")}
 }
 
 // serverConnKey is the key of a connection's serverConn in its custom data.
@@ -119,12 +140,22 @@ func (c *serverConn) exec(ctx context.Context, queries ...string) (results []*pg
 			err = cmp.Or(c.pg.Exec(ctx, "rollback").Close(), err)
 		}
 	} else {
-		var batch pgconn.Batch
-		for _, sql := range queries {
-			batch.ExecParams(sql, nil, nil, nil, nil)
-		}
-		results, err = c.pg.ExecBatch(ctx, &batch).ReadAll()
+		results, err = c.statements.exec(ctx, c.pg, queries)
 	}
+	if last := len(results) - 1; last >= 0 && results[last].Err != nil {
+		results = results[:last]
+	}
+	return results, c.endRoundTrip(began, err)
+}
+
+// execEmpty sends an empty query, which the server neither plans nor runs in a transaction.
+func (c *serverConn) execEmpty(ctx context.Context) error {
+	began := time.Now()
+	return c.endRoundTrip(began, c.pg.Ping(ctx))
+}
+
+// endRoundTrip records the duration of a round trip, and returns the error to report.
+func (c *serverConn) endRoundTrip(began time.Time, err error) error {
 	if err == nil {
 		took := max(time.Since(began), time.Nanosecond)
 		c.fastestExec = min(cmp.Or(c.fastestExec, took), took)
@@ -132,10 +163,7 @@ func (c *serverConn) exec(ctx context.Context, queries ...string) (results []*pg
 	if errors.Is(err, pgconn.ErrConnClosed) {
 		err = fmt.Errorf("%w: %w", err, io.ErrUnexpectedEOF) // pgx loses the cause if no result has begun
 	}
-	if last := len(results) - 1; last >= 0 && results[last].Err != nil {
-		results = results[:last]
-	}
-	return results, err
+	return err
 }
 
 // refused reports whether err is a server's error after which the connection is still usable.
@@ -172,10 +200,10 @@ func (c *serverConn) queryIdentity(ctx context.Context, sql string) (row [][]byt
 // unanswered returns the error of an optional query that the server may yet answer, or nil.
 func (c *serverConn) unanswered() error {
 	switch {
-	case c.history.pending():
-		return &pgerr.UnansweredError{Fact: "timeline", Err: c.history.err}
-	case c.progress.pending():
-		return &pgerr.UnansweredError{Fact: "replication state", Err: c.progress.err}
+	case c.known.history.pending():
+		return &pgerr.UnansweredError{Fact: "timeline", Err: c.known.history.err}
+	case c.known.progress.pending():
+		return &pgerr.UnansweredError{Fact: "replication state", Err: c.known.progress.err}
 	default:
 		return nil
 	}
@@ -287,7 +315,7 @@ func (c *serverConn) queryRole(ctx context.Context, profile *engine.Profile, opt
 // optionalQuery is a query that is sent with the probe, and that the server may refuse.
 type optionalQuery struct {
 	sql string
-	// row is the result of the last probe, or nil if that didn't run the query.
+	// row is the result of the last probe that has asked for it, or nil.
 	row [][]byte
 	// err is the last refusal. The query isn't sent again before next, which is pause later.
 	err   error

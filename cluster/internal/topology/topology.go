@@ -127,6 +127,8 @@ type Topology struct {
 	used atomic.Bool
 	// worked is set once a node has been able to take work, and hadWriter once one took writes.
 	worked, hadWriter atomic.Bool
+	// replicationWatched is set by WatchReplication.
+	replicationWatched atomic.Bool
 	// distancesDiffer is set if one node is clearly farther than another, and the program lets that count.
 	distancesDiffer atomic.Bool
 	// farWriterReported is set once the warning about a far one writer has been logged.
@@ -454,7 +456,7 @@ func (t *Topology) recordProgress(n *Node, r lag.Report) lag.Report {
 	t.lags.mu.Lock()
 	history, nodes := t.lags.of(n), []*Node{n}
 	r = r.Merge(history.Last())
-	now, gap := time.Now(), time.Second+2*t.settings.ProbeInterval
+	now, gap := time.Now(), t.progressInterval()
 	if n.state().Health.State == health.Down {
 		history.Returned(now)
 	}

@@ -33,6 +33,10 @@ type view struct {
 	// gathering says why some work gathers on one writer, and degraded is nodestate.Policy.Degraded.
 	gathering nodestate.Gathering
 	degraded  balancer.Set
+	// epoch counts the changes after which all nodes are asked for their details; see nodestate.ChangesDetails.
+	epoch uint64
+	// memberUnreachable is set if any member doesn't answer, and hasSubscriptions if any is a logical subscriber.
+	memberUnreachable, hasSubscriptions bool
 	// oldestVersion is the result of Topology.OldestVersion.
 	oldestVersion int
 	// divided is the result of Topology.Divided.
@@ -43,6 +47,19 @@ type view struct {
 	started chan struct{}
 	// superseded is closed when there is a newer view.
 	superseded chan struct{}
+}
+
+// include adds a node's new state to what the view says of all nodes.
+func (v *view) include(old, next *nodestate.State) {
+	if nodestate.ChangesDetails(old, next) {
+		v.epoch++
+	}
+	if next.Counts() {
+		v.hasWorkers = v.hasWorkers || next.Identity.Worker
+		v.hasLockNode = v.hasLockNode || next.Profile.NodeLocalLocks
+		v.memberUnreachable = v.memberUnreachable || !next.Reachable
+		v.hasSubscriptions = v.hasSubscriptions || next.Claim.UpstreamSlots != ""
+	}
 }
 
 func (v *view) writeRoute() *route { return v.routes[nodestate.Default][nodestate.Write] }
@@ -322,6 +339,9 @@ func (t *Topology) publishLocked(changed map[*Node]nodestate.State) (news afterm
 		}
 		v.states[i], _ = nodestate.Step(state, nodestate.HealthReported{Report: reportOf(reports, n)}, now)
 	}
+	if previous := t.view.Load(); previous != nil {
+		v.epoch = previous.epoch
+	}
 	policy := t.policy()
 	nodestate.Reconcile(v.states, policy)
 	t.reviewTenures(v, policy, now)
@@ -332,8 +352,7 @@ func (t *Topology) publishLocked(changed map[*Node]nodestate.State) (news afterm
 			news.superseded = append(news.superseded, n)
 		}
 		news.reports = append(news.reports, n.changes(old, next)...)
-		v.hasWorkers = v.hasWorkers || next.Counts() && next.Identity.Worker
-		v.hasLockNode = v.hasLockNode || next.Counts() && next.Profile.NodeLocalLocks
+		v.include(old, next)
 		t.worked.Store(t.worked.Load() || next.Working())
 		t.hadWriter.Store(t.hadWriter.Load() || next.Role.Role == role.Writer)
 	}

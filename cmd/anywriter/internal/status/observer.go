@@ -13,6 +13,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -33,6 +34,7 @@ func Open(ctx context.Context, config cluster.Config) (*Observer, error) {
 	if err != nil {
 		return nil, err
 	}
+	friend.Of(c).WatchReplication(c)
 	return &Observer{cluster: c, settings: config.Settings}, nil
 }
 

@@ -1,0 +1,136 @@
+package topology
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
+	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+)
+
+// This file sends the queries of one probe, as nodestate.ContentOf chooses them.
+
+// WatchReplication makes every probe ask for the timeline and the state of replication from now on.
+func (t *Topology) WatchReplication() { t.replicationWatched.Store(true) }
+
+// needsProgress reports whether every probe must ask for the state of replication.
+func (t *Topology) needsProgress() bool {
+	return t.settings.MaxLag > 0 || t.replicationWatched.Load() || t.view.Load().hasSubscriptions
+}
+
+// progressInterval returns the longest usual time between two reports of a node's replication.
+func (t *Topology) progressInterval() time.Duration {
+	interval := time.Second + 2*t.settings.ProbeInterval
+	if t.needsProgress() {
+		return interval
+	}
+	return interval + nodestate.DetailsInterval
+}
+
+// queryClaim asks a connection's server for its role and, if they are due, for its timeline and the progress
+// of its replication. In a trial, a server that only refuses the probe counts as working.
+func (n *Node) queryClaim(ctx context.Context, c *serverConn, trial bool) (role.Claim, error) {
+	t, v, known := n.topology, n.topology.view.Load(), &c.known
+	if c.statements == nil && n.mayPrepareProbes() {
+		c.statements = probeStatements{}
+	}
+	facts := nodestate.ContentFacts{
+		SinceDetails: time.Since(known.detailsAt), Changed: known.detailsEpoch != v.epoch,
+		Thorough: trial || c.unanswered() != nil || t.replicationWatched.Load(), Alone: len(v.nodes) == 1 && known.historyKnown,
+		MemberUnreachable: v.memberUnreachable, NeedsProgress: t.needsProgress(), Pooler: n.behindPooler(),
+		ReportsRole: known.parameters.inHotStandby != "" && known.parameters.readOnlyDefault != "",
+	}
+	content := nodestate.ContentOf(n.state(), facts)
+	roleChanged, err := n.queryContent(ctx, c, content, trial)
+	if roleChanged && err == nil && !content.Details {
+		facts.Changed = true
+		content = nodestate.ContentOf(n.state(), facts)
+		_, err = n.queryContent(ctx, c, content, trial)
+	}
+	if err != nil {
+		known.detailsAt = time.Time{} // the next probe mustn't rely on this one
+		return role.Claim{}, err
+	}
+	if content.Details {
+		known.detailsAt, known.detailsEpoch = time.Now(), v.epoch
+	}
+	return n.completeClaim(c)
+}
+
+// mayPrepareProbes reports whether the node's sessions keep prepared statements. A program that prepares
+// none may know of a pooler that the driver can't detect.
+func (n *Node) mayPrepareProbes() bool {
+	s := n.state()
+	return s.Profile.Processes && s.Profile.Identity != "" && !s.Pooler && n.pool.config.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement
+}
+
+// queryContent makes one round trip, and keeps the results in c.known.
+func (n *Node) queryContent(ctx context.Context, c *serverConn, content nodestate.Content, trial bool) (roleChanged bool, err error) {
+	s, known := n.state(), &c.known
+	known.progress.row = nil // each report counts once
+	if !content.Role {
+		err := c.execEmpty(ctx)
+		return c.roleParameters() != known.parameters, err
+	}
+	var due []*optionalQuery
+	add := func(q *optionalQuery, sql string) {
+		q.sql, q.row = sql, nil
+		if sql != "" && (!time.Now().Before(q.next) || q.pending() && !s.RoleKnown) {
+			due = append(due, q)
+		}
+	}
+	if content.Timeline {
+		add(&known.history, s.Profile.History)
+	}
+	if content.Progress {
+		add(&known.progress, s.Profile.Progress)
+	}
+	var run optionalQuery
+	if content.Run && known.report.RunID != "" {
+		add(&run, runQuery)
+	}
+	query := n.queryRole
+	if trial {
+		query = n.queryRoleOrGuess
+	}
+	claim, err := query(ctx, c, trial, due...)
+	if err != nil {
+		return false, err
+	}
+	roleChanged = claim != known.claim
+	known.claim, known.parameters = claim, c.roleParameters()
+	if len(run.row) == 1 && string(run.row[0]) != known.report.RunID {
+		known.report = lag.Report{RunID: string(run.row[0])}
+		return false, nil // another round trip may not reach that server again
+	}
+	return roleChanged, nil
+}
+
+// runQuery returns the first column of engine.Profile.Progress, which tells the servers behind a pooler apart.
+const runQuery = "select pg_catalog.timestamptz_send(pg_catalog.pg_postmaster_start_time())"
+
+// completeClaim records a new report of the replication, and returns all that the server has claimed.
+// The error is nil or errOtherServer.
+func (n *Node) completeClaim(c *serverConn) (role.Claim, error) {
+	t, known := n.topology, &c.known
+	if r, ok := lag.ParseReport(known.progress.row); ok {
+		r.System, _ = n.Profile().System(c.identity.Server)
+		known.report = t.recordProgress(n, r)
+	}
+	n.warnOfMissingFacts(c)
+	known.historyKnown = known.historyKnown || known.history.row != nil
+	claim, report := known.claim, &known.report
+	claim.Timeline, claim.RunID, claim.Disconnected = known.history.timeline(), report.RunID, report.Disconnected
+	claim.UpstreamSlots, claim.Slots = strings.Join(report.UpstreamSlots, ","), strings.Join(report.SlotNames(), ",")
+	claim.TimelinePending, claim.ProgressPending = known.history.pending(), known.progress.pending()
+	claim.Independent = t.independent()
+	claim.System = n.systemOf(c)
+	if c.identity.Server != "" && !strings.HasSuffix(c.identity.Server, report.RunID) {
+		return claim, errOtherServer
+	}
+	return claim, nil
+}
