@@ -66,7 +66,7 @@ func (m *multimaster) startSpare(t *testing.T) *server {
 func (m *multimaster) join(t *testing.T, spare, source *server) {
 	id := value[int](t, source, "select mtm.add_node($1)", spare.conninfo())
 	for _, s := range m.servers {
-		s.await(t, "select count(*) = 2 from pg_replication_slots where slot_name like $1", fmt.Sprint("mtm%slot_", id))
+		s.await(t, "select count(*) = 2 from pg_replication_slots where slot_name like $1", fmt.Sprintf("mtm%%slot_%d", id))
 	}
 	// A node whose backup has prepared transactions never comes online, so the writes wait meanwhile.
 	pause, err := source.admin.BeginTx(t.Context(), nil)
