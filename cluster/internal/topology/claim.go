@@ -2,6 +2,7 @@ package topology
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,7 +20,13 @@ func (t *Topology) WatchReplication() { t.replicationWatched.Store(true) }
 
 // needsProgress reports whether every probe must ask for the state of replication.
 func (t *Topology) needsProgress() bool {
-	return t.settings.MaxLag > 0 || t.replicationWatched.Load() || t.view.Load().hasSubscriptions
+	v := t.view.Load()
+	// A report ends the wait for a writer that returns, and all programs must go back together.
+	writerReturns := slices.ContainsFunc(v.nodes, func(n *Node) bool {
+		s := n.state()
+		return s.Tenure == nodestate.Returning || s.Tenure == nodestate.Kept && s.CatchingUp
+	})
+	return t.settings.MaxLag > 0 || t.replicationWatched.Load() || v.hasSubscriptions || writerReturns
 }
 
 // progressInterval returns the longest usual time between two reports of a node's replication.
