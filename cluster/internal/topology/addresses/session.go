@@ -79,6 +79,9 @@ func (r *Resolver) recordClaim(addr string, claim role.Claim, sentAt time.Time) 
 	if a.history.Last.System != claim.System {
 		a.history = role.History{}
 	}
+	for _, other := range r.known {
+		a.history.RecordGap(other.history, claim)
+	}
 	a.history.Record(claim)
 	a.history.Last, a.claimedAt = claim, sentAt
 	var histories []role.History

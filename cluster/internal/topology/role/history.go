@@ -34,6 +34,14 @@ func (h *History) Record(c Claim) {
 	h.newest = max(h.newest, c.Timeline)
 }
 
+// RecordGap precedes Record for an address that only logins show, so that its time as a standby may go
+// unseen. If another address has led to a primary in between, c isn't the successor of this one's last.
+func (h *History) RecordGap(other History, c Claim) {
+	if between := other.primary; between.System == c.System && between.Timeline < c.Timeline {
+		h.newest = max(h.newest, between.Timeline)
+	}
+}
+
 // Abandoned returns the highest timeline of a system if all its servers have been taken back to a
 // lower one, and otherwise 0. Each address that has shown a higher timeline must show a lower one
 // now, that of the promoted server too. One of them must be a standby, which a real old primary
