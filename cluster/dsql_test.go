@@ -49,14 +49,14 @@ func runInTx(ctx context.Context, c *cluster.Cluster, statements ...string) (att
 
 func TestDSQLIsRecognisedByItsAnswers(t *testing.T) {
 	onDSQL(t, func(t *testing.T, s *dsqlStandIn) {
-		c := s.openCluster(t, tunnelDSN)
+		c := s.openCluster(t, tunnelDSN+"&min_idle=3")
 		_, err := c.Exec(t.Context(), "set timezone = 'UTC'") // the first statement needs a reset
 		require.NoError(t, err)
 		virtualtime.Sleep(time.Second)
 		assert.Equal(t, "dsql", c.Stats().Nodes[0].Engine)
 		assert.Equal(t, 1, s.count("reset /* anywriter */ all"))
 		assert.Greater(t, s.logins.Load(), int64(2))
-		assert.Equal(t, 2, s.count("select pg_catalog.version()"), "only the prober asks, which has given its first connection to the pool")
+		assert.Equal(t, 1, s.count("select pg_catalog.version()"), "only the first connection asks")
 	})
 }
 
@@ -115,7 +115,7 @@ func TestDSQLRefusesAnExpiredToken(t *testing.T) {
 			onDSQL(t, func(t *testing.T, s *dsqlStandIn) {
 				var refreshed atomic.Bool
 				s.expiredToken.Store(dsn != tunnelDSN)
-				db := s.openDB(t, dsn, func(c *driver.Config) {
+				db := s.openDB(t, dsn+"&min_idle=2", func(c *driver.Config) { // so a further login follows
 					c.BeforeConnect = func(ctx context.Context, _ *pgx.ConnConfig) error {
 						refreshed.CompareAndSwap(false, driver.RefusedCredential(ctx) != nil)
 						return nil

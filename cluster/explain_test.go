@@ -347,12 +347,18 @@ func TestExplainFence(t *testing.T) {
 
 	tx, err := db.BeginTx(t.Context(), nil)
 	require.NoError(t, err)
-	_, err = tx.ExecContext(t.Context(), "insert into told values (2)")
-	require.NoError(t, err)
+	var ofTx drivertest.ConnSet    // the prober may examine the fence on another connection
 	proxy.MustAdd(faultproxy.Rule{ // COMMIT is behind it in the same flush
 		Direction: faultproxy.ToServer, Action: faultproxy.Reset, Place: faultproxy.Before,
-		Match: func(m faultproxy.Message) bool { return bytes.Contains(m.Body(), []byte(`"fences"."told"`)) },
+		Match: func(m faultproxy.Message) bool {
+			if bytes.Contains(m.Body(), []byte("into told")) {
+				ofTx.Add(m.Conn)
+			}
+			return ofTx.Has(m.Conn) && bytes.Contains(m.Body(), []byte(`"fences"."told"`))
+		},
 	})
+	_, err = tx.ExecContext(t.Context(), "insert into told values (2)")
+	require.NoError(t, err)
 	x, ok := driver.ExplainError(tx.Commit())
 	require.True(t, ok)
 	require.Equal(t, []any{driver.DefinitelyAborted, "the commit fence has ruled out the commit", "COMMIT"}, []any{x.Outcome, x.Reason, x.Scope})

@@ -450,6 +450,7 @@ func atSync(text string, action faultproxy.Action, place faultproxy.Place) fault
 			switch {
 			case has("select 1/0\x00"), has(drivertest.ExaminedText): // the examination's last two flushes
 				seen.Remove(m.Conn)
+			case m.Type == 'B' && strings.HasPrefix(text, `"`): // the examination looks a table up by its quoted name
 			case has(text):
 				seen.Add(m.Conn)
 			}

@@ -62,7 +62,8 @@ type Settings struct {
 	// SetMaxOpenConns bounds. It counts a connection only for its first 50 ms in use. It also opens more
 	// while they don't make its work slower, up to half of the server's max_connections.
 	//
-	// The prober has one more connection. During a failure the driver also opens short-lived
+	// Probes share these connections. While all of them run long statements, and another node could take
+	// the work, the prober opens one more. During a failure the driver also opens short-lived
 	// ones: up to five logins of the prober at once, a check of a silent node, a search for the
 	// primary, and one for each outcome that it resolves while no connection is idle. Behind a
 	// wrapper that doesn't forward IsValid, an idle handle that has session state may keep its
@@ -71,8 +72,8 @@ type Settings struct {
 	// MaxConnsPerNodeSet makes MaxConnsPerNode count as set even if it is 16.
 	MaxConnsPerNodeSet bool
 	// MinIdle (min_idle) is the number of idle connections that are kept open to each node.
-	// If it is unset, the pool keeps 2, but no more than a sql.DB has handles. An unused pool may
-	// close them.
+	// If it is unset, only the session of the probes is kept, although ParseConfig fills in 2. An unused
+	// pool may close that too.
 	MinIdle int
 	// MinIdleSet makes MinIdle count as set even if it is 2.
 	MinIdleSet bool

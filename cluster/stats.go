@@ -101,7 +101,7 @@ type NodeStats struct {
 	// RoundTrip is the mean of the recent probes.
 	RoundTrip time.Duration
 	// InFlight is the number of leases; Conns and Idle count the pool's
-	// connections, Sockets all open sockets but the prober's.
+	// connections, Sockets all open sockets. None counts a session that only probes have used so far.
 	InFlight, Conns, Idle, Sockets int
 	// Picks counts leases, Ops finished statements, of which Errors failed;
 	// Conflicts of those were conflicts and Retries were tried again.
@@ -259,7 +259,7 @@ func (s *Stat) TotalConns() int32 { return s.AcquiredConns() + s.ConstructingCon
 // MaxConns is the sum of the nodes' limits. That is max_conns_per_node for each node, unless a sql.DB has raised it.
 func (s *Stat) MaxConns() int32 { return int32(min(s.usage.Max, math.MaxInt32)) }
 
-// NewConnsCount counts the connections that were opened, without the probers'.
+// NewConnsCount counts the connections that were opened, without those that only probes have used.
 func (s *Stat) NewConnsCount() int64 { return s.usage.NewConns }
 
 // MaxLifetimeDestroyCount counts the connections that were closed at the end of their lifetime.

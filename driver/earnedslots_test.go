@@ -179,7 +179,7 @@ func TestVeryShortStatementsEarnNoSlot(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		db := openAtDistance(t, 800*time.Microsecond, 1000)
 		startLoad(t, 500, statementOn(db.DB, "select 1")).perSecond(time.Second)
-		require.EqualValues(t, 16+1, db.sockets.total.Load())
+		require.EqualValues(t, 16, db.sockets.total.Load())
 	})
 }
 
@@ -219,7 +219,7 @@ func TestEarnedSlotsStopAtHalfOfTheServer(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		db := openAtDistance(t, 30*time.Millisecond, 80)
 		startLoad(t, 200, statementOn(db.DB, "select 1")).perSecond(3 * time.Second)
-		require.EqualValues(t, 40+1, db.sockets.peak.Load())
+		require.EqualValues(t, 39, db.sockets.peak.Load(), "just below half")
 	})
 }
 
@@ -233,11 +233,11 @@ func TestEarnedSlotsGoAfterARefusal(t *testing.T) {
 		require.LessOrEqual(t, db.sockets.open.Load(), int64(16+2), "the prober may use one while it can't log in")
 		undo()
 		time.Sleep(time.Minute)
-		require.EqualValues(t, 60+1, db.sockets.open.Load())
+		require.EqualValues(t, 60, db.sockets.open.Load())
 	})
 }
 
-// Each instance stays within half of the server, but their probers need a connection too.
+// Each instance stays below half of the server.
 func TestTwoInstancesLeaveRoomForAThird(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	virtualtime.Test(t, func(t *testing.T) {
@@ -264,9 +264,9 @@ func TestEarnedSlotsGoWithTheirConnections(t *testing.T) {
 		load := func(callers int, d time.Duration) { repeat(t, callers, d, func() { execOK(t, db.DB, "select 1") }) }
 		load(60, 3*time.Second)
 		load(4, 28*time.Second)
-		require.GreaterOrEqual(t, db.sockets.open.Load(), int64(60+1))
+		require.GreaterOrEqual(t, db.sockets.open.Load(), int64(60))
 		load(4, 5*time.Second)
-		require.EqualValues(t, 16+1, db.sockets.open.Load())
+		require.EqualValues(t, 16, db.sockets.open.Load())
 		require.EqualValues(t, 16, drivertest.ClusterOf(t, db.DB).Stat().MaxConns())
 	})
 }
@@ -275,7 +275,7 @@ func TestHardLimitsEarnNoSlot(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		db := openAtDistance(t, 30*time.Millisecond, 1000, "max_conns_per_node=16")
 		startLoad(t, 50, statementOn(db.DB, "select 1")).perSecond(2 * time.Second)
-		require.EqualValues(t, 16+1, db.sockets.peak.Load())
+		require.EqualValues(t, 16, db.sockets.peak.Load())
 	})
 	virtualtime.Test(t, func(t *testing.T) {
 		db := openAtDistance(t, 30*time.Millisecond, 1000)
@@ -289,7 +289,7 @@ func TestHardLimitsEarnNoSlot(t *testing.T) {
 			_, err := pool.Exec(ctx, "select 1")
 			return err
 		}).perSecond(2 * time.Second)
-		require.EqualValues(t, 16+1, db.sockets.peak.Load())
+		require.EqualValues(t, 16, db.sockets.peak.Load())
 	})
 }
 
@@ -301,7 +301,7 @@ func TestSlowWriterEarnsNoSlot(t *testing.T) {
 		require.NoError(t, err)
 		// Connections may be replaced from the age of 2 s, and the last ones would then be missing.
 		repeat(t, 150, 1500*time.Millisecond, func() { execOK(t, db, "select pg_sleep(0.015) as work") })
-		require.Equal(t, []int{16, 50, 50}, nodeConns(t, db))
+		require.Equal(t, []int{16, 49, 49}, nodeConns(t, db))
 	})
 }
 

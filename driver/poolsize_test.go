@@ -203,7 +203,7 @@ func TestCallsWorkWhileRunningCallsGetNoResponse(t *testing.T) {
 		defer cancel()
 		stuck.Go(func() { inParallel(16, func() { _, _ = db.ExecContext(ctx, "select pg_sleep(3600)") }) }) // ends with ctx
 		time.Sleep(time.Minute)
-		require.EqualValues(t, 16+1, db.sockets.open.Load(), "nothing grows while no work waits")
+		require.EqualValues(t, 16, db.sockets.open.Load(), "nothing grows while no work waits")
 		_, err := db.ExecContext(within(t, time.Second), "select 1")
 		require.NoError(t, err)
 	})
@@ -324,9 +324,9 @@ func TestPoolShrinksAfterABurst(t *testing.T) {
 				release := holdConns(t, db.DB, 16, "transaction")
 				time.Sleep(100 * time.Millisecond)
 				release()
-				require.EqualValues(t, 16+1, db.sockets.open.Load())
+				require.EqualValues(t, 16, db.sockets.open.Load())
 				lightUse(5 * time.Second)
-				require.Equal(t, c.want+1, db.sockets.open.Load())
+				require.Equal(t, c.want, db.sockets.open.Load())
 				logins := db.sockets.total.Load()
 				lightUse(time.Minute)
 				time.Sleep(10 * time.Minute)
@@ -379,6 +379,24 @@ func TestCallWithoutDeadlineGivesUp(t *testing.T) {
 		assert.ErrorIs(t, err, driver.ErrNoNode)
 		assert.Equal(t, time.Second, took.Round(100*time.Millisecond), "%s on a closed port", name)
 	}
+}
+
+// No probe can run on the only session, so none times out there.
+func TestCallWithoutDeadlineGivesUpBesideABusySession(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		db := openCounted(t, nil)
+		execOK(t, db.DB, "select 1")
+		time.Sleep(time.Second)
+		defer holdConns(t, db.DB, 1, "transaction")()
+		unused, err := db.Conn(t.Context()) // it leaves the prober room for a login
+		require.NoError(t, err)
+		defer unused.Close()
+		defer db.sim.Node(1).Freeze()()
+		time.Sleep(time.Second)
+		began := time.Now()
+		require.ErrorIs(t, db.Ping(), driver.ErrNoNode)
+		require.Equal(t, 30*time.Second, time.Since(began).Round(time.Second))
+	})
 }
 
 // Each connection belongs to a transaction that needs another one. With pgx some of them fail at once.
@@ -442,7 +460,7 @@ func TestCallsOfPgxInterfaceKeepTheirConnections(t *testing.T) {
 			})
 			time.Sleep(5 * time.Second)
 		}
-		require.EqualValues(t, 16+1, db.sockets.total.Load())
+		require.EqualValues(t, 16, db.sockets.total.Load())
 		time.Sleep(2 * time.Minute)
 		require.EqualValues(t, 1, db.sockets.open.Load(), "the calls have ended, and the DB rests")
 	})
@@ -634,7 +652,7 @@ func TestSlowStatementsGetAConnectionForEachHandle(t *testing.T) {
 			var calls callCount
 			repeat(t, 64, 5*time.Second, func() { calls.exec(db.DB, time.Minute, "select pg_sleep(0.2)") })
 			require.GreaterOrEqual(t, calls.succeeded.Load(), int64(maxOpen*25*9/10))
-			require.EqualValues(t, maxOpen+1, db.sockets.total.Load(), "one login for each handle, and the prober's")
+			require.EqualValues(t, maxOpen, db.sockets.total.Load(), "one login for each handle")
 		})
 	}
 }
@@ -681,12 +699,12 @@ func TestConnectionsBeyondTheSlotsCloseUnderLoad(t *testing.T) {
 		inParallel(60, func() { execOK(t, db.DB, "select pg_sleep(1)") })
 		load := func(d time.Duration) { repeat(t, 60, d, func() { execOK(t, db.DB, "select pg_sleep(0.045)") }) }
 		load(28 * time.Second)
-		require.EqualValues(t, 60+1, db.sockets.open.Load())
+		require.EqualValues(t, 60, db.sockets.open.Load())
 		stat := drivertest.ClusterOf(t, db.DB).Stat()
 		require.LessOrEqual(t, stat.TotalConns(), stat.MaxConns())
 		load(5 * time.Second)
-		require.EqualValues(t, 16+1, db.sockets.open.Load())
-		require.EqualValues(t, 60+1, db.sockets.total.Load())
+		require.EqualValues(t, 16, db.sockets.open.Load())
+		require.LessOrEqual(t, db.sockets.total.Load(), int64(60+1), "the prober may log in while all sessions are quiet")
 		require.EqualValues(t, 16, drivertest.ClusterOf(t, db.DB).Stat().MaxConns())
 	})
 }
@@ -697,7 +715,7 @@ func TestFewConnectionsServeManyCallsBehindAWrapper(t *testing.T) {
 		var calls callCount
 		inParallel(20, func() { calls.exec(db.DB, 2*time.Second, "select pg_sleep(0.1)") })
 		require.Zero(t, calls.failed.Load())
-		require.EqualValues(t, 2+1, db.sockets.peak.Load())
+		require.EqualValues(t, 2, db.sockets.peak.Load())
 	}, "max_conns_per_node=2")
 }
 
@@ -786,6 +804,11 @@ func TestEndOfBeginTxContextEndsTheWaitForAConnection(t *testing.T) {
 			execOK(t, db.DB, "select 1")
 			time.Sleep(1500 * time.Millisecond)
 			t.Cleanup(db.sim.Node(1).Freeze())
+		},
+		"a probe": func(t *testing.T, db *countedDB, _ *atomic.Int64) {
+			execOK(t, db.DB, "select 1")
+			t.Cleanup(db.sim.Node(1).Freeze())
+			time.Sleep(260 * time.Millisecond)
 		},
 		"a node that is down": func(t *testing.T, db *countedDB, _ *atomic.Int64) {
 			execOK(t, db.DB, "select 1")

@@ -33,6 +33,34 @@ func TestFrozenAfterSlowLogin(t *testing.T) {
 	})
 }
 
+// A slow login causes no check while its node is unused. A slow check is repeated only after a pause.
+func TestChecksAfterSlowLogin(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		var checks atomic.Int64
+		var used atomic.Bool
+		pulse := NewPulse()
+		pulse.CheckBy(func(context.Context) error {
+			if checks.Add(1) == 1 {
+				time.Sleep(minCheckTimeout)
+			}
+			return nil
+		})
+		node := newFakeNode().watch("a", pulse)
+		node.Unused = func() bool { return !used.Load() }
+		m := NewMonitor(Config{Nodes: []Node{node}})
+		m.Start()
+		defer m.Close()
+		logIn(pulse, time.Second)
+		time.Sleep(time.Minute)
+		assert.Zero(t, checks.Load())
+		used.Store(true)
+		time.Sleep(minCheckTimeout + calibrationPause)
+		assert.EqualValues(t, 1, checks.Load())
+		time.Sleep(time.Minute)
+		assert.EqualValues(t, 2, checks.Load())
+	})
+}
+
 // Liveness checks do not delay the cut, even if round-trip times vary widely.
 func TestFrozenAfterUnevenRoundTrips(t *testing.T) {
 	cutAfter := func(checked bool) (took time.Duration) {

@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -9,13 +10,17 @@ import (
 // a node less than 0.1 % of one core and, with CutFloor, detect a frozen node in 650 ms.
 const DefaultProbeInterval = 250 * time.Millisecond
 
+// ErrUntimed is the result of a probe that counts as a success, but has timed no round trip. For
+// example, all connections were in use, and their responses have shown that the node is alive.
+var ErrUntimed = errors.New("health: the probe has timed no round trip")
+
 // Node describes one node to monitor. Only Probe is required, and no other
 // function may block.
 type Node struct {
 	// Name is used in reports.
 	Name string
-	// Probe checks the node over a dedicated connection, which it opens if necessary.
-	// It must return soon after ctx is done. Calls never overlap.
+	// Probe checks the node over a connection, which it opens if necessary. It must return
+	// soon after ctx is done, and may return ErrUntimed. Calls never overlap.
 	Probe func(ctx context.Context) error
 	// Cut refuses new dials to the node and then closes all its sockets.
 	Cut func(Reason)
@@ -52,6 +57,10 @@ type Node struct {
 	// Intact reports whether the node has open connections that may work although it
 	// refuses new ones, as with a stopping proxy. They are cut only if the node is also silent.
 	Intact func() bool
+	// Unused reports whether the node gets no work, so that no operation would wait for its cut. After
+	// a slow login, the monitor times a liveness check only once the node is used. Until then, a cut
+	// may come later by as long as that login took.
+	Unused func() bool
 	// Pulse records reads from the node's sockets. If it is nil, only probes show that
 	// the node is alive.
 	Pulse *Pulse
@@ -87,6 +96,9 @@ func (n Node) withDefaults() Node {
 	}
 	if n.Outside == nil {
 		n.Outside = func() bool { return false }
+	}
+	if n.Unused == nil {
+		n.Unused = func() bool { return false }
 	}
 	if n.Held == nil {
 		n.Held = func() time.Time { return time.Time{} }

@@ -36,6 +36,9 @@ const (
 	// maxCalibrationChecks is how many checks are timed after a slow login. The fastest
 	// counts, because a busy machine may delay one or two.
 	maxCalibrationChecks = 3
+	// calibrationPause separates those checks. When many programs start together, checks in quick
+	// succession would all measure the same burst of logins, and prolong it.
+	calibrationPause = 500 * time.Millisecond
 )
 
 // livenessChecker tracks a node's liveness checks. The zero value has made none.
@@ -56,10 +59,27 @@ type livenessChecker struct {
 type calibration struct {
 	// login is when that login ended.
 	login time.Time
+	// loginTook is the duration of the login after which the checks were timed.
+	loginTook time.Duration
 	// trials counts the checks that were started only to be timed.
 	trials int
 	// fastest is the duration of the fastest successful check, or zero if there was none.
 	fastest time.Duration
+}
+
+// after returns the calibration for a further login. One that took about as long needs no new checks.
+func (c calibration) after(login time.Time, took time.Duration) calibration {
+	if c.fastest == 0 || (took-c.loginTook).Abs() > c.loginTook/4 {
+		c = calibration{loginTook: took}
+	}
+	c.login = login
+	return c
+}
+
+// calibrationDue reports whether another check may be started only to be timed.
+func (c *livenessChecker) calibrationDue(now time.Time) bool {
+	trials := c.calibration.trials
+	return trials == 0 || trials < maxCalibrationChecks && now.Sub(c.ended) >= calibrationPause
 }
 
 // state returns the node's Liveness. Time before epoch does not count towards the timeout.

@@ -581,13 +581,13 @@ func (m *Monitor) outlook(n *monitoredNode, since, now time.Time) Outlook {
 func (m *Monitor) calibrate(n *monitoredNode, now time.Time) {
 	c := &n.checks
 	if login := n.Pulse.lastLoginEnd(); !login.Equal(c.calibration.login) {
-		c.calibration = calibration{login: login}
+		c.calibration = c.calibration.after(login, time.Duration(n.Pulse.login.last.Load()))
 		if c.began.Before(login) && n.connectTime() > minCheckTimeout {
 			c.stop() // That check may have suffered the same delay as the login.
 		}
 	}
 	canCheck := n.Pulse.check != nil && c.active == nil
-	if canCheck && c.calibration.trials < maxCalibrationChecks && n.connectTime() > minCheckTimeout {
+	if canCheck && c.calibrationDue(now) && n.connectTime() > minCheckTimeout && !n.Unused() {
 		c.calibration.trials++
 		m.startCheck(n, now)
 	}

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"runtime"
 	"sync"
@@ -95,7 +96,8 @@ func (n *monitoredNode) finishProbe(msg message, now time.Time) Kind {
 	n.probe.cancel, n.schedule.lastEnd = nil, now
 	n.report.Probes++
 	n.report.SilentSince = time.Time{}
-	if msg.err != nil {
+	untimed := errors.Is(msg.err, ErrUntimed)
+	if msg.err != nil && !untimed {
 		n.report.LastError = msg.err.Error()
 		n.schedule.failed++
 		if n.probe.aborted {
@@ -105,6 +107,9 @@ func (n *monitoredNode) finishProbe(msg message, now time.Time) Kind {
 	}
 	n.report.LastError, n.schedule.failed, n.schedule.overdue = "", 0, 0
 	n.checks.onProbeOK(n.Pulse.Last())
+	if untimed {
+		return EventProbeOK
+	}
 	if n.machine.State != Down { // The delay of a node that was frozen is not typical of it.
 		n.detector = n.detector.Observe(msg.RoundTrip)
 	}

@@ -164,6 +164,8 @@ func profileStatement(sql string) *fakeStatement {
 	switch {
 	case sql == synchronous.SessionCheck:
 		return query(2, func(*fakeSession) []any { return []any{nil, nil} })
+	case strings.HasPrefix(sql, "select pg_catalog.set_config('role', null, true)"):
+		return query(2, func(*fakeSession) []any { return []any{"none", "0"} })
 	case sql == profile.Probe:
 		return query(1, func(s *fakeSession) []any { return []any{s.role()} })
 	case sql == profile.History, sql == profile.Timeline:
@@ -181,7 +183,7 @@ func profileStatement(sql string) *fakeStatement {
 		return timelineCheck(timelineCheckPattern.FindStringSubmatch(sql))
 	case strings.Contains(sql, "inet_client_port()"):
 		return query(1, func(*fakeSession) []any { return []any{" "} })
-	case strings.HasPrefix(sql, "select pg_catalog.current_setting('max_connections')"):
+	case strings.Contains(sql, "pg_catalog.current_setting('max_connections')"):
 		return query(1, func(*fakeSession) []any { return []any{fakeMaxConnections} })
 	case strings.HasPrefix(sql, "show pool_version"):
 		return &fakeStatement{run: func(*fakeSession, []int64) ([]any, string) { return nil, "42704" }}

@@ -43,7 +43,7 @@ func openSplitBrain(t *testing.T, front frontKind, targets []target, configure f
 	require.NoError(t, err)
 	t.Cleanup(b.pool.Close)
 	require.NoError(t, b.write())
-	time.Sleep(time.Second)
+	time.Sleep(time.Second + time.Millisecond) // the next write pings its connection, which the test may close
 	return b
 }
 

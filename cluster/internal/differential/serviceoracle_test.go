@@ -21,7 +21,7 @@ func TestInstancesAgree(t *testing.T) {
 	seedsByRule := map[string][]uint64{}
 	var uses excuseUses
 	var split time.Duration
-	failed := 0
+	var failed, dials, instances int
 	for seed := first; seed <= last; seed++ {
 		s := generateService(seed)
 		watchdog := time.AfterFunc(*hangFlag, func() { reportHang(s.String(), s.replayCommand()) })
@@ -29,6 +29,7 @@ func TestInstancesAgree(t *testing.T) {
 		watchdog.Stop()
 		uses.add(o.needed)
 		split += splitTime(o.history.writes)
+		dials, instances = dials+o.history.dials(), instances+len(s.instances)
 		failed += min(len(o.broken), 1)
 		if *seedFlag != 0 {
 			t.Logf("%v\n%v\n%s", s, o.history, &o.history.log)
@@ -42,6 +43,7 @@ func TestInstancesAgree(t *testing.T) {
 	}
 	reportSeeds(t, seedsByRule)
 	t.Logf("%d seeds have failed; two nodes got writes for %v in all", failed, split.Round(time.Millisecond))
+	t.Logf("%d instances have dialed %d times", instances, dials)
 	uses.check(t, sample{}, int(last-first+1))
 }
 
@@ -54,6 +56,7 @@ func TestServiceOracleFindsPlantedFaults(t *testing.T) {
 		incidents: []incident{sharedIncident(0, "freezes", period{2 * second, 10 * second})},
 	}
 	s.instances = []instance{s.plainInstance(0, second/10), s.plainInstance(1, second/10)}
+	s.instances[0].databaseSQL = true
 	correct := s.run(t)
 	require.Empty(t, judgeService(correct).broken)
 	writesTo := func(server int, p period) (writes []sentWrite) {
@@ -74,6 +77,7 @@ func TestServiceOracleFindsPlantedFaults(t *testing.T) {
 		"long split":     {rule: "two nodes get writes", writes: append(writesTo(0, period{11 * second, 15 * second}), writesTo(1, period{11 * second, 15 * second})...)},
 		"long wait":      {rule: "a call waits too long", call: instanceCall{period: period{3 * second, 7 * second}}},
 		"error":          {rule: "a call fails", call: instanceCall{period: afterFailover, err: io.EOF}},
+		"sessions":       {rule: "more sessions than handles", call: instanceCall{period: period{time.Minute, time.Minute}, sessions: 9}},
 		"two commits":    {rule: "a write is lost or repeated", call: instanceCall{period: afterFailover, commits: 2}},
 	} {
 		h := &serviceHistory{service: s, calls: append(slices.Clip(correct.calls), &planted.call), writes: slices.Concat(correct.writes, planted.writes)}
@@ -112,6 +116,7 @@ func judgeService(h *serviceHistory) *serviceOracle {
 	o.checkSplits(unexcused)
 	for _, c := range h.calls {
 		o.checkCall(c)
+		o.checkSessions(c)
 	}
 	return o
 }

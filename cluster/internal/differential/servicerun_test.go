@@ -26,6 +26,8 @@ type serviceHistory struct {
 	// calls are in the order of their beginnings, and writes in the order in which they were sent.
 	calls  []*instanceCall
 	writes []sentWrite
+	// footprints are by the number of the instance.
+	footprints []footprint
 	// log has the driver's log of all instances.
 	log strings.Builder
 }
@@ -40,6 +42,8 @@ type instanceCall struct {
 	server int
 	// commits is how often the servers have committed the call's row.
 	commits int
+	// sessions is the instance's footprint.steadySessions at the call's end.
+	sessions int
 }
 
 func (c *instanceCall) result() string {
@@ -61,6 +65,13 @@ type sentWrite struct {
 
 func (w sentWrite) String() string {
 	return fmt.Sprintf("%.3f: instance %d writes to db%d", w.at.Seconds(), w.instance, w.server)
+}
+
+func (h *serviceHistory) dials() (n int) {
+	for i := range h.footprints {
+		n += h.footprints[i].dials
+	}
+	return n
 }
 
 func (h *serviceHistory) sortWrites() {
@@ -102,7 +113,7 @@ type serviceRun struct {
 const hangTimeout = time.Minute
 
 func (s *service) run(t *testing.T) *serviceHistory {
-	h := &serviceHistory{service: s}
+	h := &serviceHistory{service: s, footprints: make([]footprint, len(s.instances))}
 	virtualtime.Test(t, func(t *testing.T) {
 		r := serviceRun{t: t, service: s, history: h}
 		r.startServers()
@@ -210,7 +221,8 @@ func (r *serviceRun) open(in instance) (_ client, closeClient func(), _ error) {
 	config.Seed = r.service.seed<<8 | uint64(in.number)
 	config.Logger = r.logger.With("instance", in.number)
 	config.DialFunc = func(ctx context.Context, _, addr string) (net.Conn, error) {
-		return r.env.dialAmong(ctx, addresses, addr)
+		conn, err := r.env.dialAmong(ctx, addresses, addr)
+		return r.history.footprints[in.number].record(addr, conn, err)
 	}
 	return openConfig(r.t, config, in.databaseSQL, in.program)
 }
@@ -237,7 +249,7 @@ func (r *serviceRun) call(ctx context.Context, in instance, c client, kind opKin
 		r.history.calls = append(r.history.calls, call)
 	})
 	_, call.err = op.run(ctx, c)
-	call.to = r.now()
+	call.to, call.sessions = r.now(), r.history.footprints[in.number].steadySessions()
 	if call.err == nil {
 		call.server = r.env.sessionOf(op.id).serverNumber
 	}

@@ -31,7 +31,7 @@ func (t *Topology) needsProgress() bool {
 
 // progressInterval returns the longest usual time between two reports of a node's replication.
 func (t *Topology) progressInterval() time.Duration {
-	interval := time.Second + 2*t.settings.ProbeInterval
+	interval := time.Second + 2*t.settings.ProbeInterval + min(t.FarthestRoundTrips(roundTripsPerProbe), nodestate.DetailsInterval)
 	if t.needsProgress() {
 		return interval
 	}

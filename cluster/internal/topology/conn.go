@@ -22,6 +22,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/outcome"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
@@ -39,8 +40,9 @@ type Conn struct {
 	SetupSetsReadOnly bool
 
 	// leasedAt is when the lease that has the connection and a slot got it, or 0 without such a lease.
-	// It is by the topology's clock, and the only field that others than the connection's user may read.
-	leasedAt atomic.Int64
+	// lastLeasedAt keeps that time after the lease. Both are by the topology's clock, and the only fields that
+	// others than the connection's user may read.
+	leasedAt, lastLeasedAt atomic.Int64
 
 	// openedAt is when the login ended, by the topology's clock.
 	openedAt int64
@@ -149,6 +151,26 @@ func (c *Conn) MarkAnswered(started int64) {
 	}
 }
 
+// creditProbe lets a response stand in for a ping if it has come since an operation began. That is so if the
+// operation has waited for a probe on the connection.
+func (c *Conn) creditProbe(beganAt int64) {
+	if c.socket == nil {
+		return
+	}
+	if at := c.pulseBase + int64(c.socket.LastRead()); at > beganAt {
+		c.answeredAt = max(c.answeredAt, at)
+	}
+}
+
+// justProbed reports whether an idle connection has answered a probe within pingAfter.
+func (c *Conn) justProbed() bool {
+	if c.socket == nil {
+		return false
+	}
+	readAt := c.pulseBase + int64(c.socket.LastRead())
+	return readAt > c.answeredAt && c.Node.topology.clock.Since(readAt) <= pingAfter
+}
+
 // endRequest records that no upload is under way on the connection, so none explains a late probe.
 func (c *Conn) endRequest() {
 	if c.socket != nil {
@@ -158,6 +180,12 @@ func (c *Conn) endRequest() {
 
 // ForgetStatements says that all prepared statements of the session are deallocated.
 func (c *Conn) ForgetStatements() { clear(serverConnOf(c.PG).statements) }
+
+// mayHaveSettings reports whether the program may have changed the settings of an idle connection.
+func (c *Conn) mayHaveSettings() bool {
+	t := c.Node.topology
+	return c.Setup != "" || t.config.Hooks.After != nil || t.settings.SessionReset == dsn.ResetOff
+}
 
 // Pooled reports whether the connection is known to lead to a pooler.
 func (c *Conn) Pooled() bool { return c.Node.behindPooler() }

@@ -155,17 +155,14 @@ func (f *Follower) tooOld(h *Handle, c *Conn, now int64) (tooOld, sawExpiry bool
 // minProberAge keeps a tiny lifetime from adding a login to every probe.
 const minProberAge = time.Second
 
-// tooOldForProber reports whether the prober must replace its connection to a node. That needs
+// tooOldForProber reports whether the prober must replace its spare session. That needs
 // evidence of a lifetime, because the next login may fail. The age is that at the latest checkout,
 // so an unused pool causes no logins.
-func (f *Follower) tooOldForProber(n *Node, connectedAt time.Time) bool {
+func (f *Follower) tooOldForProber(connectedAt time.Time) bool {
 	if !f.active.Load() || time.Since(connectedAt) < minProberAge {
 		return false
 	}
 	openedAt := f.topology.clock.At(connectedAt)
-	if n.state().Diverted.Found() && openedAt < n.pool.emptiedAt.Load() {
-		return true // it alone keeps the node from following its address to another cluster
-	}
 	if !f.sawExpiry.Load() { // only Close can show an expiry, so the handles needn't be read
 		return false
 	}
@@ -198,17 +195,38 @@ func (f *Follower) closeSurplus() {
 			pausedUntil = time.Now().Add(otherCallerTime)
 		}
 		var need retire.Need
+		var surplus int
 		if t.settings.MaxConnIdleTime == 0 && time.Now().After(pausedUntil) { // that key says when to close them
 			need.Handles = f.neededConns()
 			if t.idle.keepWarm { // those are idle while the handles use theirs
 				need.Handles += t.settings.MinIdle
 			}
+			surplus = f.surplusPerPool()
 		}
 		for _, n := range t.all() {
+			if surplus > 0 {
+				need.Share = max(n.pool.Open()-surplus, 1)
+			}
 			f.closeSurplusOf(n, need)
 		}
 		f.awaitSurplus()
 	}
+}
+
+// surplusPerPool returns how many connections each pool may close, so that all pools together keep enough for
+// the handles. That leaves one on each node, even if all handles use another.
+func (f *Follower) surplusPerPool() int {
+	surplus, pools := 1-f.neededConns(), 0
+	for _, n := range f.topology.all() {
+		if open := n.pool.Open(); open > 1 {
+			surplus += open - 1
+			pools++
+		}
+	}
+	if surplus <= 0 || pools == 0 {
+		return 0
+	}
+	return max(surplus/pools, 1)
 }
 
 // neededConns returns how many connections the handles and the listeners may soon use, or 0 if no handle

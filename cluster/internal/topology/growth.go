@@ -48,13 +48,17 @@ func (g *slotGrowth) keep(a handles.Allotment) {
 const (
 	// maxConnectionsQuery ends in the comment by which the simulator knows the driver's own statements.
 	maxConnectionsQuery = "select pg_catalog.current_setting('max_connections') /* anywriter */"
+	// connectionLimitQuery adds the limits of the role and of the database, which don't bind a superuser.
+	connectionLimitQuery = "select least(pg_catalog.current_setting('max_connections')::pg_catalog.int4, (" +
+		"select least(nullif(r.rolconnlimit, -1), nullif(d.datconnlimit, -1)) from pg_catalog.pg_roles r, pg_catalog.pg_database d " +
+		"where r.rolname = session_user and not r.rolsuper and d.datname = pg_catalog.current_database())) /* anywriter */"
 	// serverLimitAge is how long the result counts as current. The address may lead to another server by then.
 	serverLimitAge = time.Minute
 	// serverLimitRetry is the pause after an error that may pass.
 	serverLimitRetry = time.Second
 )
 
-// serverLimit is the max_connections of a node's server. It is safe for concurrent use.
+// serverLimit is the number of sessions that a node's server allows the program's role. It is safe for concurrent use.
 type serverLimit struct {
 	value atomic.Int64
 	// nextQueryAt is by the topology's clock. It is math.MaxInt64 while a query runs.
@@ -85,7 +89,11 @@ func (l *serverLimit) query(n *Node) time.Duration {
 	ctx, cancel := context.WithTimeout(t.Context(), health.Ceiling)
 	defer cancel()
 	c := &serverConn{pg: lease.Conn.PG}
-	results, err := c.exec(ctx, maxConnectionsQuery)
+	query := maxConnectionsQuery
+	if n.Profile().Processes {
+		query = connectionLimitQuery
+	}
+	results, err := c.exec(ctx, query)
 	if err != nil && (!c.refused(err) || pgerr.MayPass(err)) {
 		return serverLimitRetry
 	}

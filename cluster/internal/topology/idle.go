@@ -217,7 +217,6 @@ func (t *Topology) fallAsleep(level idleLevel) {
 			return // remove does it
 		}
 		n.prober.stop()
-		n.pool.handoff.Reset()
 		if level == sleeping {
 			n.pool.CloseIdle()
 		}
@@ -239,13 +238,7 @@ func (t *Topology) wake() (resumeProbes <-chan time.Time) {
 // left, and the last probe's findings allow work on it.
 func (n *Node) survivedRest() bool {
 	t := n.topology
-	n.pool.DestroyIdleIf(func(c *Conn) bool {
-		dead := c.dead(t.clock.Nanos())
-		if dead {
-			c.Destroy()
-		}
-		return dead
-	})
+	n.pool.closeDead()
 	if t.settings.MaxLag > 0 {
 		return false // only a probe tells the present lag
 	}
@@ -281,13 +274,13 @@ func (t *Topology) restartProbes() {
 	t.monitor.Resume()
 }
 
-// wantedConns returns the number of connections beyond which a pool keeps none idle, or 0. The
-// default of min_idle follows the handles, and a value that the application has set doesn't.
-func (t *Topology) wantedConns() int {
-	if t.idle.keepWarm {
+// minIdle returns how many idle connections each pool keeps. Unless the application asks for some, the
+// session of the probes is enough.
+func (t *Topology) minIdle() int {
+	if !t.idle.keepWarm {
 		return 0
 	}
-	return t.follower.neededConns()
+	return min(t.settings.MinIdle, t.settings.MaxConnsPerNode)
 }
 
 // wantsNoIdleConns reports whether the pools should open no idle connections. After a sleep they

@@ -280,6 +280,29 @@ func (n *Node) examineReadOnlyServer(ctx context.Context, conn *Conn) error {
 	return nil
 }
 
+// probeBorrowed is the prober's probe on a session of the pool. known is what its last probe has found about
+// the server with an identity.
+func (n *Node) probeBorrowed(ctx context.Context, conn *Conn, identity nodestate.Identity, known serverFindings) (err error) {
+	c := serverConnOf(conn.PG)
+	// The next operation still pings a session that work has left idle. Otherwise a rare write could go to
+	// a server that has frozen since the last probe, and its outcome would be unknown.
+	defer func(answeredAt int64) { conn.answeredAt = answeredAt }(conn.answeredAt)
+	c.overridesSettings = conn.mayHaveSettings() && n.Profile().Processes && n.Profile().Identity != "" && !n.Pgpool().IsPgpool()
+	defer func() { c.overridesSettings = false }()
+	if c.profile == nil || n.behindPooler() && !n.state().HasServer(c.identity) {
+		err = n.identify(ctx, c)
+	}
+	if err == nil {
+		if c.identity == identity {
+			c.known = known
+		}
+		c.fastestExec = 0
+		err = n.probePoolConn(ctx, conn, onPoolConn)
+		n.recordDistance(c.fastestExec)
+	}
+	return n.noteIfBroken(conn, err)
+}
+
 // probePoolConn probes the node on a connection of its pool. While the prober has no connection,
 // the newest one of the pool decides which server the node is.
 func (n *Node) probePoolConn(ctx context.Context, conn *Conn, mode probeMode) error {
@@ -291,13 +314,14 @@ func (n *Node) probePoolConn(ctx context.Context, conn *Conn, mode probeMode) er
 	}
 	s := n.state()
 	other := !s.HasServer(c.identity)
-	if !s.Identified || other && !n.prober.connected.Load() && conn.openedAt >= n.topology.clock.At(s.IdentifiedAt) {
+	isNewest := conn.openedAt >= n.topology.clock.At(s.IdentifiedAt) || mode == onPoolConn && n.behindPooler()
+	if !s.Identified || other && !n.prober.connected.Load() && isNewest {
 		n.adoptServer(c, !n.behindPooler())
 		conn.renewGeneration()
 		other = false
 	}
 	var err error
-	if other {
+	if other || conn.SetupSetsReadOnly {
 		err = conn.ping(ctx, health.Ceiling) // verifyServer has checked its role
 	} else {
 		err = n.refresh(ctx, c, mode)

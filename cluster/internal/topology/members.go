@@ -396,7 +396,7 @@ func (t *Topology) advanceStartup(v *view) (started chan struct{}) {
 		progress[i] = startupProgress{
 			done:       (r.State != health.Unknown && !silent || refused) && !askedAgain || state.SameAs != "" || s.skipped.Has(n.index),
 			identified: (state.Identified || t.config.Mixed) && !t.picker.Active(), // seeded choices need every node
-			reached:    askedAgain || n.prober.sockets.Len() > 0 || time.Since(n.prober.hookWait.LastWait()) < time.Millisecond,
+			reached:    askedAgain || n.prober.sockets.Len() > 0 || time.Since(n.prober.held.LastWait()) < time.Millisecond,
 		}
 	}
 	if t.shutdown.closed() || v.wrongList != nil || s.advance(progress, elapsed, unreachedWait+t.settings.AcquireTimeout*3/4) {

@@ -75,7 +75,7 @@ type Node struct {
 const defaultConnIdleTime = 30 * time.Minute
 
 // warmupDelay is how long after the start min_idle connections are opened. Programs that end
-// sooner, such as tests, don't pay for the logins. A distant node extends it; see prober.quietUntil.
+// sooner, such as tests, don't pay for the logins.
 const warmupDelay = 250 * time.Millisecond
 
 // newNode returns a node whose pool is started.
@@ -215,17 +215,65 @@ func (n *Node) setSlots(slots int) {
 	}
 }
 
-// wantedConns is Topology.wantedConns, but keeps min_idle from holding a connection beyond the slots.
-func (n *Node) wantedConns() int {
-	wanted := n.topology.wantedConns()
-	if n.extraConns.Load() == 0 {
-		return wanted
-	}
-	return min(cmp.Or(wanted, math.MaxInt), n.slots())
-}
-
 // slots returns how many operations may have a connection of the node at once.
 func (n *Node) slots() int { return n.topology.admission.Capacity(n.index) }
+
+// hasRoom reports whether the node may have another session: the program has more handles and slots.
+func (n *Node) hasRoom() bool {
+	t := n.topology
+	limit := min(n.slots(), cmp.Or(t.follower.neededConns(), math.MaxInt))
+	cannotPeek := func(c *Conn) bool { return c.socket == nil || c.socket.CannotPeek() }
+	parksSessions := n.parked.Load() > 0 || t.idle.unparks.Load() > 0 // also during a call, or the spare would come and go
+	if parksSessions && slices.ContainsFunc(n.pool.Values(), cannotPeek) {
+		limit++ // only another session's end can warn of a parked one's; see Conn.suspect
+	}
+	return n.pool.Stat().Total < limit && !n.pool.PoolerContended(t.clock.Nanos())
+}
+
+// replaceable reports whether another node could take the node's work, or its reads.
+func (n *Node) replaceable() bool {
+	v := n.topology.view.Load()
+	for _, r := range []*route{v.routes[nodestate.Named][nodestate.Write], v.readRoute()} {
+		for _, o := range r.available {
+			if o != n && r.has(n) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// isOnlyChoice reports whether the node gets all writes, or all reads.
+func (n *Node) isOnlyChoice() bool {
+	v := n.topology.view.Load()
+	return v.usualWriteRoute().onlyNode() == n || v.usualReadRoute().onlyNode() == n && !n.replaceable()
+}
+
+// hasIdleConn reports whether an operation would probably get a connection without a login. It takes no lock.
+func (n *Node) hasIdleConn() bool {
+	free := n.pool.Open() - n.topology.admission.InUse(n.index)
+	return free > 0 || free == 0 && n.prober.connected.Load()
+}
+
+// asGoodAs reports whether the node is healthy, and not clearly slower than another one.
+func (n *Node) asGoodAs(other *Node, now int64) bool {
+	const slack = time.Millisecond // the noise of a local network
+	latency, limit := n.load.Latency(), other.load.Latency()
+	if limit == other.load.ProbeLatency() { // no operation has ended there yet
+		latency = n.load.ProbeLatency()
+	}
+	return n.state().Health.State == health.Up && !n.load.Penalised(now) && latency <= 2*limit+slack
+}
+
+// probeDue returns how long an operation waits for a session that a probe is using. After that the
+// session may be dead, and the operation opens another.
+func (n *Node) probeDue() time.Duration { return health.CutFloor + n.RoundTrips(QueryRoundTrips) }
+
+// failsWithSession reports whether the error with which a probe's session has ended counts against the node.
+// The end of an idle session, or of one of a name's servers, doesn't.
+func (n *Node) failsWithSession(err error) bool {
+	return !endedIdle(err) && !n.pool.resolver.HasMultipleServers()
+}
 
 // behindPooler reports whether a pooler is known to answer the node's logins.
 func (n *Node) behindPooler() bool {
@@ -320,8 +368,8 @@ func (n *Node) hasConnToWaitFor() bool { return int64(n.pool.openConns()) > n.pa
 func (n *Node) hasLiveConn() bool {
 	now := n.topology.clock.Nanos()
 	conn := n.pool.TryAcquire(now)
-	if conn == nil {
-		return n.hasConnToWaitFor()
+	if conn == nil { // one that a probe is using may be dead
+		return int64(n.pool.Stat().Acquired) > n.parked.Load()
 	}
 	defer n.pool.release(conn, conn.Value.answeredAt)
 	return !conn.Value.Unusable(now)
@@ -422,6 +470,7 @@ func (n *Node) perform(e nodestate.Effects) {
 		n.pool.DestroyIdleIf((*Conn).obsolete) // the others are closed when they are released
 	}
 	if e.ProbeNow {
+		n.prober.borrower.urgent.Store(true)
 		n.topology.monitor.Observe(n.index, health.EventAnswered, time.Now())
 	}
 	if e.Warning != "" {
@@ -510,11 +559,16 @@ func (n *Node) conflictError(c addresses.Conflict) error {
 func (n *Node) monitored() health.Node {
 	return health.Node{
 		Name: n.addr, Probe: n.prober.probe, Cut: n.cut, Allow: n.pool.warmUp, Forget: n.load.Reset,
-		OnProbe: n.recordRoundTrip, OnLate: n.recordRoundTrip, Held: n.prober.hookWait.LastWait,
+		OnProbe: n.recordRoundTrip, OnLate: n.recordRoundTrip, Held: n.prober.held.LastWait,
 		Outside: func() bool { return !n.state().Counts() || n.state().Mismatch.Found() },
-		Intact:  n.intact, PostponeCut: n.keepsSessions, Pulse: n.pulse, Breaker: n.breaker,
+		Intact:  n.intact, PostponeCut: n.keepsSessions, Pulse: n.pulse, Breaker: n.breaker, Unused: n.unused,
 		LastResponse: n.prober.lastResponse, QuietUntil: n.prober.quietEnd, UploadBytes: n.pool.sockets.UploadBytes,
 	}
+}
+
+// unused reports whether the node is a replica that gets no reads.
+func (n *Node) unused() bool {
+	return !n.TakesWrites() && n.pool.Open() == 0 && !n.topology.view.Load().readRoute().prefers(n)
 }
 
 // recordRoundTrip takes the round trip of an answered probe, or the silence so far of a late one.
@@ -525,12 +579,13 @@ func (n *Node) recordRoundTrip(roundTrip time.Duration) {
 }
 
 // intact reports whether the pool has connections, and nothing shows that they are broken.
-func (n *Node) intact() bool { return n.pool.sockets.Len() > 0 && !n.prober.peerReset.Load() }
+func (n *Node) intact() bool { return n.pool.sockets.Len() > 0 && n.prober.peerResetAt.Load() == 0 }
 
 // cut closes the sockets of a failed node, except for sessions that may still complete their work.
 func (n *Node) cut(health.Reason) {
 	n.applyAndCut(nodestate.Cut{Intact: n.intact(), DuringLogin: n.logins().ProberLoggingIn()})
 	n.prober.sockets.AbortAll()
+	n.prober.borrower.abort()
 }
 
 // awaitSockets waits until the node's sockets are closed or ctx has ended. The Close of a

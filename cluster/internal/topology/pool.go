@@ -36,12 +36,15 @@ type connPool struct {
 	sockets *socket.Set
 	// limiter records how the node's logins go, the prober's too.
 	limiter *dials.Limiter
-	// handoff offers the prober's first connection to the first operation.
+	// handoff offers the prober's spare session.
 	handoff *reach.Handoff
 	// brokeAt is when a connection to the node last broke, by the topology's clock.
 	brokeAt atomic.Int64
-	// emptiedAt is when a renewal last retired the only connection, by the topology's clock, or 0.
-	emptiedAt atomic.Int64
+	// dropTimer runs the cancellation that dropUnwantedLogins has postponed, while dropPending is set.
+	dropTimer   *time.Timer
+	dropPending atomic.Bool
+	// resetting counts the connections whose session is being reset after its use.
+	resetting atomic.Int64
 }
 
 // start starts the pool, which soon opens min_idle connections.
@@ -57,11 +60,16 @@ func (p *connPool) start(dial DialFunc) {
 	lifetime, jitter := t.poolLifetime(n.Profile())
 	p.Pool = pool.New(pool.Config[*Conn]{
 		Constructor: p.connect, Destructor: (*Conn).close, Limiter: p.limiter, Now: t.clock.Nanos, ShouldShrink: t.wantsNoIdleConns,
-		MaxConns: t.settings.MaxConnsPerNode, MinIdleConns: min(t.settings.MinIdle, t.settings.MaxConnsPerNode), WarmupDelay: warmupDelay,
+		MaxConns: t.settings.MaxConnsPerNode, MinIdleConns: t.minIdle(), WarmupDelay: warmupDelay,
 		MaxConnLifetime: lifetime, MaxConnLifetimeJitter: jitter, MaxConnIdleTime: cmp.Or(t.settings.MaxConnIdleTime, defaultConnIdleTime),
-		ExtendWarmup: n.prober.quietTimeLeft, RoundTrip: func() time.Duration { return n.RoundTrips(1) },
-		WantedConns: n.wantedConns, RefillPaused: t.idle.asleep, OpenTime: func() time.Duration { return n.logins().ExpectedDuration() },
+		RoundTrip: func() time.Duration { return n.RoundTrips(1) },
+		OpenTime:  p.openTime,
 	})
+	p.dropTimer = time.AfterFunc(poolWait, func() {
+		p.dropPending.Store(false)
+		p.CancelUnclaimed(t.admission.QueueLen())
+	})
+	p.dropTimer.Stop()
 	p.Start()
 }
 
@@ -79,10 +87,7 @@ func (p *connPool) warmUp() {
 			}
 			return dead
 		})
-		if p.node.prober.quietTimeLeft() > 0 {
-			return // the pool's maintenance opens them later
-		}
-		for range t.settings.MinIdle {
+		for range t.minIdle() {
 			s := p.node.state()
 			refill := logins.Request{Caller: logins.Refill, Refused: s.Refusal() != nil || s.Mismatch.Found()}
 			if p.limiter.NextDial(refill).Allowed() {
@@ -92,10 +97,10 @@ func (p *connPool) warmUp() {
 	})
 }
 
-// fill opens min_idle connections to a node that isn't in use yet.
+// fill opens min_idle connections to a node that isn't in use yet. By default one shows that the hooks work.
 func (p *connPool) fill(ctx context.Context) error {
 	t := p.node.topology
-	conns := make([]*pool.Conn[*Conn], min(t.settings.MinIdle, t.settings.MaxConnsPerNode))
+	conns := make([]*pool.Conn[*Conn], max(t.minIdle(), min(t.settings.MinIdle, 1)))
 	errs := make([]error, len(conns))
 	var dialing sync.WaitGroup
 	for i := range conns {
@@ -121,8 +126,32 @@ func (p *connPool) abort() {
 
 // openConns returns how many connections the pool has, idle or in use.
 func (p *connPool) openConns() int {
-	stat := p.Stat()
-	return stat.Idle + stat.Acquired
+	return p.Open()
+}
+
+// lastLease returns when an operation last got one of the open connections, by the topology's clock, or 0.
+func (p *connPool) lastLease() (at int64) {
+	for _, c := range p.Values() {
+		at = max(at, c.lastLeasedAt.Load())
+	}
+	return at
+}
+
+// lastActivity returns when one of the open connections last received data, or was leased.
+func (p *connPool) lastActivity() time.Time {
+	clock := &p.node.topology.clock
+	return clock.Time(max(p.lastLease(), clock.At(p.node.pulse.Base())+int64(p.sockets.LastRead())))
+}
+
+// closeDead closes the idle connections that are known to have ended.
+func (p *connPool) closeDead() {
+	p.DestroyIdleIf(func(c *Conn) bool {
+		dead := c.dead(p.node.topology.clock.Nanos())
+		if dead {
+			c.Destroy()
+		}
+		return dead
+	})
 }
 
 // poolWait is how long one node's pool may keep an operation waiting before another node is
@@ -193,7 +222,7 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 			readyAt = clock.Nanos()
 		}
 		if tooOld, sawExpiry := p.node.topology.follower.tooOld(r.handle, conn.Value, readyAt); tooOld {
-			conn, readyAt = p.renew(ctx, conn, sawExpiry), clock.Nanos()
+			conn, readyAt = p.renew(ctx, r.handle, conn, sawExpiry), clock.Nanos()
 		}
 		if conn == nil {
 			continue
@@ -207,9 +236,13 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 			}
 			readyAt = clock.Nanos()
 		}
+		c.creditProbe(r.beganAt)
 		inDoubt := readyAt-c.answeredAt > int64(pingAfter) || c.suspect() || r.mustPing && c.answeredAt <= r.beganAt
 		if alive && inDoubt {
-			alive = p.pingIdle(ctx, c)
+			var late bool
+			if alive, late = p.ping(ctx, conn); late {
+				continue
+			}
 			readyAt = clock.Nanos()
 		}
 		skipIdle = false
@@ -222,6 +255,7 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 			c.recordUser(r.handle)
 			return conn, readyAt, nil
 		}
+		p.noteReset(c)
 		c.Destroy()
 		p.Destroy(conn)
 		switch isNew := c.openedAt >= r.beganAt; {
@@ -236,7 +270,18 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 // release returns a connection to the pool, or closes it if it can't be used again.
 func (p *connPool) release(conn *pool.Conn[*Conn], now int64) {
 	conn.Value.endRequest()
-	p.ReleaseOrDestroy(conn, now, conn.Value.fitForPool())
+	fit := conn.Value.fitForPool()
+	if !fit {
+		p.noteReset(conn.Value)
+	}
+	p.ReleaseOrDestroy(conn, now, fit)
+}
+
+// noteReset tells the prober if the peer has reset a connection, which may have been the one of its probes.
+func (p *connPool) noteReset(c *Conn) {
+	if c.socket.ResetByPeer() {
+		p.node.prober.peerResetAt.Store(p.node.topology.clock.Nanos())
+	}
 }
 
 // await gets a connection that the pool has to open or to wait for, within connWait. While no dial is
@@ -262,17 +307,17 @@ func (p *connPool) await(ctx context.Context, r connRequest, skipIdle bool) (*po
 	})
 	lastResort := r.caller.LastResort()
 	needsOpenConn := lastResort && !verdict.Allowed()
-	if needsOpenConn || p.node.prober.sharing.Load() {
+	if p.handoff.HasOffer() && p.spareIsCurrent() && !p.hookFails() { // it needs no login
+		verdict, needsOpenConn = logins.Verdict{Wait: limit}, false
+		p.limiter.Record(logins.ConnOffered{})
+	}
+	if needsOpenConn || p.awaitsReset(r) && !skipIdle {
 		if conn := p.awaitOpen(ctx, r, limit); conn != nil {
 			return conn, nil
 		}
 	}
 	if !verdict.Allowed() {
 		return nil, verdict.Err
-	}
-	needsProbersConn := lastResort && p.handoff.HasOffer() && p.openConns() == 0
-	if needsProbersConn {
-		p.limiter.Record(logins.ConnOffered{})
 	}
 	deadline, _ := ctx.Deadline()
 	waiting := context.WithValue(ctx, waiterKey{}, waiter{deadline: deadline, caller: r.caller})
@@ -285,10 +330,49 @@ func (p *connPool) await(ctx context.Context, r connRequest, skipIdle bool) (*po
 	} else {
 		conn, err = p.Acquire(waiting, r.beganAt, lastResort)
 	}
-	if err != nil && ctx.Err() == nil && dialEvent(err) == health.EventProbeTimeout {
+	if err != nil && ctx.Err() == nil && dialEvent(err) == health.EventProbeTimeout && !p.onlyOverloaded() {
 		p.limiter.RecordWaitTimeout()
 	}
 	return conn, err
+}
+
+// awaitsReset reports whether a handle should wait for a session that is being reset, because the node has one
+// for each handle. At a distance that would cost each such checkout a noticeable round trip.
+func (p *connPool) awaitsReset(r connRequest) bool {
+	const nearRoundTrip = 2 * time.Millisecond
+	return r.handle != nil && p.resetting.Load() > 0 && !p.node.hasRoom() && p.node.RoundTrips(1) < nearRoundTrip
+}
+
+// overloadedLoginTime is how long the login at an overloaded server may take before it counts as hanging.
+const overloadedLoginTime = 2 * time.Second
+
+// onlyOverloaded reports whether slow logins call for patience: the node's sessions respond, and no other node
+// could take the work. A second login would only add to the load.
+func (p *connPool) onlyOverloaded() bool {
+	n := p.node
+	return time.Since(n.sessionReadAt()) < overloadedLoginTime && p.limiter.OldestDial() < overloadedLoginTime && n.isOnlyChoice()
+}
+
+// openTime is the pool's OpenTime.
+func (p *connPool) openTime() time.Duration {
+	expected := p.node.logins().ExpectedDuration()
+	if p.onlyOverloaded() {
+		return max(expected, overloadedLoginTime)
+	}
+	return expected
+}
+
+// dropUnwantedLogins is called when an operation has given up. A pool whose connections serve operations
+// drops the logins for which no other one waits, because they would fill a struggling server. Any other pool
+// keeps them: logins may always take longer than the deadlines.
+//
+// The pool can't see the callers that wait in database/sql for the operation's handle. It gives them poolWait
+// to arrive, or each would begin the dropped login anew.
+func (p *connPool) dropUnwantedLogins() {
+	t := p.node.topology
+	if t.clock.Since(p.lastLease()) < overloadedLoginTime && p.dropPending.CompareAndSwap(false, true) {
+		p.dropTimer.Reset(poolWait)
+	}
 }
 
 // waitLimit is connWait for an operation on this node.
@@ -374,6 +458,35 @@ func pingTimeout(roundTrip, left time.Duration) time.Duration {
 	return min(minPingTimeout+4*roundTrip, maxPingTimeout, max(left/4, 2*roundTrip))
 }
 
+// ping is pingIdle, except for the session of the probes. That has just worked, so it is only late if it
+// doesn't answer in time. The pool then takes it back, and treats the ping as a late probe.
+func (p *connPool) ping(ctx context.Context, conn *pool.Conn[*Conn]) (alive, late bool) {
+	c, t := conn.Value, p.node.topology
+	if !c.justProbed() {
+		return p.pingIdle(ctx, c), false
+	}
+	result := make(chan bool, 1)
+	// Ends with the response, or when the session is closed.
+	if started := t.tasks.start(func() { result <- c.ping(t.Context(), noLimit) == nil }); !started {
+		return false, false
+	}
+	select {
+	case alive = <-result:
+		return alive, false
+	case <-time.After(pingTimeout(reportOf(t.monitor.View(), p.node).RoundTrip, p.timeLeft(ctx))):
+	case <-ctx.Done():
+	}
+	_, end := p.node.prober.borrower.track(c)
+	takeBack := func() {
+		answered := <-result
+		p.ReleaseOrDestroy(conn, c.answeredAt, end() && answered && c.fitForPool())
+	}
+	if started := t.tasks.start(takeBack); !started { // ends with the ping
+		takeBack()
+	}
+	return false, true
+}
+
 // pingIdle reports whether the server answers on a connection that has been idle. If it doesn't,
 // the connections that have been idle for as long are probably dead too. They are pinged in the
 // background, so that the next operation doesn't have to.
@@ -408,14 +521,9 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 	n := p.node
 	ctx, cancel := n.topology.withLoginGrace(ctx, p.sockets)
 	defer cancel()
-	// The first operation gets the prober's connection, so that it waits for only one login. So does
-	// an operation without another node if its login is refused, or if it has no connection to wait
-	// for while logins are slow or fail.
 	w, _ := ctx.Value(waiterKey{}).(waiter)
-	starved := func() bool { return w.caller.LastResort() && p.openConns() == 0 }
-	if !w.redial {
-		loginsAreSlow := n.logins().ProberDuration() > poolWait
-		if c, err := p.takeFromProber(ctx, loginsAreSlow && starved()); c != nil || err != nil {
+	if !w.redial && !p.hookFails() {
+		if c, err := p.takeSpare(ctx); c != nil || err != nil {
 			return c, err
 		}
 	}
@@ -432,10 +540,8 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 		conn, err = p.dial(ctx)
 	}
 	p.limiter.Record(logins.LoginTimed{Took: time.Since(began), Failed: err != nil})
-	refused := err != nil && (pgerr.Code(err) != "" || isDenial(err))
-	failedAtOnce := err != nil && health.KindOf(err) != health.EventProbeTimeout
-	if refused && w.caller.LastResort() || failedAtOnce && starved() {
-		if c, err := p.takeFromProber(ctx, true); c != nil || err != nil {
+	if err != nil && !w.redial { // the prober may have got the server's last place meanwhile
+		if c, err := p.takeSpare(ctx); c != nil || err != nil {
 			return c, err
 		}
 	}
@@ -443,11 +549,6 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 	if err == nil {
 		n.detectPooler(conn.PgConn())
 		c, err = p.prepare(ctx, conn, time.Now(), generation, true)
-	}
-	if errors.Is(err, nodestate.ErrNotWriter) && starved() && !n.behindPooler() {
-		if c, err := p.takeFromProber(ctx, true); c != nil || err != nil { // it still leads to the primary
-			return c, err
-		}
 	}
 	if err == nil && n.behindPooler() {
 		return c, nil // the pooler may still refuse it; see awaitSession
@@ -466,21 +567,35 @@ func (p *connPool) justDiverted(s *nodestate.State) bool {
 	return connected && s.Diverted.Found() && time.Since(s.DivertedAt) < p.node.topology.settings.ProbeInterval
 }
 
-// takeFromProber returns the prober's connection, or nil if it isn't on offer.
-func (p *connPool) takeFromProber(ctx context.Context, lastResort bool) (*Conn, error) {
-	generation := p.node.prober.generation.Load()
-	if s := p.node.state(); generation != s.Generation || s.Mismatch.Found() {
-		return nil, nil // it was opened before a reset, or leads to another cluster
-	}
-	offered := p.handoff.Take(lastResort)
-	if offered == nil {
+// hookFails reports whether a hook has failed the last login. It would cost the prober one session after another.
+func (p *connPool) hookFails() bool {
+	return errors.As(p.node.logins().LastFailure().Err, new(*hook.Error))
+}
+
+// spareIsCurrent reports false if the prober's session was opened before a reset, or leads to another cluster.
+func (p *connPool) spareIsCurrent() bool {
+	s := p.node.state()
+	return p.node.prober.generation.Load() == s.Generation && !s.Mismatch.Found()
+}
+
+// takeSpare returns the prober's spare session, or nil if there is none.
+func (p *connPool) takeSpare(ctx context.Context) (*Conn, error) {
+	n := p.node
+	seq, generation := n.topology.sequence.Load(), n.prober.generation.Load()
+	if !p.spareIsCurrent() {
 		return nil, nil
 	}
-	c, err := p.prepare(ctx, offered.Conn, offered.ConnectedAt, generation, false)
-	if err == nil && lastResort && !offered.First() {
-		c.answeredAt = 0 // the server may be gone, so the connection needs a ping
+	spare := p.handoff.Take(ctx)
+	if spare == nil {
+		return nil, nil
 	}
-	return c, err
+	n.prober.connected.Store(false)
+	c, err := p.prepare(ctx, spare.Conn, spare.ConnectedAt, generation, false)
+	if err != nil {
+		return nil, p.recordLogin(ctx, seq, err, n.hasConnToWaitFor())
+	}
+	c.answeredAt = n.topology.clock.At(spare.CheckedAt) // see probeBorrowed
+	return c, nil
 }
 
 // recordLogin reports the result of a login that began after seq operations. hasConns says
@@ -491,6 +606,9 @@ func (p *connPool) recordLogin(ctx context.Context, seq uint64, err error, hasCo
 		p.limiter.Record(logins.LoginChecked{})
 		n.apply(nodestate.Dialed{})
 		return nil
+	}
+	if ctx.Err() != nil && errors.Is(err, context.Canceled) { // the pool has dropped the login
+		return &connectError{error: err, seq: seq}
 	}
 	denied, byServer := isDenial(err), pgerr.Code(err) != ""
 	othersDial := byServer && !denied && p.Stat().Total > 1 // they may have taken the last places

@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -20,16 +21,25 @@ import (
 	"github.com/anywriter/anywriter/health"
 )
 
-// prober probes one node on a connection of its own, which no statement can keep busy. Probes
+// prober probes one node, on the sessions of its pool or on a spare one; see nodestate.NextProbe. Probes
 // don't overlap, and only they use the fields that aren't safe for concurrent use.
 type prober struct {
 	privateDialer
-	node *Node
-	// conn is nil while the prober has no connection. It was opened at connectedAt, and belongs
+	node     *Node
+	borrower borrower
+	// conn is the spare session, or nil. It was opened at connectedAt, and belongs
 	// to generation; see nodestate.State.Generation.
 	conn        *pgconn.PgConn
 	connectedAt time.Time
 	generation  atomic.Int32
+	// offered is set while the pool may take conn, or has done so.
+	offered bool
+	// besideWork is set if the last login was needed only because the pool's sessions were busy.
+	besideWork bool
+	// neededAt is when the pool was last unable to do without conn.
+	neededAt time.Time
+	// checkedAt is when the step CheckAlive last succeeded.
+	checkedAt time.Time
 	// lastProbeAt is when the last probe ended, by the topology's clock, or 0 after a start.
 	lastProbeAt int64
 	// lastTrialAt is when the prober last asked for a trial.
@@ -40,26 +50,26 @@ type prober struct {
 	// socket is that of the last connection, unless the pool has taken it, or that of the pool's
 	// connection on which a probe runs. It may be nil.
 	socket atomic.Pointer[socket.Conn]
-	// quietUntil is when the connections that follow the first one may be opened: the prober's next,
-	// a trial's, and those of min_idle. It is by the topology's clock, and 0 until the first probe has ended.
+	// quietUntil is when the monitor may go on after the first probe.
+	// It is by the topology's clock, and 0 until the first probe has ended.
 	quietUntil atomic.Int64
 
-	// connected is set while conn isn't nil.
+	// connected is set while there is a spare session.
 	connected atomic.Bool
-	// sharing is set while a probe uses the only connection of the pool, which an operation then waits for.
-	sharing atomic.Bool
 	// loginWanted is set by a trial, and ends the backoff at the next probe.
 	loginWanted atomic.Bool
-	hookWait    hook.WaitTracker
-	// peerReset is set if the peer has reset a probe's connection since the last answer. A host
-	// that has taken over the address does that, and sends nothing on idle connections.
-	peerReset atomic.Bool
+	// held records the waits for a hook or for a session, which are no silence of the node.
+	held hook.WaitTracker
+	// peerResetAt is when the peer has reset a connection since the last answer, by the topology's clock, or 0.
+	// A host that has taken over the address does that, and sends nothing on idle connections.
+	peerResetAt atomic.Int64
 }
 
 func (p *prober) init(n *Node, dial DialFunc) {
 	_, timeout := n.loginTimeouts() // other logins begin beside a silent one
 	p.privateDialer.init(n.pool.config, dial, n.pulse, &n.topology.clock, timeout)
 	p.node, p.stopLock = n, make(chan struct{}, 1)
+	p.borrower.node, p.borrower.running = n, map[*Conn]context.CancelFunc{}
 	n.pulse.CheckBy(p.checkAlive)
 }
 
@@ -81,7 +91,7 @@ func (p *prober) probe(monitorCtx context.Context) error {
 	n := p.node
 	ctx, cancel := n.topology.withLoginGrace(monitorCtx, p.sockets)
 	defer cancel()
-	p.withdrawOffer()
+	p.withdrawOffer(n.probeDue())
 	if p.loginWanted.Swap(false) {
 		n.pool.limiter.Record(logins.ProberWanted{})
 	}
@@ -95,6 +105,7 @@ func (p *prober) probe(monitorCtx context.Context) error {
 			p.sockets.AbortAll()
 			p.disconnect()
 		}
+		p.offer(result.Err == nil)
 		if first {
 			p.beginQuietTime(result.Err == nil)
 		}
@@ -104,10 +115,17 @@ func (p *prober) probe(monitorCtx context.Context) error {
 			n.applyAndCut(result)
 		}
 	}()
-	result.Err = p.runSteps(ctx, &result.OnOpenConn)
-	if result.Err == nil {
+	result.Err = p.runSteps(ctx, &result)
+	switch {
+	case result.Err == health.ErrUntimed:
+		result.Err = nil
+		if at := p.peerResetAt.Load(); at != 0 && n.sessionReadAt().After(n.topology.clock.Time(at)) {
+			p.peerResetAt.CompareAndSwap(at, 0)
+		}
+		return health.ErrUntimed
+	case result.Err == nil:
 		p.afterAnswer()
-	} else if n.isNotOnline(result.Err) {
+	case n.isNotOnline(result.Err):
 		result.Err = n.offlineResult(result.Err)
 	}
 	return result.Err
@@ -124,16 +142,6 @@ func (p *prober) beginQuietTime(answered bool) {
 	p.quietUntil.Store(until)
 }
 
-// quietTimeLeft returns for how much longer the node's first connection should be its only one. During
-// the first probe it returns when to ask again.
-func (p *prober) quietTimeLeft() time.Duration {
-	until := p.quietUntil.Load()
-	if until == 0 {
-		return warmupDelay
-	}
-	return max(-p.node.topology.clock.Since(until), 0)
-}
-
 // quietEnd is the node's health.Node.QuietUntil.
 func (p *prober) quietEnd() time.Time { return p.node.topology.clock.Time(p.quietUntil.Load()) }
 
@@ -146,39 +154,46 @@ func (p *prober) lastResponse() time.Time {
 }
 
 // runSteps carries out the steps that nodestate.NextProbe chooses, and returns the probe's result.
-// It keeps onOpenConn set for as long as the probe needs no other connection than the prober's.
-func (p *prober) runSteps(ctx context.Context, onOpenConn *bool) (err error) {
+// It records in ended whether the probe has needed a login, and why.
+func (p *prober) runSteps(ctx context.Context, ended *nodestate.ProbeEnded) (err error) {
 	var f nodestate.ProbeFacts
-	if p.conn != nil {
-		f.Conn = nodestate.ConnOpen
-	}
-	for {
+	for ended.OnOpenConn = true; ; {
 		s := p.node.state()
-		p.updateFacts(&f, s)
+		p.updateFacts(ctx, &f, s)
 		step, maxBackoff := nodestate.NextProbe(s, f)
 		if maxBackoff > 0 {
 			p.node.pool.limiter.Record(logins.ProberPaused{Limit: maxBackoff})
 		}
-		*onOpenConn = step == nodestate.ProbeOnOwnConn || step == nodestate.Report && *onOpenConn
 		switch step {
-		case nodestate.Disconnect:
+		case nodestate.CloseSpare:
 			p.disconnect()
-			f.Conn = nodestate.NoConn
-		case nodestate.ProbeOnOwnConn:
-			err = p.probeOwnConn(ctx)
-			f.Conn = p.connAfter(err)
+			p.offer(false)
+		case nodestate.ProbeOnSpare:
+			err = p.probeSpare(ctx)
+			f.Attempt = p.spareAttempt(err)
 		case nodestate.ProbeOnPool:
-			f.Pool = nodestate.PoolSilent
-			if p.poolAnswers(ctx, f.OneSession) {
-				f.Pool = nodestate.PoolAnswered
+			if f.Login == logins.NoLogin {
+				f.Attempt, err = p.borrower.probe(ctx, f.Backoff != logins.NoLogin, !s.Overruled) // its recovery mustn't wait
+			} else { // the login's error says more
+				f.Attempt, _ = p.borrower.probe(ctx, true, false)
+			}
+			if ctx.Err() != nil && f.Attempt != nodestate.Answered {
+				return cmp.Or(err, ctx.Err())
 			}
 		case nodestate.LogIn:
+			ended.OnOpenConn = false
+			ended.BesideSilentConns = f.Attempt == nodestate.Quiet || p.borrower.hasLateSession()
+			p.besideWork = f.Attempt.Busy() && s.Available() && p.node.hasConnToWaitFor()
 			f.Login, err = p.probeNewConn(ctx)
-			f.Pool = nodestate.PoolNotAsked
+			f.Attempt = nodestate.NoAttempt
 		case nodestate.CheckAlive:
-			return p.checkAlive(ctx)
+			if err := p.checkAlive(ctx); err != nil {
+				return err
+			}
+			p.checkedAt = time.Now()
+			return health.ErrUntimed
 		case nodestate.Pass:
-			return nil
+			return health.ErrUntimed
 		case nodestate.Skip:
 			return errProbeSkipped
 		default:
@@ -187,21 +202,64 @@ func (p *prober) runSteps(ctx context.Context, onOpenConn *bool) (err error) {
 	}
 }
 
+// checkInterval is the time between two liveness checks of a node whose sessions are all busy and quiet.
+// The next probe after it comes within a second.
+const checkInterval = time.Second - health.DefaultProbeInterval
+
 // updateFacts fills in the facts that don't result from a step.
-func (p *prober) updateFacts(f *nodestate.ProbeFacts, s *nodestate.State) {
+func (p *prober) updateFacts(ctx context.Context, f *nodestate.ProbeFacts, s *nodestate.State) {
 	n := p.node
-	f.OneSession = n.behindPooler() && n.topology.wantedConns() == 1 && n.pool.openConns() > 0
-	f.PoolBusy = f.OneSession && n.pool.Stat().Acquired > 0
-	switch f.Conn {
-	case nodestate.ConnOpen:
-		f.ConnAge, f.ConnLifetime = time.Since(p.connectedAt), n.configuredLifetime()
-		f.ConnStale = p.generation.Load() != s.Generation || n.pool.resolver.ShouldReconnect(p.conn, f.ConnAge) ||
-			n.topology.follower.tooOldForProber(n, p.connectedAt)
-	case nodestate.ConnProbed: // the usual end of a probe, which needs no further fact
+	f.HasSpare, f.PoolHasConns = p.conn != nil, n.pool.openConns() > 0
+	switch {
+	case f.Login != logins.NoLogin, f.Attempt == nodestate.Answered, f.Attempt == nodestate.Failed:
+	case f.HasSpare:
+		f.DropsSpare = p.spareIsOutdated(s) || f.PoolHasConns && !p.keepsSpare(ctx)
 	default:
-		f.MultipleServers, f.PoolHasConns = n.pool.resolver.HasMultipleServers(), n.pool.openConns() > 0
-		f.Backoff = p.backoffCause()
-		f.Unreachable = isUnreachable(s.LastError)
+		f.Backoff, f.Unreachable = p.backoffCause(), isUnreachable(s.LastError)
+		age := n.pool.limiter.OldestDial()
+		f.PoolLogsIn = age > 0 && age < n.logins().ExpectedDuration()
+		f.Room, f.Replaceable = n.hasRoom(), n.replaceable()
+		f.Starved, f.CheckDue = p.borrower.starved(), time.Since(p.checkedAt) >= checkInterval
+	}
+}
+
+// spareIsOutdated reports whether the pool has been reset since the spare session was opened, or that is too
+// old, or leads to the wrong one of a name's servers.
+func (p *prober) spareIsOutdated(s *nodestate.State) bool {
+	n, age := p.node, time.Since(p.connectedAt)
+	tooOld := age > n.configuredLifetime() || s.TooOldToProbe(age) || n.topology.follower.tooOldForProber(p.connectedAt)
+	return tooOld || p.generation.Load() != s.Generation || n.pool.resolver.ShouldReconnect(p.conn, age)
+}
+
+// spareIdleTime is how long a spare session is kept beside a pool that could do without it. Long
+// statements that come more often cause no logins.
+const spareIdleTime = 5 * time.Second
+
+// keepsSpare reports whether the prober keeps its session although the pool has some.
+func (p *prober) keepsSpare(ctx context.Context) bool {
+	n, b := p.node, &p.borrower
+	allowed := n.hasRoom() || n.replaceable() || !n.state().Available()
+	switch idle := n.pool.Stat().Idle; {
+	case idle > 0 && !b.hasFreeSession(ctx):
+	case !allowed:
+		return false
+	case idle == 0 && n.topology.clock.Since(n.pool.lastLease()) > b.quietAfter():
+	default:
+		return time.Since(p.neededAt) < spareIdleTime
+	}
+	p.neededAt = time.Now()
+	return true
+}
+
+// spareAttempt classifies the result of probeSpare.
+func (p *prober) spareAttempt(err error) nodestate.Attempt {
+	switch {
+	case err == nil:
+		return nodestate.Answered
+	case p.conn != nil, p.node.failsWithSession(err):
+		return nodestate.Failed
+	default:
+		return nodestate.NoAttempt
 	}
 }
 
@@ -213,20 +271,8 @@ func (p *prober) backoffCause() logins.Result {
 	return p.node.logins().ProberResult()
 }
 
-// connAfter returns what a probe with the result err has left of the prober's connection.
-func (p *prober) connAfter(err error) nodestate.ProberConn {
-	switch {
-	case p.conn != nil:
-		return nodestate.ConnProbed
-	case endedIdle(err):
-		return nodestate.ConnEndedIdle
-	default:
-		return nodestate.ConnBroken
-	}
-}
-
-// probeOwnConn probes the node on the prober's connection, and drops the connection if it breaks.
-func (p *prober) probeOwnConn(ctx context.Context) (err error) {
+// probeSpare probes the node on the spare session, and drops the session if it breaks.
+func (p *prober) probeSpare(ctx context.Context) (err error) {
 	n, c := p.node, serverConnOf(p.conn)
 	if c.profile == nil {
 		err = n.identify(ctx, c)
@@ -249,6 +295,7 @@ func (p *prober) probeOwnConn(ctx context.Context) (err error) {
 	}
 	n.recordDistance(c.fastestExec)
 	c.fastestExec = 0
+	p.borrower.remember(c.identity, c.known, err == nil)
 	if p.conn.IsClosed() {
 		n.recordBrokenConn(p.conn, err)
 	}
@@ -258,8 +305,8 @@ func (p *prober) probeOwnConn(ctx context.Context) (err error) {
 	return err
 }
 
-// errPoolHasPrimary says that the prober's new connection leads to a standby or an old primary,
-// while the pool's connections still lead to the primary.
+// errPoolHasPrimary says that the prober's new connection leads to a standby, an old primary or
+// another cluster, while the pool's connections still lead to the primary.
 var errPoolHasPrimary = errors.New("only the open connections lead to the primary")
 
 // verifyServer returns errPoolHasPrimary if the node must not follow the prober's new connection to
@@ -267,6 +314,13 @@ var errPoolHasPrimary = errors.New("only the open connections lead to the primar
 // several servers, are exempt, because their open connections may change servers too.
 func (p *prober) verifyServer(ctx context.Context, c *serverConn) error {
 	n, s := p.node, p.node.state()
+	if p.besideWork && !s.HasServer(c.identity) && !n.behindPooler() { // nothing shows that the node's server has failed
+		_, err := n.verifyServer(ctx, c.pg, false)
+		if isWrongServer(err) || errors.As(err, new(*MismatchError)) {
+			return errPoolHasPrimary
+		}
+		return err
+	}
 	sameCluster := s.Identified && !c.identity.Foreign(s.Identity)
 	moved := sameCluster && !s.HasServer(c.identity) && !n.behindPooler()
 	if !moved || !s.IsPrimary() || n.pool.openConns() == 0 {
@@ -276,7 +330,8 @@ func (p *prober) verifyServer(ctx context.Context, c *serverConn) error {
 	if !isWrongServer(err) {
 		return err
 	}
-	if p.poolAnswers(ctx, false) && n.state().IsPrimary() {
+	attempt, _ := p.borrower.probe(ctx, true, false)
+	if (attempt == nodestate.Answered || attempt == nodestate.Heard) && n.state().IsPrimary() {
 		return errPoolHasPrimary
 	}
 	return nil
@@ -300,7 +355,7 @@ func (p *prober) probeNewConn(ctx context.Context) (logins.Result, error) {
 	err := p.login(ctx)
 	loggedIn := err == nil
 	if loggedIn {
-		err = p.probeOwnConn(ctx)
+		err = p.probeSpare(ctx)
 	}
 	var result logins.Result
 	var dialed nodestate.Dialed
@@ -315,7 +370,7 @@ func (p *prober) probeNewConn(ctx context.Context) (logins.Result, error) {
 		result = loginFailure(err)
 		dialed = nodestate.Dialed{Err: err, Unreachable: isUnreachable(err)}
 	}
-	if result == logins.Denied {
+	if result == logins.Denied && (!n.hasConnToWaitFor() || n.state().LoginRefusal != nil) {
 		if first && !n.logins().EverRateLimited() { // under a limit, the first probe may have made many logins
 			seq = n.topology.begunOperations() // this login stands in for those of the first operations
 		}
@@ -342,25 +397,6 @@ func loginFailure(err error) logins.Result {
 	}
 }
 
-// poolAnswers reports whether the server answers a probe on an idle connection of the pool, or has
-// sent anything on a busy one since the last probe. If the prober shares the pool's only
-// connection, it waits for a short statement, or a busy program would never be probed.
-func (p *prober) poolAnswers(ctx context.Context, shares bool) bool {
-	n := p.node
-	p.sharing.Store(shares)
-	defer p.sharing.Store(false)
-	source := idleOnly
-	if shares {
-		source = idleOrReleased
-	}
-	if _, err := n.probeOnPool(ctx, connRequest{source: source}, onPoolConn); !errors.Is(err, errNoIdleConn) {
-		return err == nil
-	}
-	lastRead := n.topology.clock.At(n.pulse.Base()) + int64(n.pool.sockets.LastRead())
-	heardSince := lastRead > max(p.lastProbeAt, n.logins().ProberFailingSince())
-	return n.state().Identified && n.pool.Stat().Acquired > 0 && heardSince
-}
-
 // login opens the prober's connection. While that takes long, idle connections of the pool are
 // probed, so that the monitor doesn't close working connections for the node's silence.
 func (p *prober) login(ctx context.Context) error {
@@ -374,13 +410,15 @@ func (p *prober) login(ctx context.Context) error {
 		n.pool.limiter.Record(logins.ProberLoginEnded{Connected: p.conn != nil})
 	}()
 	if n.pool.openConns() > 0 {
+		p.neededAt = time.Now()
 		t.tasks.start(func() { p.keepProbingPool(done) }) // ends with the login and one probe
 	}
-	conn, err := reach.Connect(ctx, &n.pool.connector, p.config, n.pool.handoff.Connect, &p.hookWait, n.pulse)
+	conn, err := reach.Connect(ctx, &n.pool.connector, p.config, n.pool.handoff.Connect, &p.held, n.pulse)
 	if err == nil {
 		p.conn, p.connectedAt = conn, time.Now()
 		p.socket.Store(socket.Find(conn.Conn()))
 		p.connected.Store(true)
+		p.borrower.forget()
 		n.detectPooler(conn)
 	}
 	return err
@@ -393,26 +431,21 @@ func (p *prober) keepProbingPool(done <-chan struct{}) {
 		case <-done:
 			return
 		case <-time.After(t.trialInterval()):
-			_, _ = p.node.probeOnPool(t.Context(), connRequest{source: idleOnly}, inTrial)
+			_, _ = p.node.probeOnPool(t.Context(), connRequest{source: idleOnly})
 		}
 	}
 }
 
-// afterAnswer is called after each successful probe.
+// afterAnswer is called after each probe that the server has answered.
 func (p *prober) afterAnswer() {
 	n, t := p.node, p.node.topology
-	p.peerReset.Store(false)
-	if p.conn == nil {
-		return
-	}
+	p.peerResetAt.Store(0)
 	if p.trialDue() {
 		p.lastTrialAt = time.Now()
 		n.requestTrial()
 	}
 	if n.behindPooler() && n.pool.PoolerContended(t.clock.Nanos()) {
 		p.disconnect() // operations wait for the server session that it holds
-	} else {
-		n.pool.handoff.Offer(p.conn) // see connPool.connect
 	}
 }
 
@@ -424,18 +457,29 @@ func (p *prober) trialDue() bool {
 	if s.LoginRefusal != nil {
 		return n.pool.limiter.NextDial(logins.Request{Caller: logins.RefusalCheck, SinceDial: sinceDial}).Allowed()
 	}
-	return nodestate.RedialDue(s, nodestate.RedialFacts{
-		SinceDial: sinceDial, WriterMissing: t.writerMissing(), WriterJustMissed: t.writerJustMissed(), HadWriter: t.hadWriter.Load(),
+	due := nodestate.RedialDue(s, nodestate.RedialFacts{
+		SinceDial: sinceDial, WriterMissing: !t.Writable() || t.writerJustMissed(), WriterJustMissed: t.writerJustMissed(), HadWriter: t.hadWriter.Load(),
 	})
+	return due && sinceDial >= n.standbyRedialPause()
 }
 
-// withdrawOffer takes the connection back that was offered to the pool, unless the pool has it.
-func (p *prober) withdrawOffer() {
-	if p.node.pool.handoff.Withdraw() {
+// offer ends a probe's use of the spare session. If that works, the pool may take it; see connPool.connect.
+func (p *prober) offer(works bool) {
+	conn := p.conn
+	if !works {
+		conn = nil
+	}
+	p.offered = p.node.pool.handoff.Offer(conn)
+}
+
+// withdrawOffer takes the spare session back, unless the pool has it. The pool waits up to due for the next offer.
+func (p *prober) withdrawOffer(due time.Duration) {
+	if p.offered && !p.node.pool.handoff.Withdraw(due) {
 		p.conn = nil
 		p.socket.Store(nil)
 		p.connected.Store(false)
 	}
+	p.offered = false
 }
 
 func (p *prober) disconnect() {
@@ -450,8 +494,10 @@ func (p *prober) disconnect() {
 func (p *prober) stop() {
 	p.stopLock <- struct{}{}
 	defer func() { <-p.stopLock }()
-	p.withdrawOffer()
+	p.withdrawOffer(0)
 	p.disconnect()
+	p.offer(false)
+	p.borrower.abort()
 	p.node.pool.limiter.Record(logins.ProberLoginChecked{Result: logins.NoLogin})
 	p.lastProbeAt = 0
 }

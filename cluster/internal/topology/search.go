@@ -159,6 +159,7 @@ func (s *search) leaseFrom(ctx context.Context, n *Node) error {
 		l.slotAt = s.waiter.GrantedAt()
 	}
 	l.Conn.leasedAt.Store(l.Ready)
+	l.Conn.lastLeasedAt.Store(l.Ready)
 	l.setMovable(s.movable())
 	l.Conn.tally.picks.Add(1)
 	return nil
@@ -361,10 +362,34 @@ func (s *search) pick() int {
 	for _, s.group = range s.route.groups {
 		s.draw.Excluded = s.excluded()
 		if i := s.group.picker.Pick(s.draw); i != balancer.None {
-			return i
+			return s.avoidLogin(i)
 		}
 	}
 	return balancer.None
+}
+
+// avoidLogin returns an equally good node with an idle connection in place of a picked one that has none.
+// Otherwise each node's pool would in time get a connection for each handle. A node may always grow to
+// its share of the handles, so one that has healed regains its work.
+func (s *search) avoidLogin(picked int) int {
+	t, nodes := s.topology, s.group.nodes
+	n := nodes[picked]
+	if len(nodes) == 1 || s.draw.Keyed || n.hasIdleConn() || !t.prefersIdleConns() {
+		return picked
+	}
+	if n.pool.Open()*s.group.picks.Eligible() < t.concurrency() {
+		return picked
+	}
+	draw := s.draw
+	for i, o := range nodes {
+		if !o.hasIdleConn() || !o.asGoodAs(n, draw.NowNanos) {
+			draw.Excluded = draw.Excluded.With(i)
+		}
+	}
+	for range s.group.picks.Available(draw) {
+		return s.group.picker.Pick(draw)
+	}
+	return picked
 }
 
 // find returns a node's index in the first group in which it can be picked, or None. That group

@@ -77,6 +77,8 @@ type serverConn struct {
 	inTx bool
 	// independent is set if any error counts as a refusal when it comes twice; see Topology.independent.
 	independent bool
+	// overridesSettings is set while the queries must not have the role and the timeout that the program has set.
+	overridesSettings bool
 	// profile is nil until identify has succeeded.
 	profile  *engine.Profile
 	identity nodestate.Identity
@@ -129,9 +131,16 @@ func serverConnOf(pg *pgconn.PgConn) *serverConn {
 	return c
 }
 
+// loginSettingsQuery restores the role of the login, and lifts the timeout, until its transaction ends.
+const loginSettingsQuery = "select pg_catalog.set_config('role', null, true), pg_catalog.set_config('statement_timeout', '0', true)"
+
 // exec runs queries in one round trip. It returns the results of those before the first error.
 func (c *serverConn) exec(ctx context.Context, queries ...string) (results []*pgconn.Result, err error) {
 	began := time.Now()
+	if c.overridesSettings {
+		queries = append([]string{loginSettingsQuery}, queries...)
+		defer func() { results = results[min(1, len(results)):] }()
+	}
 	if c.inTx {
 		// One message, because a pooler in statement mode refuses an open transaction.
 		results, err = c.pg.Exec(ctx, "begin; "+strings.Join(queries, "; ")+"; commit").ReadAll()
@@ -221,7 +230,7 @@ func onlyRow(results []*pgconn.Result, i int) [][]byte {
 // the server refuses for good stays unknown. named is the configured engine, or nil. config and
 // earlier are for detectEngine.
 func (c *serverConn) identify(ctx context.Context, named *engine.Profile, config *pgx.ConnConfig, earlier *engine.Profile, inTx, independent bool) error {
-	*c = serverConn{pg: c.pg, inTx: inTx, independent: independent}
+	*c = serverConn{pg: c.pg, inTx: inTx, independent: independent, overridesSettings: c.overridesSettings}
 	if named != nil {
 		return c.identifyAs(ctx, *named, false)
 	}

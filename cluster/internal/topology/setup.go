@@ -5,7 +5,7 @@ import "context"
 // reset undoes the changes to the connection's server session, and has the application set up
 // again what it sets up on every connection. After false the caller must close the connection.
 func (c *Conn) reset(ctx, hookCtx context.Context) (clean bool) {
-	c.Setup = ""
+	c.Setup, c.SetupSetsReadOnly = "", false
 	c.sessionChecked = c.sessionChecked && c.Node.topology.config.Hooks.After == nil
 	return c.Attachment.Reset(ctx) == nil && c.Node.pool.connector.Rerun(hookCtx, c.Pgx) == nil
 }

@@ -432,8 +432,10 @@ const resetTimeout = 2 * time.Second
 // resetInBackground undoes what a checkout has left in its server session, and then releases the
 // connection. It reports false, and does nothing, if the topology is closed.
 func (t *Topology) resetInBackground(l Lease) bool {
+	l.Node.pool.resetting.Add(1)
 	// Ends after one round trip or resetTimeout, and the hooks, which Close interrupts.
 	return t.tasks.start(func() {
+		defer l.Node.pool.resetting.Add(-1)
 		hookCtx, cancel := t.withLoginGrace(t.Context(), l.Node.pool.sockets)
 		defer cancel()
 		resetCtx, cancel := context.WithTimeout(context.Background(), resetTimeout+l.Node.RoundTrips(QueryRoundTrips))
@@ -509,6 +511,21 @@ func (t *Topology) Seed() uint64 { return t.picker.Seed() + t.sequence.Load() }
 
 // NewSeed is like Seed, but counts as an operation, so that no two callers get the same seed.
 func (t *Topology) NewSeed() uint64 { return t.picker.Seed() ^ t.sequence.Add(1) }
+
+// prefersIdleConns reports whether idle connections may decide between nodes. A balancer that the program
+// has chosen decides alone, and seeded choices must not depend on timing.
+func (t *Topology) prefersIdleConns() bool {
+	return !t.settings.BalancerNamed() && t.config.Picker == nil && !t.picker.Active()
+}
+
+// concurrency returns how many connections the program uses at once: its handles, or else its operations.
+func (t *Topology) concurrency() int {
+	operations := 1 // the caller's
+	for _, n := range t.all() {
+		operations += t.admission.InUse(n.index)
+	}
+	return max(operations, t.follower.neededConns())
+}
 
 // ignoresStatementFailures reports whether a failed statement must not count against its node,
 // because the next choices would depend on how soon a probe clears the node. Probes, dials and

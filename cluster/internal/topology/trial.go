@@ -30,8 +30,9 @@ type trialState struct {
 	requested bool
 	// running is set while the goroutine exists.
 	running bool
-	// next is the earliest time for the next trial. It belongs to the goroutine.
-	next time.Time
+	// next is the earliest time for the next trial, and dialedAt when one was last allowed to dial. Both
+	// belong to the goroutine.
+	next, dialedAt time.Time
 }
 
 // awaitTrials keeps the node's trials going until done is called. The application's hooks get the
@@ -87,13 +88,43 @@ func (n *Node) runTrials() {
 			return
 		}
 		s.next = time.Now().Add(t.trialInterval())
-		mayDial := n.trialMayDial(newestAt)
+		mayDial := time.Since(s.dialedAt) >= n.standbyRedialPause() && !n.awaitsFirstProbeOfPeer() && n.trialMayDial(newestAt)
+		if mayDial {
+			s.dialedAt = time.Now()
+		}
 		needed := n.state().NeedsTrial()
 		n.trial(hookCtx, mayDial)
 		if needed && !n.state().NeedsTrial() {
 			s.next = time.Now().Add(retryInterval) // only failed trials have to be rare
 		}
 	}
+}
+
+// standbyRedialInterval is how often a working standby is dialed while the list's own writer is missing. Its
+// open session shows a promotion. Only an address that moves to the new primary needs a login.
+const standbyRedialInterval = 3 * time.Second
+
+// standbyRedialPause returns the least time between the dials of two trials.
+func (n *Node) standbyRedialPause() time.Duration {
+	t := n.topology
+	listedWriter := t.findNode(func(o *Node) bool { return o.state().Counts() && o.TakesWrites() })
+	if n.isWorkingStandby() && listedWriter != nil && !t.writerJustMissed() { // otherwise the addresses may be moving
+		return standbyRedialInterval
+	}
+	return 0
+}
+
+// awaitsFirstProbeOfPeer reports whether the node is a working standby, and another node is responding to its
+// first login or probe. That one is more likely to be the writer than a second connection to the standby.
+func (n *Node) awaitsFirstProbeOfPeer() bool {
+	return n.isWorkingStandby() && n.topology.findNode(func(o *Node) bool {
+		return o != n && o.state().Health.State == health.Unknown && time.Since(o.pulse.Last()) < overloadedLoginTime
+	}) != nil
+}
+
+func (n *Node) isWorkingStandby() bool {
+	s := n.state()
+	return s.Claim.Reason == role.ReasonRecovery && s.Available() && s.SameAs == ""
 }
 
 // trialMayDial reports whether the next trial may dial. newestAt is when the newest of the waiting
@@ -105,7 +136,7 @@ func (n *Node) trialMayDial(newestAt int64) bool {
 		Opening:    stat.Total > stat.Idle+stat.Acquired,
 		FreshSince: newestAt - int64(n.topology.trialInterval()),
 	}).Allowed()
-	firstConnIsComing := n.prober.connected.Load() && n.prober.quietTimeLeft() > 0
+	firstConnIsComing := n.prober.connected.Load() && (n.prober.quietUntil.Load() == 0 || time.Now().Before(n.prober.quietEnd()))
 	return allowed && !firstConnIsComing
 }
 
@@ -129,7 +160,7 @@ func (n *Node) trial(hookCtx context.Context, mayDial bool) {
 		if !mayDial {
 			r.source = idleOnly
 		}
-		connectedAt, err := n.probeOnPool(ctx, r, inTrial)
+		connectedAt, err := n.probeOnPool(ctx, r)
 		if err == nil {
 			n.apply(nodestate.TrialPassed{})
 		} else if isUnreachable(err) && s.Available() { // The prober doesn't know yet.
@@ -151,7 +182,7 @@ func (n *Node) trial(hookCtx context.Context, mayDial bool) {
 
 // probeOnPool probes the node on a connection of its pool, and returns when that was opened. It
 // goes on to the next connection if an old one turns out to be broken.
-func (n *Node) probeOnPool(ctx context.Context, r connRequest, mode probeMode) (connectedAt time.Time, err error) {
+func (n *Node) probeOnPool(ctx context.Context, r connRequest) (connectedAt time.Time, err error) {
 	t := n.topology
 	for r.beganAt, r.onlyProbes = t.clock.Nanos(), true; ; {
 		seq := t.sequence.Load()
@@ -160,7 +191,7 @@ func (n *Node) probeOnPool(ctx context.Context, r connRequest, mode probeMode) (
 			return time.Time{}, err
 		}
 		c := conn.Value
-		err = n.probeAndRelease(ctx, conn, mode)
+		err = n.probeAndRelease(ctx, conn)
 		if !errors.As(err, new(brokenConnError)) {
 			return n.topology.clock.Time(c.openedAt), err
 		}
@@ -179,19 +210,18 @@ type brokenConnError struct{ error }
 // Unwrap returns the probe's own error.
 func (e brokenConnError) Unwrap() error { return e.error }
 
-func (n *Node) probeAndRelease(ctx context.Context, conn *pool.Conn[*Conn], mode probeMode) error {
+func (n *Node) probeAndRelease(ctx context.Context, conn *pool.Conn[*Conn]) error {
 	c := conn.Value
 	defer func() { n.pool.release(conn, c.answeredAt) }()
 	ctx, cancel := n.topology.withLoginGrace(ctx, n.pool.sockets)
 	defer cancel()
-	if mode == inTrial { // the monitor limits the prober's probes
-		ctx, cancel = context.WithTimeout(ctx, health.Ceiling+n.RoundTrips(trialRoundTrips))
-		defer cancel()
-	} else { // the monitor watches the socket on which the probe runs
-		own := n.prober.socket.Swap(c.socket)
-		defer n.prober.socket.Store(own)
-	}
-	err := n.probePoolConn(ctx, c, mode)
+	ctx, cancel = context.WithTimeout(ctx, health.Ceiling+n.RoundTrips(trialRoundTrips))
+	defer cancel()
+	return n.noteIfBroken(c, n.probePoolConn(ctx, c, inTrial))
+}
+
+// noteIfBroken returns a probe's error, as a brokenConnError if the probe has lost its connection.
+func (n *Node) noteIfBroken(c *Conn, err error) error {
 	if err != nil && c.PG.IsClosed() {
 		n.recordBrokenConn(c.PG, err)
 		return brokenConnError{err}
@@ -202,7 +232,7 @@ func (n *Node) probeAndRelease(ctx context.Context, conn *pool.Conn[*Conn], mode
 // recordBrokenConn draws the conclusions from a connection that has broken during a probe.
 func (n *Node) recordBrokenConn(conn *pgconn.PgConn, err error) {
 	if socket.Find(conn.Conn()).ResetByPeer() {
-		n.prober.peerReset.Store(true)
+		n.prober.peerResetAt.Store(n.topology.clock.Nanos())
 	}
 	if endsAllSessions(health.KindOf(err)) {
 		n.pool.brokeAt.Store(n.topology.clock.Nanos())

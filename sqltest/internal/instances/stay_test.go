@@ -176,19 +176,21 @@ func newInstanceIsDenied(t *testing.T, c deployment) {
 	assertOnlyRefused(t, s.finish(t), writer, "28")
 }
 
-// The writer has room for all pools, but not for the probers as well. The last instance may find it full.
+// The writer has room for all pools, and for no other session.
 func poolsFitExactly(t *testing.T, c deployment) {
 	const poolSize = 3
 	writer := c.members()[0]
 	s := newService(t, c, writer)
 	writer.exec(t, fmt.Sprint("alter role app connection limit ", instanceCount*poolSize))
+	defer writer.exec(t, "alter role app connection limit -1")
 	for i := range s.instances {
 		s.start(t, i, dsn(c.members(), fmt.Sprint("max_conns_per_node=", poolSize), fmt.Sprint("min_idle=", poolSize)))
 		if i < instanceCount-1 {
 			writer.await(t, "select count(*) >= $1 from pg_stat_activity where application_name like $2", poolSize, applicationName(i)+"%")
 		}
 	}
-	longtest.Elapse(t, refusalDuration)
-	writer.exec(t, "alter role app connection limit -1")
-	assertOnlyRefused(t, s.finish(t), writer, "53300")
+	s.awaitWrites(t)
+	r := s.finish(t)
+	assert.Zero(t, r.damage, "lost updates or orphans")
+	assert.Empty(t, r.errs)
 }

@@ -39,7 +39,7 @@ func TestListenerIsOnTheLockNode(t *testing.T) {
 			listening := f.spread(t)
 			l := drivertest.StartListener(t.Context(), t, listening)
 			require.Equal(t, "connected", l.Next(t))
-			awaitStats(t, listening, f.index, func(n cluster.NodeStats) bool { return n.Conns-n.Idle == 1 && n.Idle > 0 })
+			awaitStats(t, listening, f.index, func(n cluster.NodeStats) bool { return n.Conns-n.Idle == 1 })
 			l.Hears(t, db, "heard")
 		}
 	})

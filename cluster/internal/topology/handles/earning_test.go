@@ -220,7 +220,7 @@ func TestEarnedSlotsLeaveRoomForOthers(t *testing.T) {
 	_, peak := l.run(3*time.Second, s)
 	require.Equal(t, 16, peak, "until the server has been asked")
 
-	l.node.MaxConnections = 120
+	l.node.MaxConnections = 121
 	_, peak = l.run(3*time.Second, s)
 	require.Equal(t, 60, peak)
 

@@ -53,8 +53,9 @@ type NodeSlots struct {
 	FoundFullAt int64
 }
 
-// ceiling returns the most slots that the node may earn.
-func (n *NodeSlots) ceiling() int { return n.MaxConnections / 2 }
+// ceiling returns the most slots that the node may earn. It stays just below half: two programs could
+// otherwise fill the server without the refusal that makes them give slots back.
+func (n *NodeSlots) ceiling() int { return (n.MaxConnections - 1) / 2 }
 
 func (n *NodeSlots) atCeiling() bool { return n.MaxConnections != 0 && n.Slots >= n.ceiling() }
 

@@ -12,7 +12,7 @@
 //   - reconcile.go: how the nodes of a list are known to belong together
 //   - tenure.go: whether a writer keeps its place; contact.go has the evidence, incumbent.go the choice
 //   - catchup.go: how long a writer that lags or has returned waits for its place
-//   - nextprobe.go: what the prober does next
+//   - nextprobe.go: what the prober does next; content.go: what a probe asks for
 //   - silence.go: when a silent node's sessions are cut
 //   - offline.go: what happens to a node that isn't online
 //   - addresschange.go: what happens when an address leads to another server

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
+	"github.com/anywriter/anywriter/health"
 )
 
 const (
@@ -19,67 +20,70 @@ const (
 	forbiddenConnLifetime = 2 * time.Second
 )
 
+// The prober is one more user of its node's pool. It logs in only if the pool has no session for it.
+// That session is the spare: it serves the probes until work needs a connection, and then joins the pool.
+
 // ProbeStep is what the prober does next.
 type ProbeStep uint8
 
 // The prober calls NextProbe again after each of the first four steps. The others end the probe.
 const (
-	// Disconnect closes the prober's connection.
-	Disconnect ProbeStep = iota + 1
-	// ProbeOnOwnConn probes the node on the prober's connection.
-	ProbeOnOwnConn
-	// ProbeOnPool finds out whether the server answers on the pool's connections.
+	// CloseSpare closes the spare session.
+	CloseSpare ProbeStep = iota + 1
+	// ProbeOnSpare probes the node on the spare session.
+	ProbeOnSpare
+	// ProbeOnPool probes the node on an idle session of the pool, or on the next one that is released.
 	ProbeOnPool
-	// LogIn opens the prober's connection, and probes the node on it.
+	// LogIn opens the spare session, and probes the node on it.
 	LogIn
-	// CheckAlive ends the probe with the result of a liveness check.
+	// CheckAlive ends the probe with the result of a liveness check, which needs no login.
 	CheckAlive
-	// Report ends the probe with the result of ProbeOnOwnConn or LogIn.
+	// Report ends the probe with the result of its login, or else of its query.
 	Report
-	// Pass ends the probe as a success, although the prober has no connection.
+	// Pass ends the probe as a success without a round trip.
 	Pass
 	// Skip ends the probe without news about the node.
 	Skip
 )
 
-// ProberConn is the state of the prober's connection during a probe.
-type ProberConn uint8
+// Attempt is the result of ProbeOnSpare or ProbeOnPool.
+type Attempt uint8
 
 const (
-	// NoConn means that the prober has no connection.
-	NoConn ProberConn = iota
-	// ConnOpen is a connection that this probe hasn't used.
-	ConnOpen
-	// ConnProbed is a connection on which the server has answered, if only with an error.
-	ConnProbed
-	// ConnEndedIdle is a connection that the server or a pooler has ended for being idle.
-	ConnEndedIdle
-	// ConnBroken is a connection that has failed in any other way.
-	ConnBroken
+	// NoAttempt means that there was none, or none since the probe's login.
+	NoAttempt Attempt = iota
+	// Answered means that the server has answered the probe.
+	Answered
+	// Failed means that it has answered with an error, or too late, or that the session has broken.
+	Failed
+	// Heard means that no session was free, but a busy one has received data.
+	Heard
+	// Quiet means that no session was free, and none has received data for some time.
+	Quiet
+	// NoSession means that the pool has no session that can speak for the node.
+	NoSession
 )
 
-// PoolAnswer is the result of ProbeOnPool.
-type PoolAnswer uint8
-
-const (
-	// PoolNotAsked means that there is no result, or none since the probe's login.
-	PoolNotAsked PoolAnswer = iota
-	// PoolAnswered means that the server has answered on a connection of the pool.
-	PoolAnswered
-	// PoolSilent means that it hasn't.
-	PoolSilent
-)
+// Busy reports whether work has had all sessions.
+func (a Attempt) Busy() bool { return a == Heard || a == Quiet }
 
 // ProbeFacts is what the prober knows at one point of a probe, beside the node's State.
 type ProbeFacts struct {
-	Conn ProberConn
-	// ConnAge is the age of an open connection, which may reach ConnLifetime.
-	ConnAge, ConnLifetime time.Duration
-	// ConnStale is set if the pool has been reset since the connection was opened, if the connection
-	// leads to the wrong one of a name's servers, or if it is too old for the handles of a sql.DB.
-	ConnStale bool
-	// MultipleServers is set if the host name has several servers.
-	MultipleServers bool
+	// HasSpare is set if there is a spare session, and DropsSpare if that is out of date, or the pool can do without it.
+	HasSpare, DropsSpare bool
+	Attempt              Attempt
+	// PoolHasConns is set if the pool has connections, idle or in use.
+	PoolHasConns bool
+	// PoolLogsIn is set if the pool has recently begun to open one.
+	PoolLogsIn bool
+	// Room is set if the program's limit leaves room for another session.
+	Room bool
+	// Replaceable is set if another node could take the node's work.
+	Replaceable bool
+	// Starved is set if work has long kept all sessions from the prober.
+	Starved bool
+	// CheckDue is set unless a liveness check has recently succeeded.
+	CheckDue bool
 
 	// Backoff is the result of an earlier probe's login, for as long as no login is due after it.
 	Backoff logins.Result
@@ -87,73 +91,58 @@ type ProbeFacts struct {
 	Unreachable bool
 	// Login is the result of this probe's login.
 	Login logins.Result
-
-	Pool PoolAnswer
-	// PoolHasConns is set if the pool has connections, idle or in use.
-	PoolHasConns bool
-	// PoolBusy is set if a connection of the pool is in use.
-	PoolBusy bool
-	// OneSession is set if the pool has a connection to a pooler, and the application has only one
-	// handle. In session mode, a connection of the prober's would take another program's session.
-	OneSession bool
 }
 
 // NextProbe returns the next step of a probe. If maxBackoff isn't 0, the prober's next login must
 // wait: twice as long as the last one did, but at most for maxBackoff.
 func NextProbe(s *State, f ProbeFacts) (step ProbeStep, maxBackoff time.Duration) {
-	needsLogin := s.pinned && s.contact.shuttingDown // no session shows whether the shutdown goes on
-	shares := f.OneSession && !s.NeedsTrial() && !needsLogin
+	loginDue := f.Backoff == logins.NoLogin
+	shuttingDown := s.pinned && s.contact.shuttingDown
 	switch {
 	case f.Login == logins.Denied && s.pinned && s.contact.refused: // all programs must see its return together
 		return Pass, maxFullBackoff
 	case f.Login != logins.NoLogin:
 		return afterLogin(f)
-	case (shares || needsLogin) && f.Conn == ConnOpen:
-		return Disconnect, 0
-	case shares && f.Conn == NoConn && f.Pool == PoolNotAsked:
-		return ProbeOnPool, 0
-	case shares && f.Conn == NoConn && f.Pool == PoolAnswered:
-		return Pass, 0
-	case shares && f.Conn == NoConn && f.PoolBusy:
-		return CheckAlive, 0
-	case f.Conn == ConnOpen && (f.ConnStale || f.ConnAge > proberConnLifetime(s, f.ConnLifetime)):
-		return Disconnect, 0
-	case f.Conn == ConnOpen:
-		return ProbeOnOwnConn, 0
-	// The end of an idle session, or of one of a name's servers, says nothing about the node.
-	case f.Conn == ConnProbed, f.Conn == ConnBroken && !f.MultipleServers:
+	case f.Attempt == Answered, f.Attempt == Failed:
 		return Report, 0
-	case f.Backoff != logins.NoLogin:
-		return duringBackoff(s, f), 0
+	case f.HasSpare && (f.DropsSpare || shuttingDown):
+		return CloseSpare, 0
+	case f.HasSpare:
+		return ProbeOnSpare, 0
+	case loginDue && (shuttingDown || s.LoginRefusal != nil): // no session shows when that ends
+		return LogIn, 0
+	case f.PoolHasConns && f.Attempt == NoAttempt:
+		return ProbeOnPool, 0
+	case f.PoolLogsIn && !f.PoolHasConns && s.Health.State == health.Up && !f.Replaceable: // as at the end of a lifetime
+		return Pass, 0
+	case loginDue && needsSpare(s, f):
+		return LogIn, 0
+	case f.Attempt == Heard:
+		return Pass, 0
+	case f.PoolHasConns && (f.CheckDue || f.Replaceable || !s.Health.State.Serving()):
+		return CheckAlive, 0
+	case f.PoolHasConns:
+		return Pass, 0
+	case s.LoginRefusal != nil, f.Backoff == logins.Full && !f.Unreachable: // the pool's dial may be newer
+		return Skip, 0
 	default:
 		return LogIn, 0
 	}
 }
 
-func proberConnLifetime(s *State, lifetime time.Duration) time.Duration {
-	if s.Mismatch.Found() || s.Lagging && !s.TakesWrites() {
-		return min(lifetime, forbiddenConnLifetime)
+// needsSpare reports whether the prober logs in, after the pool has given it no session. Beyond the
+// program's limit, that takes a node that is out of service, or a failover that could be late otherwise.
+func needsSpare(s *State, f ProbeFacts) bool {
+	if !f.PoolHasConns || f.Attempt == NoSession || !s.Available() {
+		return true
 	}
-	return lifetime
+	return (f.Attempt == Quiet || f.Starved) && (f.Room || f.Replaceable)
 }
 
-// duringBackoff lets the pool's connections answer in place of the prober's.
-func duringBackoff(s *State, f ProbeFacts) ProbeStep {
-	sessionsMatter := s.Overruled || s.pinned && f.PoolHasConns // to operations, or to the Tenure
-	switch {
-	case s.LoginRefusal != nil && !sessionsMatter:
-		return Skip
-	case f.Pool == PoolNotAsked:
-		return ProbeOnPool
-	case f.Pool == PoolAnswered:
-		return Pass
-	case f.PoolHasConns: // they are all busy
-		return CheckAlive
-	case s.LoginRefusal != nil, f.Backoff == logins.Full && !f.Unreachable: // the pool's dial may be newer
-		return Skip
-	default:
-		return LogIn
-	}
+// TooOldToProbe reports whether the prober needs a newer session, because the address of a node that gets
+// no work may also lead to a better server.
+func (s *State) TooOldToProbe(age time.Duration) bool {
+	return (s.Mismatch.Found() || s.Lagging && !s.TakesWrites()) && age > forbiddenConnLifetime
 }
 
 // afterLogin judges the node by the prober's login, and by the pool's connections if that has failed.
@@ -166,11 +155,11 @@ func afterLogin(f ProbeFacts) (ProbeStep, time.Duration) {
 		return Pass, maxFullBackoff
 	case f.Login == logins.Denied: // the server is healthy
 		return Pass, logins.MaxDeniedBackoff
-	case f.Pool == PoolNotAsked:
+	case f.Attempt == NoAttempt:
 		return ProbeOnPool, 0
 	case f.Login == logins.ShuttingDown: // other nodes are better
 		return Report, 0
-	case f.Pool == PoolAnswered, refused && f.PoolHasConns:
+	case f.Attempt == Answered, f.Attempt == Heard, refused && f.PoolHasConns:
 		return Pass, maxFullBackoff
 	case f.Login == logins.Full:
 		return Report, maxFullBackoff
@@ -179,7 +168,7 @@ func afterLogin(f ProbeFacts) (ProbeStep, time.Duration) {
 	}
 }
 
-// RedialFacts is what the prober knows after an answer on its own connection.
+// RedialFacts is what the prober knows after an answer.
 type RedialFacts struct {
 	// SinceDial is the time since the prober last connected, or asked for a trial.
 	SinceDial time.Duration

@@ -20,9 +20,6 @@ func stateAfter(t *testing.T, events []Event) *State {
 }
 
 func TestNextProbe(t *testing.T) {
-	lagging := LagMeasured{Lag: lag.Lag{Known: true, Age: time.Minute}, MaxLag: time.Second}
-	standby := Probed{Claim: readOnly(role.ReasonRecovery)}
-	open := ProbeFacts{Conn: ConnOpen, ConnAge: time.Minute, ConnLifetime: time.Hour}
 	for _, c := range []struct {
 		name       string
 		events     []Event
@@ -30,44 +27,42 @@ func TestNextProbe(t *testing.T) {
 		step       ProbeStep
 		maxBackoff time.Duration
 	}{
-		{"an open connection is used", nil, open, ProbeOnOwnConn, 0},
-		{"an old connection is replaced", nil, ProbeFacts{Conn: ConnOpen, ConnAge: time.Minute, ConnLifetime: time.Second}, Disconnect, 0},
-		{"a stale connection is replaced", nil, ProbeFacts{Conn: ConnOpen, ConnLifetime: time.Hour, ConnStale: true}, Disconnect, 0},
-		{"a lagging replica's address is tried again", []Event{standby, lagging}, open, Disconnect, 0},
-		{"a lagging writer's isn't", []Event{lagging}, open, ProbeOnOwnConn, 0},
-		{"an answer is the result", nil, ProbeFacts{Conn: ConnProbed, MultipleServers: true}, Report, 0},
-		{"a broken connection is the result", nil, ProbeFacts{Conn: ConnBroken}, Report, 0},
-		{"unless the name has other servers", nil, ProbeFacts{Conn: ConnBroken, MultipleServers: true}, LogIn, 0},
-		{"the end of an idle session is no result", nil, ProbeFacts{Conn: ConnEndedIdle}, LogIn, 0},
-		{"without a connection the prober logs in", nil, ProbeFacts{}, LogIn, 0},
+		{"without a session the prober logs in", nil, ProbeFacts{}, LogIn, 0},
+		{"unless the pool is about to have one", nil, ProbeFacts{PoolLogsIn: true}, Pass, 0},
+		{"a spare session is used", nil, ProbeFacts{HasSpare: true}, ProbeOnSpare, 0},
+		{"unless it is old or needless", nil, ProbeFacts{HasSpare: true, DropsSpare: true}, CloseSpare, 0},
+		{"the pool's sessions come before a login", nil, ProbeFacts{PoolHasConns: true, Room: true}, ProbeOnPool, 0},
+		{"an answer is the result", nil, ProbeFacts{Attempt: Answered}, Report, 0},
+		{"so is a failure", nil, ProbeFacts{Attempt: Failed}, Report, 0},
 
-		{"a single session is shared with the pool", nil, ProbeFacts{OneSession: true}, ProbeOnPool, 0},
-		{"its answer is the result", nil, ProbeFacts{OneSession: true, Pool: PoolAnswered}, Pass, 0},
-		{"a slow statement on it needs a liveness check", nil, ProbeFacts{OneSession: true, Pool: PoolSilent, PoolBusy: true}, CheckAlive, 0},
-		{"a failed probe on it needs a login", nil, ProbeFacts{OneSession: true, Pool: PoolSilent}, LogIn, 0},
-		{"a second session is given up", nil, ProbeFacts{OneSession: true, Conn: ConnOpen, ConnLifetime: time.Hour}, Disconnect, 0},
-		{"a standby's prober keeps its own", []Event{standby}, ProbeFacts{OneSession: true}, LogIn, 0},
+		{"busy sessions show life", nil, ProbeFacts{PoolHasConns: true, Attempt: Heard, Room: true, CheckDue: true}, Pass, 0},
+		{"but no role", nil, ProbeFacts{PoolHasConns: true, Attempt: Heard, Room: true, Starved: true}, LogIn, 0},
+		{"which isn't worth exceeding the limit", nil, ProbeFacts{PoolHasConns: true, Attempt: Heard, Starved: true}, Pass, 0},
+		{"a long statement needs a check", nil, ProbeFacts{PoolHasConns: true, Attempt: Quiet, CheckDue: true}, CheckAlive, 0},
+		{"not in each probe", nil, ProbeFacts{PoolHasConns: true, Attempt: Quiet}, Pass, 0},
+		{"or a session, if the work could move", nil, ProbeFacts{PoolHasConns: true, Attempt: Quiet, Replaceable: true}, LogIn, 0},
+		{"a node that is down needs a session", []Event{down}, ProbeFacts{PoolHasConns: true, Attempt: Quiet}, LogIn, 0},
+		{"so does a pool on other servers", nil, ProbeFacts{PoolHasConns: true, Attempt: NoSession}, LogIn, 0},
 
-		{"a denied node rests", []Event{denied}, ProbeFacts{Backoff: logins.Denied, PoolHasConns: true}, Skip, 0},
-		{"unless operations use it", []Event{denied, TrialPassed{}}, ProbeFacts{Backoff: logins.Denied}, ProbeOnPool, 0},
-		{"no login follows a denial early", []Event{denied, TrialPassed{}}, ProbeFacts{Backoff: logins.Denied, Pool: PoolSilent}, Skip, 0},
-		{"the pool answers for the prober", nil, ProbeFacts{Backoff: logins.Full, Pool: PoolAnswered}, Pass, 0},
-		{"busy connections need a liveness check", nil, ProbeFacts{Backoff: logins.Full, Pool: PoolSilent, PoolHasConns: true}, CheckAlive, 0},
-		{"a full server rests", nil, ProbeFacts{Backoff: logins.Full, Pool: PoolSilent}, Skip, 0},
-		{"unless it has gone since", nil, ProbeFacts{Backoff: logins.Full, Pool: PoolSilent, Unreachable: true}, LogIn, 0},
-		{"the pool's last connection ends other pauses", nil, ProbeFacts{Backoff: logins.MissedPrimary, Pool: PoolSilent}, LogIn, 0},
+		{"only a login ends a denial", []Event{denied}, ProbeFacts{PoolHasConns: true}, LogIn, 0},
+		{"the pool answers meanwhile", []Event{denied}, ProbeFacts{Backoff: logins.Denied, PoolHasConns: true}, ProbeOnPool, 0},
+		{"no login follows a denial early", []Event{denied}, ProbeFacts{Backoff: logins.Denied}, Skip, 0},
+		{"a full server gets a check", nil, ProbeFacts{Backoff: logins.Full, PoolHasConns: true, Attempt: Quiet, Replaceable: true}, CheckAlive, 0},
+		{"without a session it rests", nil, ProbeFacts{Backoff: logins.Full}, Skip, 0},
+		{"unless it has gone since", nil, ProbeFacts{Backoff: logins.Full, Unreachable: true}, LogIn, 0},
+		{"the pool's last connection ends other pauses", nil, ProbeFacts{Backoff: logins.MissedPrimary}, LogIn, 0},
 
-		{"a login is the result", nil, ProbeFacts{Conn: ConnEndedIdle, Login: logins.Succeeded}, Report, 0},
+		{"a login is the result", nil, ProbeFacts{Login: logins.Succeeded}, Report, 0},
 		{"an abandoned login needs no pause", nil, ProbeFacts{Login: logins.Abandoned}, Report, 0},
 		{"the pool keeps the primary", nil, ProbeFacts{Login: logins.MissedPrimary}, Pass, maxFullBackoff},
 		{"a server that denies is healthy", nil, ProbeFacts{Login: logins.Denied}, Pass, logins.MaxDeniedBackoff},
 		{"the pool is asked after a failure", nil, ProbeFacts{Login: logins.Unanswered}, ProbeOnPool, 0},
-		{"its answer outweighs a closed port", nil, ProbeFacts{Login: logins.Unanswered, Pool: PoolAnswered}, Pass, maxFullBackoff},
-		{"but not a shutdown", nil, ProbeFacts{Login: logins.ShuttingDown, Pool: PoolAnswered}, Report, 0},
-		{"a refusal shows that busy connections are alive", nil, ProbeFacts{Login: logins.Refused, Pool: PoolSilent, PoolHasConns: true}, Pass, maxFullBackoff},
-		{"a closed port doesn't", nil, ProbeFacts{Login: logins.Unanswered, Pool: PoolSilent, PoolHasConns: true}, Report, 0},
-		{"a full server without connections fails", nil, ProbeFacts{Login: logins.Full, Pool: PoolSilent}, Report, maxFullBackoff},
-		{"so does one that refuses", nil, ProbeFacts{Login: logins.Refused, Pool: PoolSilent}, Report, 0},
+		{"its answer outweighs a closed port", nil, ProbeFacts{Login: logins.Unanswered, Attempt: Answered}, Pass, maxFullBackoff},
+		{"but not a shutdown", nil, ProbeFacts{Login: logins.ShuttingDown, Attempt: Answered}, Report, 0},
+		{"a refusal shows that busy connections are alive", nil, ProbeFacts{Login: logins.Refused, Attempt: Quiet, PoolHasConns: true}, Pass, maxFullBackoff},
+		{"a closed port doesn't", nil, ProbeFacts{Login: logins.Unanswered, Attempt: Quiet, PoolHasConns: true}, Report, 0},
+		{"a full server without connections fails", nil, ProbeFacts{Login: logins.Full, Attempt: Quiet}, Report, maxFullBackoff},
+		{"so does one that refuses", nil, ProbeFacts{Login: logins.Refused, Attempt: Quiet}, Report, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			step, maxBackoff := NextProbe(stateAfter(t, c.events), c.facts)
@@ -75,6 +70,14 @@ func TestNextProbe(t *testing.T) {
 			require.Equal(t, c.maxBackoff, maxBackoff)
 		})
 	}
+}
+
+func TestTooOldToProbe(t *testing.T) {
+	lagging := LagMeasured{Lag: lag.Lag{Known: true, Age: time.Minute}, MaxLag: time.Second}
+	replica := stateAfter(t, []Event{Probed{Claim: readOnly(role.ReasonRecovery)}, lagging})
+	require.True(t, replica.TooOldToProbe(time.Minute), "a lagging replica's address is tried again")
+	require.False(t, replica.TooOldToProbe(time.Second))
+	require.False(t, stateAfter(t, []Event{lagging}).TooOldToProbe(time.Minute), "a lagging writer's isn't")
 }
 
 func TestRedialDue(t *testing.T) {

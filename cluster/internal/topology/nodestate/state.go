@@ -24,7 +24,7 @@ type State struct {
 	IdentifiedAt time.Time
 	// DivertedAt is when a new connection last led to another cluster.
 	DivertedAt time.Time
-	// Unresponsive is set if a probe has timed out on an open connection since the last answer.
+	// Unresponsive is set if a probe has timed out on an open connection, or beside silent ones, since the last answer.
 	Unresponsive bool
 	// MinTimeline is the highest timeline that the node has seen, if its address has also shown a
 	// primary on a lower one. Otherwise it is 0. LedBack is set if it has done so afterwards.

@@ -287,6 +287,8 @@ type ProbeEnded struct {
 	SentAt time.Time
 	// TimedOut is set if the probe was given up. OnOpenConn is set if it needed no login.
 	TimedOut, OnOpenConn bool
+	// BesideSilentConns is set if it needed a login because none of the pool's sessions responded.
+	BesideSilentConns bool
 }
 
 func (e ProbeEnded) apply(s *State, now time.Time) Effects {
@@ -307,7 +309,7 @@ func (e ProbeEnded) apply(s *State, now time.Time) Effects {
 	if !e.TimedOut {
 		return Effects{}
 	}
-	s.Unresponsive = s.Unresponsive || e.OnOpenConn
+	s.Unresponsive = s.Unresponsive || e.OnOpenConn || e.BesideSilentConns
 	if s.address.lostProbeAt.IsZero() {
 		s.address.lostProbeAt, s.address.lostProbeServer = e.SentAt, s.Identity.Server
 	}

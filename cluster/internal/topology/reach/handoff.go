@@ -1,9 +1,11 @@
 package reach
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,28 +18,29 @@ import (
 // handoffKey is the key of a connection's Conn in its CustomData.
 const handoffKey = "anywriter.handoff"
 
-// Handoff lends the prober's connection to the pool between two probes. The pool may call Take at any
-// time. The other methods are for the prober, one call at a time.
+// Handoff holds the prober's spare session between two probes, until the pool takes it. The pool may
+// call Take at any time. The other methods are for the prober, one call at a time.
 type Handoff struct {
 	traffic *socket.Set
-	offered bool                 // offered is set from the first Offer until Reset.
-	pending bool                 // pending is set from Offer until Withdraw.
-	conn    atomic.Pointer[Conn] // conn is nil unless the pool may take the connection.
+
+	mu sync.Mutex
+	// conn is nil unless the pool may take the session.
+	conn *Conn
+	// probeEnded is closed when the probe on the session ends. It is nil without such a probe.
+	probeEnded chan struct{}
+	// dueAt is the time until which one caller of Take may wait for that. It is zero if one does.
+	dueAt time.Time
 }
 
 // Conn is a connection that the prober has opened for the pool.
 type Conn struct {
 	*pgx.Conn
-	// ConnectedAt is when the login ended.
-	ConnectedAt time.Time
+	// ConnectedAt is when the login ended, and CheckedAt when the first probe did.
+	ConnectedAt, CheckedAt time.Time
 
 	socket *socket.Conn
-	first  atomic.Bool // first is set if the connection is on its first offer.
 	taken  atomic.Bool // taken is set if the pool owns the connection.
 }
-
-// First reports whether the connection was on its first offer, for which any operation may take it.
-func (c *Conn) First() bool { return c.first.Load() }
 
 // NewHandoff returns a Handoff to the pool whose sockets are in traffic.
 func NewHandoff(traffic *socket.Set) *Handoff { return &Handoff{traffic: traffic} }
@@ -60,40 +63,57 @@ func (h *Handoff) Connect(ctx context.Context, config *pgx.ConnConfig) (*pgconn.
 	return conn.PgConn(), nil
 }
 
-// Reset makes the next Offer a first one. The prober must have no connection and no pending offer.
-func (h *Handoff) Reset() { h.offered = false }
-
-// Offer offers the prober's connection to the pool if it is idle and open. The prober
-// must call Withdraw before it uses the connection again.
-func (h *Handoff) Offer(conn *pgconn.PgConn) {
-	if conn.IsClosed() || conn.IsBusy() || conn.TxStatus() != 'I' {
-		return
+// Offer ends a probe, and reports whether the pool may take its session, which may be nil. If so, the
+// prober must call Withdraw before it uses the session again.
+func (h *Handoff) Offer(conn *pgconn.PgConn) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.probeEnded != nil {
+		close(h.probeEnded)
+		h.probeEnded = nil
 	}
-	c, _ := conn.CustomData()[handoffKey].(*Conn)
-	if c == nil || c.socket == nil {
-		return
+	if conn == nil || conn.IsClosed() || conn.IsBusy() || conn.TxStatus() != 'I' {
+		return false
 	}
-	c.first.Store(!h.offered)
-	h.offered, h.pending = true, true
-	h.conn.Store(c)
+	if c, _ := conn.CustomData()[handoffKey].(*Conn); c != nil && c.socket != nil {
+		c.CheckedAt = cmp.Or(c.CheckedAt, time.Now())
+		h.conn = c
+	}
+	return h.conn != nil
 }
 
-// HasOffer reports whether a connection is on offer. The pool may call it at any time.
-func (h *Handoff) HasOffer() bool { return h.conn.Load() != nil }
-
-// Withdraw ends the offer. It returns true, once for each offer, if the pool has taken the
-// connection. The prober must then no longer use it.
-func (h *Handoff) Withdraw() (taken bool) {
-	taken = h.pending && h.conn.Swap(nil) == nil
-	h.pending = false
-	return taken
+// HasOffer reports whether a session is on offer. The pool may call it at any time.
+func (h *Handoff) HasOffer() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.conn != nil
 }
 
-// Take returns the offered connection, which the caller then owns, or nil if there is none or
-// it is dead. It takes only the first offer, unless the caller has no other way to a connection.
-func (h *Handoff) Take(lastResort bool) *Conn {
-	c := h.conn.Load()
-	if c == nil || !lastResort && !c.first.Load() || !h.conn.CompareAndSwap(c, nil) {
+// Withdraw ends an offer for a probe, for which the pool waits up to due. It returns false if the pool has
+// taken the session. The prober must then no longer use it.
+func (h *Handoff) Withdraw(due time.Duration) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.conn == nil {
+		return false
+	}
+	h.conn, h.probeEnded, h.dueAt = nil, make(chan struct{}), time.Now().Add(due)
+	return true
+}
+
+// Take returns the spare session, which the caller then owns, or nil if there is none or it is dead.
+// One caller waits for a probe that is using it.
+func (h *Handoff) Take(ctx context.Context) *Conn {
+	c, probeEnded, dueAt := h.claim()
+	if wait := time.Until(dueAt); probeEnded != nil && wait > 0 {
+		select {
+		case <-probeEnded:
+			c, _, _ = h.claim()
+		case <-time.After(wait):
+		case <-ctx.Done():
+		}
+	}
+	if c == nil {
 		return nil
 	}
 	c.taken.Store(true)
@@ -105,4 +125,13 @@ func (h *Handoff) Take(lastResort bool) *Conn {
 	c.socket.Abort()
 	_ = c.Close(context.Background()) // doesn't block after Abort
 	return nil
+}
+
+// claim takes the session, or else the right to wait for it.
+func (h *Handoff) claim() (c *Conn, probeEnded <-chan struct{}, dueAt time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	c, dueAt = h.conn, h.dueAt
+	h.conn, h.dueAt = nil, time.Time{}
+	return c, h.probeEnded, dueAt
 }

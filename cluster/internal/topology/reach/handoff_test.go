@@ -5,15 +5,18 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // party is a prober and a pool of the same node. Its server accepts every login.
@@ -70,31 +73,24 @@ func (p *party) login() *pgconn.PgConn {
 }
 
 // TestTaken: the pool gets the connection, with its socket and what is dialed to cancel its
-// statements. It is the only one that is offered.
+// statements.
 func TestTaken(t *testing.T) {
 	p := meet(t)
-	require.Nil(t, p.Take(false))
-	require.False(t, p.Withdraw())
+	require.Nil(t, p.Take(t.Context()))
 	conn := p.login()
 	p.Offer(conn)
 	require.Equal(t, []int{1, 0}, []int{p.probes.Len(), p.traffic.Len()})
-	taken := p.Take(false)
+	taken := p.Take(t.Context())
 	require.Same(t, conn, taken.PgConn())
 	require.False(t, taken.ConnectedAt.IsZero())
 	require.Equal(t, []int{0, 1}, []int{p.probes.Len(), p.traffic.Len()})
-	require.Nil(t, p.Take(false))
-	require.True(t, p.Withdraw())
-	require.False(t, p.Withdraw(), "the prober's next connection is its own")
+	require.Nil(t, p.Take(t.Context()))
+	require.False(t, p.Withdraw(0))
 
 	p.probeDials.Block(net.ErrClosed)
 	_, err := taken.Config().DialFunc(t.Context(), "tcp", "h:1")
 	require.NoError(t, err, "the pool's cancel requests")
 	p.probeDials.Unblock()
-
-	next := p.login()
-	p.Offer(next)
-	require.Nil(t, p.Take(false))
-	require.False(t, p.Withdraw())
 }
 
 // TestWithdrawn: what the pool hasn't taken stays the prober's.
@@ -102,8 +98,8 @@ func TestWithdrawn(t *testing.T) {
 	p := meet(t)
 	conn := p.login()
 	p.Offer(conn)
-	require.False(t, p.Withdraw())
-	require.Nil(t, p.Take(false))
+	require.True(t, p.Withdraw(0))
+	require.Nil(t, p.Take(t.Context()))
 	require.False(t, conn.IsClosed())
 	require.Equal(t, 1, p.probes.Len())
 }
@@ -119,8 +115,8 @@ func TestCut(t *testing.T) {
 			conn := p.login()
 			p.Offer(conn)
 			cut(p)
-			require.Nil(t, p.Take(false))
-			require.True(t, p.Withdraw())
+			require.Nil(t, p.Take(t.Context()))
+			require.False(t, p.Withdraw(0))
 			require.True(t, conn.IsClosed())
 			require.Zero(t, p.probes.Len()+p.traffic.Len())
 		})
@@ -135,11 +131,31 @@ func TestOneOwner(t *testing.T) {
 		var given [2]bool
 		var running sync.WaitGroup
 		for i := range given {
-			running.Go(func() { given[i] = p.Take(false) != nil }) // ends at once
+			running.Go(func() { given[i] = p.Take(t.Context()) != nil }) // ends at once
 		}
-		taken := p.Withdraw()
+		taken := !p.Withdraw(0)
 		running.Wait()
 		require.Equal(t, taken, given[0] != given[1])
 		require.False(t, given[0] && given[1])
 	}
+}
+
+func TestOneCallerWaitsForTheProbe(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		p := meet(t)
+		conn, began := p.login(), time.Now()
+		p.Offer(conn)
+		require.True(t, p.Withdraw(time.Second))
+		require.Nil(t, p.Take(t.Context()))
+		require.Equal(t, time.Second, time.Since(began), "the probe is overdue")
+
+		p.Offer(conn)
+		require.True(t, p.Withdraw(time.Second))
+		time.AfterFunc(time.Millisecond, func() {
+			assert.Nil(t, p.Take(t.Context()), "a second caller")
+			p.Offer(conn)
+		})
+		require.NotNil(t, p.Take(t.Context()))
+		require.Equal(t, time.Second+time.Millisecond, time.Since(began))
+	})
 }

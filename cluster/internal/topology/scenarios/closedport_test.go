@@ -166,11 +166,18 @@ func TestClosedPortLeavesConnectionsAlone(t *testing.T) {
 			t.Run(name+", prober "+prober, func(t *testing.T) {
 				virtualtime.Test(t, func(t *testing.T) {
 					db, door := openDoorway(t, startRows(t), "")
-					if drivertest.ClusterOf(t, db); prober != "not connected yet" {
+					if drivertest.ClusterOf(t, db); prober == "connected" {
 						time.Sleep(time.Second)
+					}
+					if prober == "disconnected" { // the probes' session is one more than the work needs
+						repeatFor(4, time.Millisecond, func() {
+							_, err := db.Exec(sleepSQL(50 * time.Millisecond))
+							assert.NoError(t, err)
+						})
 					}
 					workThrough(t, db, slowInsert, func() {
 						if door.close(how); prober == "disconnected" {
+							pass(health.DefaultProbeInterval * 3 / 2) // the probes move to the idle session
 							door.probed.Load().end.Store(&io.EOF)
 							time.Sleep(time.Second)
 						}
@@ -211,6 +218,7 @@ func TestClosedPortOfALostNode(t *testing.T) {
 				conn, err := drivertest.ClusterOf(t, db).Acquire(t.Context())
 				require.NoError(t, err)
 				defer conn.Release()
+				pass(2 * time.Second) // for min_idle's session, without which nothing would show a reset
 				time.AfterFunc(time.Millisecond, func() {
 					door.close(refused)
 					c.fault(door)

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
@@ -202,8 +203,8 @@ func TestFailingHookLeavesTheProbersConnection(t *testing.T) {
 				return nil
 			}
 		})
-		defer drivertest.Hold(t, db, sim.Node(1), 1)()
-		virtualtime.Sleep(5 * time.Second)
+		drivertest.WaitState(t, db, 0, health.Up)
+		virtualtime.Sleep(500 * time.Millisecond)
 		fails.Store(true)
 		_, err := db.Exec("select 1")
 		require.NoError(t, err)

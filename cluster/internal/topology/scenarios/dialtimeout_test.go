@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"net"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,23 +17,23 @@ import (
 )
 
 // TestDialTimeout: a connection that can't be opened is given up after dial_timeout, or
-// connect_timeout where that is given, while the prober's goes on.
+// connect_timeout where that is given.
 func TestDialTimeout(t *testing.T) {
 	t.Parallel()
 	for params, want := range map[string]time.Duration{
 		"":                                      10 * time.Second,
 		"&dial_timeout=300ms":                   300 * time.Millisecond,
 		"&dial_timeout=1m&connect_timeout=7":    7 * time.Second,
-		"&dial_timeout=2s&max_conns_per_node=1": 2 * time.Second,
+		"&dial_timeout=2s&max_conns_per_node=2": 2 * time.Second,
 	} {
 		t.Run(params, func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 				cfg := drivertest.Config(t, sim.DSN()+params+"&min_idle=0")
-				var hang atomic.Bool
+				type hangKey struct{}
 				given := make(chan time.Duration, 100)
 				cfg.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
-					if !hang.Load() {
+					if ctx.Value(hangKey{}) == nil {
 						return sim.Dial(ctx, network, addr)
 					}
 					began := time.Now()
@@ -45,9 +44,9 @@ func TestDialTimeout(t *testing.T) {
 				db := sql.OpenDB(driver.NewConnector(cfg))
 				defer func() { require.NoError(t, db.Close()) }()
 				drivertest.WaitState(t, db, 0, health.Up)
-				time.Sleep(time.Second) // the prober's connection is its own from the second probe on
-				hang.Store(true)
-				ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+				defer drivertest.Hold(t, db, sim.Node(1), 1)() // the session of the probes
+				time.Sleep(3 * time.Second)                    // a pool whose connections serve calls would drop the login
+				ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), hangKey{}, true), 50*time.Millisecond)
 				defer cancel()
 				_, err := db.ExecContext(ctx, "select 1")
 				require.ErrorIs(t, err, context.DeadlineExceeded)

@@ -34,6 +34,11 @@ func TestAddressLeavesAFrozenServer(t *testing.T) {
 					defer drivertest.ClusterOf(t, db).Close()
 					defer db.Close()
 					time.Sleep(time.Second)
+					if moves < time.Second && between == "hangs up" {
+						// The first call now pings the only session. A statement on it couldn't be told from a
+						// long one behind a proxy that restarts; see the limits of the probes in routing.md.
+						time.Sleep(time.Millisecond)
+					}
 
 					sim.Node(1).Freeze()
 					began := time.Now()

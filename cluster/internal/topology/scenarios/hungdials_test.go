@@ -65,8 +65,28 @@ func openHanger(t *testing.T, sim *simnode.Sim, nodes int, params string) (*sql.
 	for i := range sim.Nodes() {
 		drivertest.WaitState(t, db, i, health.Up)
 	}
-	time.Sleep(time.Second) // the probers' connections are theirs from the second probe on
+	time.Sleep(time.Second) // the first probes are over
 	return db, h
+}
+
+// occupySession holds a session of a node, and runs short statements on it, until release is called.
+func occupySession(t *testing.T, db *sql.DB, n *simnode.Node) (release func()) {
+	conn, err := drivertest.ClusterOf(t, db).Acquire(driver.WithNode(t.Context(), n.Addr()))
+	require.NoError(t, err)
+	var released atomic.Bool
+	var running sync.WaitGroup
+	running.Go(func() { // ends with release
+		defer conn.Release()
+		for !released.Load() {
+			if _, err := conn.Exec(t.Context(), sleepSQL(50*time.Millisecond)); !assert.NoError(t, err) {
+				return
+			}
+		}
+	})
+	return func() {
+		released.Store(true)
+		running.Wait()
+	}
 }
 
 // work runs operations of a millisecond from so many goroutines for some time, every
@@ -227,6 +247,9 @@ func TestAllDialsHang(t *testing.T) {
 		db, h := openHanger(t, sim, 2, "&acquire_timeout=3s")
 		defer func() { require.NoError(t, db.Close()) }()
 		h.hangs.Store(true)
+		for _, n := range sim.Nodes() {
+			defer occupySession(t, db, n)()
+		}
 		for range 3 {
 			var running sync.WaitGroup
 			for range 20 {
@@ -234,9 +257,10 @@ func TestAllDialsHang(t *testing.T) {
 					began := time.Now()
 					_, err := db.ExecContext(t.Context(), "select 1")
 					assert.ErrorIs(t, err, driver.ErrNoNode)
-					assert.Equal(t, 3*time.Second, time.Since(began))
+					// The last round may wait 100 ms for each node's session in use.
+					assert.WithinRange(t, time.Now(), began.Add(3*time.Second), began.Add(3200*time.Millisecond))
 					for i := range sim.Nodes() {
-						assert.Regexp(t, sim.Node(i+1).Addr()+".*its dials hang; waits that timed out: [0-9]+", err.Error())
+						assert.Regexp(t, sim.Node(i+1).Addr()+".*its dials hang; waits that timed out: [0-9]+", err)
 					}
 				})
 			}

@@ -44,7 +44,7 @@ func TestMaxWriters(t *testing.T) {
 		time.Sleep(time.Second)
 		next := drivertest.ClusterOf(t, db).Stats().Nodes[1]
 		require.True(t, next.Reserve)
-		require.Equal(t, 2, next.Idle, "its pool is warm")
+		require.Equal(t, 1, sim.Node(2).Status().Connections, "it has a session for the first call")
 
 		sim.Node(1).Kill()
 		began := time.Now()

@@ -103,14 +103,12 @@ func TestAddressLeadsToAnotherServer(t *testing.T) {
 		refusedBeside(t, db, func() { lead(green) })
 		require.Equal(t, "0", drivertest.Control(t, green, "select count(*) from rows"))
 
-		// Once the prober's session has ended, the node is the other cluster, also for the connection
-		// that has outlived it.
+		// Once its sessions have ended, the node is the other cluster.
 		<-warned
-		_, err := db.ExecContext(t.Context(), "select pg_terminate_backend(pid) from pg_stat_activity where pid <> pg_backend_pid() and datname is not null")
-		require.NoError(t, err)
+		drivertest.Control(t, blue, "select count(pg_terminate_backend(pid)) from pg_stat_activity where pid <> pg_backend_pid() and datname is not null")
 		require.Contains(t, <-warned, "now belongs to cluster")
 		for range 4 {
-			_, err = db.ExecContext(t.Context(), "insert into rows values (3)")
+			_, err := db.ExecContext(t.Context(), "insert into rows values (3)")
 			require.NoError(t, err)
 		}
 		require.Equal(t, "4", drivertest.Control(t, green, "select count(*) from rows"))

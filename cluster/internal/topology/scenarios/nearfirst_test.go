@@ -170,7 +170,7 @@ func TestFarNodesTakeOver(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inRegions(t, simnode.Config{}, threeRegions, "", func(r regions) {
 				r.shares(8)
-				require.Positive(r.t, r.stats().Nodes[1].Idle, "a far node keeps warm connections")
+				require.Positive(r.t, r.sim.Node(2).Status().Connections, "a far node keeps a session")
 				undo, err := fault(r.sim.Node(1))
 				require.NoError(r.t, err)
 				r.shares(8)
@@ -467,7 +467,7 @@ func TestSecondNearestNodeGrowsWhenTheNearestCannot(t *testing.T) {
 	inRegions(t, simnode.Config{MaxConnections: 60}, []int{20, 40, 300}, "", func(r regions) {
 		r.SetMaxIdleConns(150) // a new handle may replace an old connection
 		r.run(r.t.Context(), 150, 3*time.Second, 0, regionWork)
-		require.Equal(r.t, 30, r.stats().Nodes[1].Conns)
+		require.Equal(r.t, 29, r.stats().Nodes[1].Conns, "just below half")
 	})
 }
 

@@ -1,14 +1,17 @@
 package scenarios_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
@@ -53,7 +56,7 @@ func TestWhatProbesAsk(t *testing.T) {
 		outside(primary.Stop)
 		count = asked()
 		assert.GreaterOrEqual(t, count(timeline), always, "while a member is unreachable")
-		assert.LessOrEqual(t, count(progress), always/2, "the trials ask too, every second")
+		assert.LessOrEqual(t, count(progress), 3*rarely, "the trials ask too, every 3 s")
 
 		outside(primary.Restart)
 		pass(period)
@@ -61,5 +64,60 @@ func TestWhatProbesAsk(t *testing.T) {
 		pass(health.DefaultProbeInterval + time.Millisecond)
 		nodes := drivertest.ClusterOf(t, db).Stats().Nodes
 		assert.Equal(t, []cluster.Role{cluster.RoleSuperseded, cluster.RoleWriter}, []cluster.Role{nodes[0].Role, nodes[1].Role})
+	})
+}
+
+// The program's role may not run the probe's queries, and it deallocates them.
+func TestProbesShareASessionWithTheProgram(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	primary := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, primary, "create role tenant")
+	drivertest.Control(t, primary, "revoke execute on function pg_is_in_recovery() from public")
+	servers := []*pgtest.Server{primary, primary.Standby(t)}
+	virtualtime.Test(t, func(t *testing.T) {
+		db := drivertest.OpenWith(t, drivertest.Listed(servers, "max_lag=10s"), func(c *driver.Config) {
+			c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+				_, err := conn.Exec(ctx, "set role tenant; set statement_timeout = '77s'")
+				return err
+			}
+		})
+		db.SetMaxOpenConns(1)
+		session := func() (state string) {
+			require.NoError(t, db.QueryRow("select concat_ws(' ', current_user, current_setting('statement_timeout'), pg_backend_pid())").Scan(&state))
+			return state
+		}
+		before := session()
+		require.Contains(t, before, "tenant 77s")
+		for range 2 {
+			pass(10 * time.Second)
+			require.Equal(t, before, session())
+			require.Equal(t, health.Up, drivertest.ClusterOf(t, db).Stats().Nodes[0].State)
+			_, err := db.Exec("deallocate all")
+			require.NoError(t, err)
+		}
+		require.NotContains(t, primary.Log(), "permission denied")
+	})
+}
+
+func TestFenceIsExaminedUnderTheRoleOfTheLogin(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "create role reader")
+	virtualtime.Test(t, func(t *testing.T) {
+		servers := []*pgtest.Server{server}
+		params := drivertest.InstallFence(t, drivertest.Listed(servers), "fences.commits")
+		db := drivertest.OpenWith(t, drivertest.Listed(servers, append(params, "pool_max_conn_lifetime=5s")...), func(c *driver.Config) {
+			c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+				_, err := conn.Exec(ctx, "set role reader")
+				return err
+			}
+		})
+		for range 100 { // each lifetime brings an examination
+			require.NoError(t, db.Ping())
+			pass(200 * time.Millisecond)
+		}
+		require.NotContains(t, server.Log(), "permission denied")
 	})
 }

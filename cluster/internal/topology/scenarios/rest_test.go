@@ -81,11 +81,12 @@ func (db *tenant) dials() int {
 	return dials
 }
 
-// probes reports whether a probe is sent within the next second.
+// probes reports whether a probe is sent within the next second, or a liveness check while no session is free.
 func (db *tenant) probes() bool {
 	db.door.probed.Store(nil)
+	dials := db.dials()
 	time.Sleep(time.Second)
-	return db.door.probed.Load() != nil
+	return db.door.probed.Load() != nil || db.dials() > dials
 }
 
 func TestUnusedDBRests(t *testing.T) {
@@ -93,7 +94,7 @@ func TestUnusedDBRests(t *testing.T) {
 		for range 2 {
 			time.Sleep(28 * time.Second)
 			require.True(t, db.probes())
-			require.Equal(t, 2, db.open())
+			require.Equal(t, 1, db.open())
 			time.Sleep(4 * time.Second)
 			require.False(t, db.probes())
 			require.Equal(t, 1, db.open(), "the idle connection stays")

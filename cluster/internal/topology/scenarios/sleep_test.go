@@ -54,7 +54,7 @@ func TestUnusedPoolGivesUpItsConnections(t *testing.T) {
 					require.NoError(t, err)
 					time.Sleep(c.kept)
 					open, _ := door.count()
-					require.GreaterOrEqual(t, open, 4, "the probers' and the statement's")
+					require.GreaterOrEqual(t, open, 3, "one on each node")
 					if c.until == 0 {
 						return
 					}

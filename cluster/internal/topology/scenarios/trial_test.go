@@ -2,6 +2,7 @@ package scenarios_test
 
 import (
 	"context"
+	"database/sql"
 	"testing"
 	"time"
 
@@ -17,13 +18,13 @@ import (
 	"github.com/anywriter/anywriter/simnode"
 )
 
-// A trial examines the commit fence on a connection of the pool, and must leave it as it was.
+// A probe examines the commit fence on a connection of the pool, and must leave it as it was.
 func TestTrialKeepsWhatAfterConnectHasSet(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, server, "create role app login superuser")
-	db := drivertest.OpenWith(t, drivertest.WithParams(server.DSN(), "user=app", "commit_fence=auto"), func(c *driver.Config) {
+	db := drivertest.OpenWith(t, drivertest.WithParams(server.DSN(), "user=app", "commit_fence=auto", "min_idle=2"), func(c *driver.Config) {
 		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 			_, err := conn.Exec(ctx, "set default_transaction_read_only = on; set application_name = pool")
 			return err
@@ -32,9 +33,19 @@ func TestTrialKeepsWhatAfterConnectHasSet(t *testing.T) {
 	c := drivertest.ClusterOf(t, db)
 	eventually(t, func(t *assert.CollectT) { assert.GreaterOrEqual(t, c.Stats().Nodes[0].Idle, 2) })
 	drivertest.Control(t, server, "alter role app nologin")
-	eventually(t, func(collect *assert.CollectT) {
-		drivertest.Control(t, server, "select count(pg_terminate_backend(pid)) from pg_stat_activity where usename = 'app' and application_name <> 'pool'")
-		assert.ErrorContains(collect, c.Stats().Nodes[0].Err, "28000")
+	// The loss of the probes' session makes the next probe examine the fence again, on the other one.
+	const sessions = " from pg_stat_activity where usename = 'app' and query like '%pg_is_in_recovery%' and query_start > now() - interval '1 s'"
+	admin, err := sql.Open("pgx", server.DSN())
+	require.NoError(t, err)
+	defer admin.Close()
+	var first int
+	eventually(t, func(t *assert.CollectT) {
+		assert.NoError(t, admin.QueryRow("select pid"+sessions+" and query_start > backend_start + interval '0.5 s' order by query_start desc").Scan(&first))
+	})
+	var endedAt time.Time
+	require.NoError(t, admin.QueryRow("select now() from pg_terminate_backend($1)", first).Scan(&endedAt))
+	eventually(t, func(t *assert.CollectT) {
+		assert.NoError(t, admin.QueryRow("select pid"+sessions+" and pid <> $1 and query_start > $2", first, endedAt).Scan(new(int)))
 	})
 	var readOnly string
 	require.NoError(t, db.QueryRow("select current_setting('default_transaction_read_only')").Scan(&readOnly))

@@ -147,6 +147,17 @@ func (l *Limiter) StartDial(ctx context.Context) (dialCtx context.Context, end f
 	}
 }
 
+// OldestDial returns the age of the pool's oldest dial in progress, or 0.
+func (l *Limiter) OldestDial() time.Duration {
+	now := l.config.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.running) == 0 {
+		return 0
+	}
+	return time.Duration(now - l.running[0].began)
+}
+
 // RecordWaitTimeout records that a caller has timed out waiting for a connection.
 func (l *Limiter) RecordWaitTimeout() {
 	now := l.config.Now()

@@ -147,8 +147,8 @@ func (c *Connector) connectOnce(ctx context.Context, config *pgx.ConnConfig, wai
 		waits = nil // there is nothing to wait for
 	}
 	ended, err := func() (func(error) error, error) {
-		waits.begin()
-		defer waits.end() // Before may call runtime.Goexit
+		waits.Begin()
+		defer waits.End() // Before may call runtime.Goexit
 		return c.Prepare(ctx, config)
 	}()
 	if err != nil {
@@ -218,21 +218,23 @@ func LastAuthError(ctx context.Context) error {
 	return err
 }
 
-// WaitTracker records when a login last waited for Before or for the login rate limit,
-// instead of for its node. The zero value is ready, and a nil one records nothing.
+// WaitTracker records when a probe last waited for something else than its node, such as Before
+// or the login rate limit. The zero value is ready, and a nil one records nothing.
 type WaitTracker struct {
 	// until is nil before the first wait, and the zero time during a wait. Otherwise it has
 	// a monotonic reading, so a change of the wall clock doesn't prolong the wait.
 	until atomic.Pointer[time.Time]
 }
 
-func (w *WaitTracker) begin() {
+// Begin begins a wait.
+func (w *WaitTracker) Begin() {
 	if w != nil {
 		w.until.Store(&time.Time{})
 	}
 }
 
-func (w *WaitTracker) end() {
+// End ends the wait.
+func (w *WaitTracker) End() {
 	if w != nil {
 		now := time.Now()
 		w.until.Store(&now)

@@ -176,8 +176,8 @@ func TestIsAuthError(t *testing.T) {
 // Outside the bubble, where there is a monotonic clock.
 func TestWaitTrackerIsMonotonic(t *testing.T) {
 	held := &WaitTracker{}
-	held.begin()
-	held.end()
+	held.Begin()
+	held.End()
 	require.Contains(t, held.LastWait().String(), " m=", "it goes by the wall clock, which may be set back")
 }
 
@@ -185,8 +185,8 @@ func TestWaitTrackerIsMonotonic(t *testing.T) {
 func TestWaitTracker(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		var none *WaitTracker
-		none.begin()
-		none.end()
+		none.Begin()
+		none.End()
 		held := &WaitTracker{}
 		require.True(t, held.LastWait().IsZero())
 		door := &loginServer{letIn: map[string]bool{"first": true}}

@@ -112,8 +112,8 @@ type ServerReturned struct{}
 
 func (ServerReturned) apply(s *State, _ int64) { s.full = fullServer{} }
 
-// ConnOffered says that the pool may take the prober's connection if its next login is refused. So
-// the next caller dials a full server at once.
+// ConnOffered says that the pool may take the prober's spare session. So the next caller needn't wait
+// for a full server.
 type ConnOffered struct{}
 
 func (ConnOffered) apply(s *State, _ int64) { s.full.retry.until = 0 }

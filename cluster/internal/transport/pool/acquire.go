@@ -78,6 +78,9 @@ func (p *Pool[T]) dispatchLocked(now int64) {
 	if p.closed.Load() {
 		p.destroyIdleLocked()
 	}
+	if p.borrower != nil {
+		p.serveBorrowerLocked(now)
+	}
 	for p.waiters.Len() > 0 {
 		c := p.claimNewestLocked(now)
 		if c == nil {
@@ -164,10 +167,12 @@ func (p *Pool[T]) request(now int64, waitIfFull bool) (*Conn[T], *waiter[T], err
 }
 
 // mayDialLocked reports whether a caller may open a connection while a number of others wait ahead of it.
-// They get the unclaimed connections first. fullErr is the refusal of a server that must not be dialed yet.
+// They get the unclaimed and the lent connections first. fullErr is the refusal of a server that must not be dialed yet.
 func (p *Pool[T]) mayDialLocked(ahead int, now int64) (ok bool, fullErr error) {
 	fullErr = p.config.Limiter.BackoffErr(now, p.constructing)
-	return fullErr == nil && p.total < p.config.MaxConns && ahead >= p.unclaimedLocked(now), fullErr
+	overdue := p.overdueLoansLocked(now)
+	coming := p.unclaimedLocked(now) + len(p.loans) - overdue
+	return fullErr == nil && p.total-overdue < p.config.MaxConns && ahead >= coming, fullErr
 }
 
 // reserveLocked reserves a slot for a new connection.

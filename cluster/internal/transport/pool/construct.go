@@ -14,13 +14,23 @@ func (p *Pool[T]) constructAsync(ctx context.Context) (*Conn[T], error) {
 	var c *Conn[T]
 	err := errGoexit
 	done := make(chan struct{}) // unbuffered, so exactly one side gets the connection
-	login := &pending{dueAt: p.config.Now() + int64(p.config.OpenTime())}
+	loginCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	now := p.config.Now()
+	login := &pending{beganAt: now, dueAt: now + int64(p.config.OpenTime()), cancel: cancel}
 
 	p.wg.Go(func() { // ends with Constructor, which Close cancels
+		defer cancel()
 		defer func() {
 			p.mu.Lock()
 			p.endLocked(login)
+			unclaimed := err == nil && ctx.Err() != nil
+			if unclaimed { // in the same step, or its waiter would open another
+				p.releaseLocked(c, p.config.Now())
+			}
 			p.mu.Unlock()
+			if unclaimed {
+				return
+			}
 			select {
 			case done <- struct{}{}:
 			case <-ctx.Done():
@@ -29,7 +39,7 @@ func (p *Pool[T]) constructAsync(ctx context.Context) (*Conn[T], error) {
 				}
 			}
 		}()
-		c, err = p.construct(context.WithoutCancel(ctx), true)
+		c, err = p.construct(loginCtx, true)
 	})
 	select {
 	case <-done:
@@ -43,9 +53,11 @@ func (p *Pool[T]) constructAsync(ctx context.Context) (*Conn[T], error) {
 // pending is a connection that is being opened for a caller, or awaits a pooler session. If the caller
 // leaves, the next one waits for that connection and opens no other. Pool.mu guards it.
 type pending struct {
-	// dueAt is the time from which no caller waits for it.
-	dueAt int64
-	ended bool
+	// dueAt is the time from which no caller waits for it, unless OpenTime has grown since its login's beganAt.
+	beganAt, dueAt int64
+	ended          bool
+	// cancel ends the login. It is nil during the wait for a session.
+	cancel context.CancelFunc
 }
 
 // abandon records that the caller of a pending connection has left.
@@ -54,6 +66,20 @@ func (p *Pool[T]) abandon(c *pending) {
 	defer p.mu.Unlock()
 	if !c.ended {
 		p.unclaimed = append(p.unclaimed, c)
+	}
+}
+
+// CancelUnclaimed ends the logins whose callers have left. It spares the oldest ones for the callers that wait,
+// and for a number of others that are about to.
+func (p *Pool[T]) CancelUnclaimed(others int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	wanted := min(p.waiters.Len()+others, len(p.unclaimed))
+	for _, c := range slices.Clone(p.unclaimed[wanted:]) {
+		if c.cancel != nil {
+			c.cancel()
+			p.endLocked(c)
+		}
 	}
 }
 
@@ -66,7 +92,7 @@ func (p *Pool[T]) endLocked(c *pending) {
 // unclaimedLocked returns how many pending connections have no caller, and aren't overdue.
 func (p *Pool[T]) unclaimedLocked(now int64) (n int) {
 	for _, c := range p.unclaimed {
-		if now < c.dueAt {
+		if now < c.dueAt || c.cancel != nil && now < c.beganAt+int64(p.config.OpenTime()) {
 			n++
 		}
 	}
@@ -106,6 +132,7 @@ func (p *Pool[T]) finishConstruct(value T, err error, acquire bool) (*Conn[T], e
 	c := &Conn[T]{Value: value, addedAt: now}
 	p.setExpiryLocked(c)
 	p.conns = append(p.conns, c)
+	p.open.Add(1)
 	p.counts.NewConns++
 	switch {
 	case acquire:

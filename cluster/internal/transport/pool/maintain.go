@@ -29,7 +29,7 @@ func (p *Pool[T]) Start() {
 func (p *Pool[T]) maintain() {
 	ticker := time.NewTicker(maintenancePeriod)
 	defer ticker.Stop()
-	p.awaitWarmup()
+	p.sleep(p.config.WarmupDelay)
 	p.mu.Lock()
 	p.warmupPending = false
 	p.mu.Unlock()
@@ -45,13 +45,6 @@ func (p *Pool[T]) maintain() {
 	}
 }
 
-// awaitWarmup returns when the pool may open connections for MinIdleConns, or is closed.
-func (p *Pool[T]) awaitWarmup() {
-	for delay := p.config.WarmupDelay; delay > 0 && p.ctx.Err() == nil; delay = p.config.ExtendWarmup() {
-		p.sleep(delay)
-	}
-}
-
 // sleep returns after d, or when the pool is closed.
 func (p *Pool[T]) sleep(d time.Duration) {
 	select {
@@ -63,9 +56,6 @@ func (p *Pool[T]) sleep(d time.Duration) {
 // refill starts to open the connections that are missing to MinIdleConns. It doesn't wait,
 // because Constructor may ignore its context. The next refill retries a failure.
 func (p *Pool[T]) refill() {
-	if p.config.RefillPaused != nil && p.config.RefillPaused() {
-		return
-	}
 	for range p.config.MinIdleConns - p.Stat().Idle {
 		p.wg.Go(func() { // ends with Constructor, which Close and the timeout cancel
 			ctx, cancel := context.WithTimeout(p.ctx, refillTimeout)
@@ -77,12 +67,8 @@ func (p *Pool[T]) refill() {
 
 // minIdleLocked returns how many idle connections the pool wants.
 func (p *Pool[T]) minIdleLocked() int {
-	conns := p.config.MaxConns
-	if wanted := p.config.WantedConns(); wanted > 0 {
-		conns = min(conns, wanted)
-	}
 	acquired := len(p.conns) - p.idleCountLocked()
-	return min(p.config.MinIdleConns, conns-acquired)
+	return min(p.config.MinIdleConns, p.config.MaxConns-acquired)
 }
 
 // CloseSurplus closes the unused connections that the pool doesn't need. MaxConns bounds the need of
@@ -114,14 +100,8 @@ func (p *Pool[T]) destroyExpired() {
 // retireIdleLocked closes the idle connections for which decide has a reason. It begins with the one that
 // has been idle for longest. decide gets the idle time and the counts, and adds its own facts.
 func (p *Pool[T]) retireIdleLocked(now int64, minIdle int, decide func(*Conn[T], retire.Idle) retire.Reason) {
-	var idle []idleConn[T]
-	for _, c := range p.conns {
-		if since := c.idleSince.Load(); since != 0 {
-			idle = append(idle, idleConn[T]{c, since})
-		}
-	}
-	slices.SortStableFunc(idle, func(a, b idleConn[T]) int { return cmp.Compare(a.since, b.since) })
-	left := len(idle)
+	idle := p.idleConnsLocked()
+	left := len(idle) + len(p.loans)
 	for _, c := range idle {
 		reason := decide(c.conn, retire.Idle{For: time.Duration(now - c.since), AboveMinIdle: left > minIdle, Open: len(p.conns)})
 		claimed := reason != retire.Keep && c.conn.claim(c.since)
@@ -134,6 +114,18 @@ func (p *Pool[T]) retireIdleLocked(now int64, minIdle int, decide func(*Conn[T],
 			p.counts.IdleDestroyed++
 		}
 	}
+}
+
+// idleConnsLocked returns the idle connections, the one that has been idle for longest first.
+func (p *Pool[T]) idleConnsLocked() []idleConn[T] {
+	var idle []idleConn[T]
+	for _, c := range p.conns {
+		if since := c.idleSince.Load(); since != 0 {
+			idle = append(idle, idleConn[T]{c, since})
+		}
+	}
+	slices.SortStableFunc(idle, func(a, b idleConn[T]) int { return cmp.Compare(a.since, b.since) })
+	return idle
 }
 
 // idleConn is a connection, and the time since which it was seen to be idle.

@@ -128,9 +128,8 @@ func TestWarmupDelay(t *testing.T) {
 }
 
 func TestCloseSurplus(t *testing.T) {
-	var wanted atomic.Int64
 	change := func(c *Config[int]) {
-		c.MaxConns, c.MinIdleConns, c.WantedConns = 5, 2, func() int { return int(wanted.Load()) }
+		c.MaxConns, c.MinIdleConns = 5, 2
 	}
 	inBubble(t, &server{}, change, func(t *testing.T, p *Pool[int]) {
 		synctest.Wait()
@@ -152,13 +151,12 @@ func TestCloseSurplus(t *testing.T) {
 		p.AddMaxConns(-1)
 		require.Equal(t, 4, openAfter(0, 5), "MaxConns applies too")
 		require.Equal(t, 2, openAfter(time.Second, 1), "MinIdleConns stay")
-		wanted.Store(1)
-		require.Equal(t, 1, openAfter(0, 1))
 		time.Sleep(time.Minute)
-		require.Equal(t, Stat{Total: 1, Idle: 1}, p.Stat(), "none is opened again")
+		require.Equal(t, Stat{Total: 2, Idle: 2}, p.Stat(), "none is opened again")
 		c := acquire(t, p)
 		require.Same(t, conns[4], c, "the one that was used last has stayed")
 
+		require.True(t, p.Retire(acquire(t, p), true))
 		require.False(t, p.Retire(c, true))
 		require.True(t, p.Retire(c, false))
 	})

@@ -17,11 +17,11 @@ import (
 // ErrClosed is the error of a pool after Close.
 var ErrClosed = errors.New("the pool is closed")
 
-// Config configures a Pool. Limiter, MinIdleConns, WantedConns, ShouldShrink, OpenTime, RoundTrip,
+// Config configures a Pool. Limiter, MinIdleConns, ShouldShrink, OpenTime, RoundTrip,
 // WarmupDelay and MaxConnLifetimeJitter are optional.
 type Config[T any] struct {
 	// Constructor opens a connection, on its own goroutine. Its context has the values of the
-	// caller's, but ends only with the pool: a late connection serves the next caller.
+	// caller's, but ends only with the pool or CancelUnclaimed: a late connection serves the next caller.
 	Constructor func(context.Context) (T, error)
 	// Destructor closes a connection, on its own goroutine. The connection counts towards
 	// MaxConns until Destructor returns.
@@ -30,25 +30,16 @@ type Config[T any] struct {
 	Limiter *dials.Limiter
 	// MaxConns bounds the connections. MinIdleConns of them are kept idle if there is room.
 	MaxConns, MinIdleConns int
-	// WantedConns returns a number of connections beyond which none is opened or kept for
-	// MinIdleConns, or 0. It must not block.
-	WantedConns func() int
 	// ShouldShrink reports whether idle connections are unwanted at the moment. The pool then
 	// ignores MinIdleConns and closes unused connections soon. It must not block.
 	ShouldShrink func() bool
-	// RefillPaused, if not nil, reports whether the maintenance must open no connections for
-	// MinIdleConns at the moment. It must not block.
-	RefillPaused func() bool
 	// OpenTime returns how long Constructor may be expected to take. For that long, a caller waits
-	// for a connection whose own caller has left, and opens no other. It must not block.
+	// for a connection whose own caller has left, and opens no other. It must neither block nor lock the pool.
 	OpenTime func() time.Duration
 	// RoundTrip returns the time of one round trip to the server, or 0. It must not block.
 	RoundTrip func() time.Duration
 	// WarmupDelay is the time from Start until the pool opens connections for MinIdleConns.
 	WarmupDelay time.Duration
-	// ExtendWarmup, if not nil, is asked at the end of that time and of each extension. It returns
-	// how much longer to wait, or 0. It must not block.
-	ExtendWarmup func() time.Duration
 	// MaxConnLifetime, plus up to MaxConnLifetimeJitter, is the age at which a connection is
 	// closed once it is idle.
 	MaxConnLifetime, MaxConnLifetimeJitter time.Duration
@@ -88,6 +79,7 @@ type Pool[T any] struct {
 
 	local          sync.Pool    // local holds released *Conn[T], which may since be in use or closed.
 	queued         atomic.Int32 // queued counts callers that wait or are about to, and changes only under mu.
+	open           atomic.Int32 // open is the length of conns.
 	closed         atomic.Bool  // closed changes only under mu.
 	rotateInterval atomic.Int64 // rotateInterval is the time between two rotations, or 0 without a pooler.
 	nextRotation   atomic.Int64 // nextRotation is the time after which the next release closes a pooler session.
@@ -99,6 +91,8 @@ type Pool[T any] struct {
 	total         int        // total counts conns, and the connections being opened or closed.
 	constructing  int        // constructing counts the connections being opened.
 	unclaimed     []*pending // unclaimed has the pending connections whose caller has left.
+	loans         []*Loan[T]
+	borrower      *borrower[T] // borrower is nil unless Borrow waits.
 	counts        counts
 	warmupPending bool      // warmupPending is set until WarmupDelay has passed.
 	waiters       list.List // waiters holds *waiter[T], oldest first.
@@ -115,14 +109,8 @@ func New[T any](config Config[T]) *Pool[T] {
 	if config.OpenTime == nil {
 		config.OpenTime = func() time.Duration { return 0 }
 	}
-	if config.ExtendWarmup == nil {
-		config.ExtendWarmup = func() time.Duration { return 0 }
-	}
 	if config.RoundTrip == nil {
 		config.RoundTrip = func() time.Duration { return 0 }
-	}
-	if config.WantedConns == nil {
-		config.WantedConns = func() int { return 0 }
 	}
 	p := &Pool[T]{config: config, refillCh: make(chan struct{}, 1), drained: make(chan struct{})}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
@@ -170,6 +158,9 @@ func (p *Pool[T]) Destroy(c *Conn[T]) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.destroyLocked(c)
+	if p.borrower != nil { // the node may have failed
+		p.answerBorrowerLocked(nil)
+	}
 }
 
 // Retire is Destroy for a connection that the caller finds too old. If keepLast is set, it does
@@ -191,6 +182,7 @@ func (p *Pool[T]) destroyLocked(c *Conn[T]) {
 	}
 	i := slices.Index(p.conns, c)
 	p.conns = slices.Delete(p.conns, i, i+1)
+	p.open.Add(-1)
 	p.wg.Go(func() { // ends with Destructor
 		p.config.Destructor(c.Value)
 		p.mu.Lock()

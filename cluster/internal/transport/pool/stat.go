@@ -14,6 +14,9 @@ func (p *Pool[T]) Stat() Stat {
 	return Stat{Total: p.total, Idle: idle, Acquired: len(p.conns) - idle}
 }
 
+// Open returns the number of open connections, idle or acquired. It takes no lock.
+func (p *Pool[T]) Open() int { return int(p.open.Load()) }
+
 // Usage sums the connections and the counters of several pools.
 type Usage struct {
 	Idle, Acquired, Constructing int
@@ -37,7 +40,7 @@ func (p *Pool[T]) AddUsage(u *Usage) {
 }
 
 func (p *Pool[T]) idleCountLocked() int {
-	n := 0
+	n := len(p.loans)
 	for _, c := range p.conns {
 		if c.idleSince.Load() != 0 {
 			n++

@@ -11,6 +11,9 @@ const (
 	// beyondHandlesIdleTime is that time for a connection that the handles don't need. A hedged read
 	// needs a second connection for one handle.
 	beyondHandlesIdleTime = 2 * time.Second
+	// elsewhereIdleTime is that time if the handles use other nodes. Work that alternates between nodes
+	// more often causes no logins.
+	elsewhereIdleTime = 10 * time.Second
 	// beyondSlotsIdleTime is that time for a connection beyond its node's slots. Bursts of slow work
 	// that come more often cause no logins.
 	beyondSlotsIdleTime = 30 * time.Second
@@ -65,6 +68,8 @@ type Idle struct {
 type Need struct {
 	// Handles is the number that the handles of database/sql may soon use.
 	Handles int
+	// Share is this pool's part of Handles, if the pools of all nodes together have more.
+	Share int
 	// Slots is the number of operations that may run at once. Unless Urgent is set, it omits the slots that
 	// the load has added.
 	Slots int
@@ -144,6 +149,8 @@ func (i *Idle) reason() Reason {
 		return Contended
 	case i.beyond(i.Need.Handles) && i.For >= beyondHandlesIdleTime:
 		return BeyondHandles
+	case i.beyond(i.Need.Share) && i.For >= elsewhereIdleTime:
+		return BeyondHandles
 	case i.beyond(i.Need.Slots) && (i.Need.Urgent || i.For >= beyondSlotsIdleTime):
 		return BeyondSlots
 	default:
@@ -151,7 +158,7 @@ func (i *Idle) reason() Reason {
 	}
 }
 
-func (i *Idle) othersMayNeedIt() bool { return i.SpareSession || i.ServerFull && i.AboveMinIdle }
+func (i *Idle) othersMayNeedIt() bool { return i.SpareSession || i.ServerFull && i.beyond(1) }
 
 // beyond reports whether the pool has more connections than a bound, and wouldn't replace this one.
 func (i *Idle) beyond(bound int) bool { return bound != 0 && i.Open > bound && i.AboveMinIdle }

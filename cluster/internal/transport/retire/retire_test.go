@@ -39,8 +39,11 @@ func TestDecide(t *testing.T) {
 		{"but nothing else", idle(Idle{For: 2 * s, Shrinking: true}), Shrink},
 		{"a spare session in recent use", idle(Idle{For: 10 * s, SpareSession: true}), Keep},
 		{"a spare session", idle(Idle{For: 11 * s, SpareSession: true}), Contended},
-		{"a full server", idle(Idle{For: 11 * s, ServerFull: true, AboveMinIdle: true}), Contended},
-		{"a full server leaves min_idle", idle(Idle{For: 11 * s, ServerFull: true}), Keep},
+		{"a full server", idle(Idle{For: 11 * s, ServerFull: true, AboveMinIdle: true, Open: 2}), Contended},
+		{"a full server leaves the last session", idle(Idle{For: 11 * s, ServerFull: true, AboveMinIdle: true, Open: 1}), Keep},
+		{"the work has gone elsewhere", idle(Idle{For: 10 * s, AboveMinIdle: true, Open: 2, Need: Need{Share: 1}}), BeyondHandles},
+		{"that leaves one session", idle(Idle{For: 10 * s, AboveMinIdle: true, Open: 1, Need: Need{Share: 1}}), Keep},
+		{"a full server leaves min_idle", idle(Idle{For: 11 * s, ServerFull: true, Open: 2}), Keep},
 
 		{"the handles need it", surplus(time.Hour, Need{Handles: 20}), Keep},
 		{"beyond the handles, in recent use", surplus(s, Need{Handles: 19}), Keep},

@@ -280,17 +280,17 @@ func (e *examination) settings(ctx context.Context, n status.Node) (out []Findin
 		return row != nil
 	}
 	if pool := int64(e.config.Settings.MaxConnsPerNode); !n.Pooler && n.MaxConnections != nil && n.Connections != nil {
-		demand, remedy := fmt.Sprintf("A program may open %d connections", pool+1), "Lower max_conns_per_node"
+		demand, remedy := fmt.Sprintf("A program may open %d connections", pool), "Lower max_conns_per_node"
 		if !e.config.Settings.MaxConnsPerNodeSet {
 			demand += " for short statements, and one for each handle of its sql.DB for slow or distant work"
 			remedy = "Call SetMaxOpenConns or set max_conns_per_node"
 		}
-		// The doctor's connections, two at most, will go. The program's prober needs one.
-		if free := *n.MaxConnections - max(*n.Connections-2, 0); pool+1 > free {
+		// The doctor's connections, two at most, will go.
+		if free := *n.MaxConnections - max(*n.Connections-2, 0); pool > free {
 			out = append(out, warning(fmt.Sprintf("%s, but the server has room for about %d.", demand, free),
 				remedy+", raise max_connections, or use a pooler."))
 		}
-		if limit, _ := e.observer.Ask(ctx, n.Addr, connectionLimit); limit != nil && pool+1 > *limit {
+		if limit, _ := e.observer.Ask(ctx, n.Addr, connectionLimit); limit != nil && pool > *limit {
 			out = append(out, warning(fmt.Sprintf("%s, but its role or database allows %d.", demand, *limit),
 				remedy+", or raise CONNECTION LIMIT with ALTER ROLE or ALTER DATABASE."))
 		}

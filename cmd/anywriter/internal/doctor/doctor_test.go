@@ -102,7 +102,7 @@ func TestClusterProblems(t *testing.T) {
 		fault        func(*simnode.Sim)
 	}{
 		{"Problems: 0. Warnings: 0.", "&max_conns_per_node=4", func(*simnode.Sim) {}},
-		{"may open 201 connections, but", "&max_conns_per_node=200", func(*simnode.Sim) {}},
+		{"may open 200 connections, but", "&max_conns_per_node=200", func(*simnode.Sim) {}},
 		{"(?s)can't be discovered.*Problems: 1", "&discover=sql&discover_query=select%20absent", func(*simnode.Sim) {}},
 		{"(?s)anywriter fence install.*problem of the commit fence", "&commit_fence=table", func(*simnode.Sim) {}},
 		{"(?s)says nothing.*2 of 3 nodes.*Problems: 1", "", func(s *simnode.Sim) { s.Node(2).Freeze() }},

@@ -1,0 +1,32 @@
+package topology
+
+import (
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
+)
+
+func TestConnectionLimitIsTheLowestOfThree(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	server := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"max_connections": "90"}})
+	conn, err := pgconn.Connect(t.Context(), server.DSN())
+	require.NoError(t, err)
+	defer conn.Close(t.Context())
+	for _, c := range []struct {
+		change string
+		want   int
+	}{
+		{"create role app", 90},
+		{"alter role app connection limit 60", 60},
+		{"alter database postgres connection limit 40", 40},
+		{"alter role app superuser", 90},
+	} {
+		results, err := conn.Exec(t.Context(), c.change+"; set local session authorization app; "+connectionLimitQuery).ReadAll()
+		require.NoError(t, err)
+		require.Equal(t, c.want, parseMaxConnections(onlyRow(results, 2)), c.change)
+	}
+}
