@@ -76,7 +76,21 @@ func Detect(ctx context.Context, conn *pgconn.PgConn) (Mode, error) {
 	if err != nil {
 		return Unknown, err
 	}
-	return modeOf(clustering, balancing), nil
+	if !a.inTx && clustering == "snapshot_isolation" {
+		err = EndOwnTx(ctx, conn)
+	}
+	return modeOf(clustering, balancing), err
+}
+
+// EndOwnTx ends the transaction that Pgpool-II reports after an autocommit read in snapshot mode. The
+// caller must have no transaction of its own.
+//
+// Pgpool-II has committed on all servers, but believes that the first is still in the transaction. It
+// would wrap the next command for all servers in a transaction only on the others, and leave that open.
+// Later reads would then be stale. BEGIN is never wrapped, takes no snapshot, and makes Pgpool-II read each
+// server's status. COMMIT alone would leave a warning in their logs.
+func EndOwnTx(ctx context.Context, conn *pgconn.PgConn) error {
+	return conn.Exec(ctx, "begin; commit").Close()
 }
 
 // ShowsProxy reports whether a connection is seen to lead through any kind of proxy. The server logs nothing.

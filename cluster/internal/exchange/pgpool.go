@@ -6,6 +6,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/pgpool"
 )
 
 // This file has what an exchange does for Pgpool-II in its replication modes. The driver seldom knows that
@@ -30,13 +31,9 @@ func (x *Exchange) ForgetFailedRead() {
 	}
 }
 
-// noOpCommand changes nothing, and Pgpool-II sends it to all servers. COMMIT would leave a warning in their
-// logs, and after an empty query Pgpool-II may report that their row counts differ.
-const noOpCommand = "unlisten anywriter_pgpool"
-
 // EndPgpoolTx ends the transaction in which Pgpool-II, in snapshot mode, has wrapped an autocommit read or
-// its description. Pgpool-II may leave that open, but still commits the next write by itself. If that write
-// then lost its connection, it would count as rolled back. It outlasts ctx, by timeout and a few round
+// its description. Pgpool-II may report that as open, but still commits the next write by itself. If that
+// write then lost its connection, it would count as rolled back. It outlasts ctx, by timeout and a few round
 // trips. An error closes the connection, which the next statement finds.
 func (x *Exchange) EndPgpoolTx(ctx context.Context, timeout time.Duration) {
 	conn := x.Conn
@@ -49,7 +46,7 @@ func (x *Exchange) EndPgpoolTx(ctx context.Context, timeout time.Duration) {
 	var err error
 	switch conn.state() {
 	case decision.ConnInTx:
-		_, err = conn.execSimple(ctx, noOpCommand)
+		err = pgpool.EndOwnTx(ctx, conn.PG)
 	case decision.ConnInFailedTx:
 		_, err = conn.execSimple(ctx, "rollback")
 	}

@@ -131,7 +131,8 @@ func (sc *ServerConn) describe(ctx context.Context, sql, begin string, named boo
 	ctx = span.Context(ctx)
 	entry, err := sc.Preparer.Describe(ctx, prepared.Request{
 		SQL: sql, Begin: begin, SyncAfterBegin: sc.BehindPooler(), Named: named, Dedicated: sc.Node.Profile().Name == "dsql",
-		TraceBegin: func() trace.Span { return sc.tracer.Query(ctx, sc.Pgx, begin, nil) },
+		MayBePgpool: sc.ResemblesReplicatingPgpool(),
+		TraceBegin:  func() trace.Span { return sc.tracer.Query(ctx, sc.Pgx, begin, nil) },
 	})
 	span.End(pgconn.CommandTag{}, err)
 	return entry, err

@@ -25,6 +25,12 @@ func (n *Node) MayBeReplicatingPgpool() bool {
 	return n.MayBePgpool() && (mode == pgpool.Unknown || mode == pgpool.Replicating)
 }
 
+// ResemblesReplicatingPgpool is MayBeReplicatingPgpool with some evidence: the node seems to be a pooler,
+// but the login has named a process ID that could be real.
+func (c *Conn) ResemblesReplicatingPgpool() bool {
+	return c.Pooled() && c.PG.PID() <= maxPID && c.Node.MayBeReplicatingPgpool()
+}
+
 // Pgpool returns what DetectPgpool has last found.
 func (n *Node) Pgpool() pgpool.Mode { return n.state().Pgpool }
 

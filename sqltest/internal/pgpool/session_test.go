@@ -6,6 +6,7 @@ import (
 	"context"
 	"database/sql"
 	sqldriver "database/sql/driver"
+	"fmt"
 	"io"
 	"testing"
 	"time"
@@ -92,6 +93,61 @@ func TestSettingInSnapshotMode(t *testing.T) {
 		})
 	}
 	r.requireAttached(t)
+}
+
+// A transaction that stays open on one server makes the session's reads stale, and hides its writes.
+func TestAutocommitIsFreshInSnapshotMode(t *testing.T) {
+	parallel(t)
+	r, id := startRig(t, snapshot), 0
+	for _, mode := range []string{"cache_statement", "cache_describe", "exec", "simple_protocol"} {
+		t.Run(mode, func(t *testing.T) {
+			param := "default_query_exec_mode=" + mode
+			writer, reader := open(t, r.Addr(), param), open(t, r.Addr(), param)
+			for round := range 12 {
+				id++
+				_, err := writer.Exec("insert into t values ($1)", id)
+				require.NoError(t, err)
+				read := fmt.Sprintf("select 1 as text%d from t where id = $1", round/2)
+				require.NoError(t, reader.QueryRow(read, id).Scan(new(int)), "round %d", round)
+				switch round % 6 {
+				case 2:
+					require.ErrorContains(t, reader.QueryRow("select 1 / $1::int", 0).Scan(new(int)), "22012")
+				case 5:
+					writer, reader = reader, writer
+				}
+			}
+		})
+	}
+	require.NotContains(t, r.first.Log()+r.second.Log(), "already a transaction")
+	r.requireAttached(t)
+}
+
+// The driver's own queries are reads too: the probes, and those that recognise Pgpool-II.
+func TestSessionIsFreshInSnapshotMode(t *testing.T) {
+	parallel(t)
+	r, id := startRig(t, snapshot), 0
+	queryValue(t, r.Addr(), "create function increment() returns void language sql as 'update t set n = n + 1'")
+	for _, params := range []string{"commit_fence=off", "commit_fence=table"} {
+		for _, first := range []string{"set work_mem = '7MB'", "select pg_advisory_lock_shared(1)", "update t set n = n + 1", "select increment()"} {
+			t.Run(params+"/"+first, func(t *testing.T) {
+				db := open(t, r.Addr(), params)
+				for range 2 { // the second time after a reset
+					conn, err := db.Conn(t.Context())
+					require.NoError(t, err)
+					defer conn.Close()
+					require.NoError(t, conn.PingContext(t.Context()))
+					_, err = conn.ExecContext(t.Context(), first)
+					require.NoError(t, err)
+					const sum = "select sum(n) from t"
+					require.Equal(t, queryValue(t, r.first.Addr(), sum), queryValue(t, r.second.Addr(), sum))
+					id++
+					queryValue(t, r.Addr(), fmt.Sprintf("insert into t values (%d)", id))
+					require.NoError(t, conn.QueryRowContext(t.Context(), "select 1 from t where id = $1", id).Scan(new(int)))
+					require.NoError(t, conn.Close())
+				}
+			})
+		}
+	}
 }
 
 // The write commits by itself, although Pgpool-II has reported a transaction after the read.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/anywriter/anywriter/internal/pgpool"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -60,6 +61,22 @@ func (p *Preparer) queryOwner(ctx context.Context) error {
 	}
 	p.setOwner(result)
 	return nil
+}
+
+// queryOwnerBehindPgpool is queryOwner outside a transaction, where a server's error does no harm. It
+// ends the transaction that Pgpool-II may report afterwards.
+func (p *Preparer) queryOwnerBehindPgpool(ctx context.Context) error {
+	if err := p.queryOwner(ctx); err != nil {
+		if p.conn.IsClosed() || !errors.As(err, new(*pgconn.PgError)) {
+			return err
+		}
+		p.setOwner(&pgconn.Result{Err: err})
+		return p.rollback(ctx)
+	}
+	if p.conn.TxStatus() == 'I' {
+		return nil
+	}
+	return pgpool.EndOwnTx(ctx, p.conn)
 }
 
 // readOwner reads the result of pidSQL, the first query of a pipeline. A server's error, such

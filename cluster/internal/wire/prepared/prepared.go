@@ -36,6 +36,8 @@ type Request struct {
 	// only BEGIN by itself, and describes each statement in it as having no parameters and no columns.
 	// If Begin fails, the statement is still described, which runs nothing.
 	SyncAfterBegin bool
+	// MayBePgpool gives the query for the process ID a flush of its own; see pgpool.EndOwnTx.
+	MayBePgpool bool
 	// Named asks for a statement that stays on the server.
 	Named bool
 	// Dedicated is set if the engine is known to give each connection its own session.
@@ -67,6 +69,12 @@ func (p *Preparer) Describe(ctx context.Context, r Request) (*Entry, error) {
 	if r.Named && p.owner == unknown && open {
 		// Query the process ID first: if the name is taken, the error would abort the transaction.
 		if err := p.queryOwner(ctx); err != nil {
+			return nil, err
+		}
+	}
+	autocommit := !open && r.Begin == ""
+	if r.Named && p.owner == unknown && r.MayBePgpool && autocommit {
+		if err := p.queryOwnerBehindPgpool(ctx); err != nil {
 			return nil, err
 		}
 	}

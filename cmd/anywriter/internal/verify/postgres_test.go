@@ -200,3 +200,39 @@ func TestTwoPgpoolsBeforeOneServer(t *testing.T) {
 	require.Equal(t, Held, r.Result, "%v", r)
 	requireNoSchema(t, server)
 }
+
+// In the replication modes all reads go to the second server. TestStaleReadsBehindPgpool has reads on a standby.
+func TestEachModeOfPgpool(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	for mode, c := range map[string]struct {
+		replicates bool
+		isolation  string
+	}{
+		"raw":                   {false, "read committed"},
+		"streaming_replication": {false, "read committed"},
+		"native_replication":    {true, "read committed"},
+		"snapshot_isolation":    {true, "repeatable read"},
+	} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			options := pgtest.Options{Settings: map[string]string{"default_transaction_isolation": c.isolation}}
+			servers := []*pgtest.Server{pgtest.Start(t, options)}
+			settings := map[string]string{"backend_clustering_mode": mode}
+			if c.replicates {
+				servers = append(servers, pgtest.Start(t, options))
+			} else {
+				servers = append(servers, servers[0].Standby(t))
+				settings["load_balance_mode"] = "off"
+			}
+			pgpool := pgtest.StartPgpool(t, pgtest.PgpoolOptions{SpareFirst: c.replicates, Settings: settings}, servers...)
+			dsn := pgpool.DSN()
+			if mode == "raw" { // version 4.3.5 never commits an autocommit write of the extended protocol
+				dsn += "&default_query_exec_mode=simple_protocol"
+			}
+			r := runOn(t, dsn, generous, nil)
+			require.Equal(t, Held, r.Result, "%v", r)
+			requireNoSchema(t, servers[0])
+		})
+	}
+}
