@@ -33,10 +33,10 @@ func TestExpectedWait(t *testing.T) {
 		queue Queue
 		want  time.Duration
 	}{
-		"the first waiter":    {Queue{Slots: 16}, ms},
-		"a long queue":        {Queue{Slots: 16, Waiters: 63}, 64 * ms},
-		"no slot is released": {Queue{Slots: 16, Stalled: 40 * ms}, 40 * ms},
-		"the node may grow":   {Queue{Slots: 16, Waiters: 63, Stalled: 40 * ms, MayGrow: true}, 0},
+		"the first waiter":  {Queue{Slots: 16}, ms},
+		"a long queue":      {Queue{Slots: 16, Waiters: 63}, 64 * ms},
+		"leases are long":   {Queue{Slots: 16, Waited: 40 * ms}, 40 * ms},
+		"the node may grow": {Queue{Slots: 16, Waiters: 63, Waited: 40 * ms, MayGrow: true}, 0},
 	} {
 		assert.Equal(t, c.want, ExpectedWait(node, c.queue), name)
 	}

@@ -22,15 +22,16 @@ type Queue struct {
 	Waiters, Slots int
 	// MayGrow is set if waiting work earns the node further slots.
 	MayGrow bool
-	// Stalled is how long the operation has waited since the node last released a slot.
-	Stalled time.Duration
+	// Waited is how long the operation has waited so far.
+	Waited time.Duration
 }
 
 // ExpectedWait returns the wait to assume in Reach for a node without a free slot. It counts one statement
-// for each lease. A transaction waits longer, but would also pay the longer round trip more often.
+// for each lease. Transactions may hold their leases much longer, so an operation is expected to wait at
+// least as long again as it has.
 func ExpectedWait(n Summary, q Queue) time.Duration {
 	if q.MayGrow {
 		return 0 // it would never grow if the work went elsewhere
 	}
-	return max(max(n.RoundTrip, n.Statement)*time.Duration(q.Waiters+1)/time.Duration(q.Slots), q.Stalled)
+	return max(max(n.RoundTrip, n.Statement)*time.Duration(q.Waiters+1)/time.Duration(q.Slots), q.Waited)
 }

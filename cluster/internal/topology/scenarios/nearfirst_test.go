@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -237,6 +238,54 @@ func TestWorkLeavesANearNodeThatCannotGrow(t *testing.T) {
 				require.Equal(r.t, c.used, []bool{shares[0] > 0, shares[1] > 0, shares[2] > 0}, shares)
 			})
 		})
+	}
+}
+
+// The near node answers each statement at once and keeps releasing slots, but has too few for the load.
+func TestLongTransactionsLeaveAFullNearNode(t *testing.T) {
+	t.Parallel()
+	longtest.SkipBelow(t, longtest.Full)
+	const transactions, interval, deadline = 600, 4 * time.Millisecond, 500 * time.Millisecond
+	for name, run := range map[string]func(context.Context, regions, time.Duration) error{
+		"Pool": func(ctx context.Context, r regions, length time.Duration) error {
+			return drivertest.ClusterOf(r.t, r.DB).RunTx(ctx, nil, func(ctx context.Context, tx pgx.Tx) error {
+				_, err := tx.Exec(ctx, regionWork)
+				time.Sleep(length)
+				return err
+			})
+		},
+		"DB": func(ctx context.Context, r regions, length time.Duration) error {
+			return driver.RunTx(ctx, r.DB, nil, func(ctx context.Context, tx *sql.Tx) error {
+				_, err := tx.ExecContext(ctx, regionWork)
+				time.Sleep(length)
+				return err
+			})
+		},
+	} {
+		for _, params := range []string{"", "max_conns_per_node=14"} {
+			t.Run(name+"/"+params, func(t *testing.T) {
+				inRegions(t, simnode.Config{}, []int{1, 30, 30}, params, func(r regions) {
+					require.NoError(r.t, r.Ping())
+					time.Sleep(time.Second) // the probes measure the distances
+					var failed atomic.Int64
+					var running sync.WaitGroup
+					for i := range transactions {
+						running.Go(func() { // ends with its transaction
+							ctx, cancel := context.WithTimeout(r.t.Context(), deadline)
+							defer cancel()
+							if run(ctx, r, time.Duration(50+i*37%101)*time.Millisecond) != nil {
+								failed.Add(1)
+							}
+						})
+						time.Sleep(interval)
+					}
+					running.Wait()
+					require.Zero(r.t, failed.Load())
+					nodes := r.stats().Nodes
+					require.Greater(r.t, nodes[0].Picks, max(nodes[1].Picks, nodes[2].Picks))
+				})
+			})
+		}
 	}
 }
 
