@@ -61,6 +61,11 @@ type panickingValuer struct{}
 
 func (panickingValuer) Value() (driver.Value, error) { panic("no value") }
 
+// guardedDocument could take a lock in its method.
+type guardedDocument struct{ Fields map[string]int }
+
+func (*guardedDocument) MarshalJSON() ([]byte, error) { return nil, nil }
+
 func TestStatementHash(t *testing.T) {
 	seed := maphash.MakeSeed()
 	hash := func(arg any) uint64 { return (&Statement{SQL: "select", Args: []any{arg}}).hash(seed, 0) }
@@ -87,6 +92,8 @@ func TestStatementHash(t *testing.T) {
 		assert.Equal(t, hash(arg(1)), hash(arg(1)), name)
 		assert.NotEqual(t, hash(arg(1)), hash(arg(2)), name)
 	}
+	guarded := func(n int) any { return []guardedDocument{{map[string]int{"n": n}}} }
+	assert.Equal(t, hash(guarded(1)), hash(guarded(2)), "only its method may read it")
 	assert.NotPanics(t, func() { hash(panickingValuer{}) })
 	assert.Equal(t, hash(nil), hash((*sql.NullInt64)(nil)))
 

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/anywriter/anywriter/cluster/internal/wire/argtype"
 )
 
 // Statement is the text and the arguments of a statement.
@@ -42,7 +44,7 @@ func combine(seed maphash.Seed, a, b uint64) uint64 { return maphash.Comparable(
 const maxDepth = 10
 
 // hashValue hashes what an encoder would see of v: the result of a Value method, or else the
-// exported contents. Addresses don't count.
+// exported contents. Addresses don't count, nor does memory that other methods may guard.
 func hashValue(seed maphash.Seed, v reflect.Value, depth int) (h uint64) {
 	kind := v.Kind()
 	if depth == 0 || kind == reflect.Invalid || (kind == reflect.Pointer || kind == reflect.Interface) && v.IsNil() {
@@ -59,6 +61,9 @@ func hashValue(seed maphash.Seed, v reflect.Value, depth int) (h uint64) {
 	// reports an error of Value.
 	if m := v.MethodByName("Value"); m.IsValid() && m.Type().NumIn() == 0 && m.Type().NumOut() == 2 {
 		return child(m.Call(nil)[0])
+	}
+	if argtype.MayBeGuarded(v.Type()) {
+		return 0
 	}
 	switch kind {
 	case reflect.Pointer, reflect.Interface:

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"slices"
 	"time"
+
+	"github.com/anywriter/anywriter/cluster/internal/wire/argtype"
 )
 
 const (
@@ -16,8 +18,8 @@ const (
 )
 
 // CopyArgs returns arguments that share no mutable memory with the given ones. It reports
-// false if they are too large, or contain what can't be copied: a function, a channel, or
-// an unexported field that refers to other memory.
+// false if they are too large, or contain what can't be copied: a function, a channel, an
+// unexported field that refers to other memory, or memory that a type's methods may guard.
 func CopyArgs(args []any) ([]any, bool) {
 	out, c := slices.Clone(args), copier{leftBytes: maxCopyBytes}
 	for i, arg := range out {
@@ -64,7 +66,7 @@ func (c *copier) unshare(v reflect.Value, depth int) bool {
 		return true
 	}
 	depth++
-	if depth > maxDepth || !v.CanSet() {
+	if depth > maxDepth || !v.CanSet() || argtype.MayBeGuarded(v.Type()) {
 		return false
 	}
 	switch v.Kind() {

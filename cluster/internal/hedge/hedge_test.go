@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"math/big"
 	"net/netip"
+	"sync"
 	"testing"
 	"time"
 
@@ -78,5 +79,23 @@ func TestWhatCannotBeCopied(t *testing.T) {
 	for i, arg := range []any{cycle, func() {}, make(chan int), struct{ p *int }{new(int)}, make([]byte, maxCopyBytes+1)} {
 		_, ok := CopyArgs([]any{arg})
 		require.False(t, ok, "case %d", i)
+	}
+}
+
+// The methods of these types may take a lock. A copy of a mutex that is held would never be unlocked.
+type (
+	guardedMap     map[string]int
+	guardedCounter struct {
+		sync.Mutex
+		N int
+	}
+)
+
+func (guardedMap) MarshalJSON() ([]byte, error) { return nil, nil }
+
+func TestGuardedArgumentIsNotCopied(t *testing.T) {
+	for _, arg := range []any{guardedMap{"n": 1}, &guardedCounter{N: 1}, []any{guardedMap{"n": 1}}} {
+		_, ok := CopyArgs([]any{arg})
+		require.False(t, ok, "%T", arg)
 	}
 }

@@ -1,6 +1,6 @@
 // Package wire groups the parts of PostgreSQL's protocol, and of pgx, that are used on one
 // connection: bundle (several commands in a flush), prepared (statements), copystream
 // (COPY), syncrep (a warning at COMMIT), trace (pgx's tracers), pgxfield (an unexported
-// field), typeoid (its registered types) and stubconn (a connection without a server). Package
-// exchange puts them together. Open bundle first.
+// field), typeoid (its registered types), argtype (arguments that only pgx may read) and stubconn
+// (a connection without a server). Package exchange puts them together. Open bundle first.
 package wire
