@@ -117,7 +117,8 @@ func TestConflictAffinity(t *testing.T) {
 // What is learned, what comes of it, and when it is forgotten.
 func TestLearnedRow(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, l *ledger) {
-		entered := func() int64 { return drivertest.ClusterOf(t, l.db).Stats().Keys.Entered }
+		var earlier int64 // the turns before the latest conflict
+		entered := func() int64 { return drivertest.ClusterOf(t, l.db).Stats().Keys.Entered - earlier }
 		fine := func(context.Context, *sql.Tx, int) error { return nil }
 		run := func(opts *driver.TxOptions, fn func(context.Context, *sql.Tx, int) error, want int) {
 			t.Helper()
@@ -136,6 +137,13 @@ func TestLearnedRow(t *testing.T) {
 		require.Zero(t, entered(), "nothing is known yet")
 		run(nil, conflict, 2)
 		require.Equal(t, 1, drivertest.ClusterOf(t, l.db).Stats().LearnedRows)
+		run(nil, fine, 1)
+		require.EqualValues(t, 1, entered(), "one conflict may be chance")
+		const furtherConflicts = 9 // with two runs each, the last one makes them frequent
+		for range furtherConflicts {
+			earlier += entered()
+			run(nil, conflict, 2)
+		}
 		run(nil, fine, 1)
 		require.EqualValues(t, 2, entered(), "the same beginning: it takes its turn at once")
 		run(&driver.TxOptions{Key: "mine"}, fine, 1)

@@ -574,12 +574,109 @@ func TestDeadlockQueuesNoOtherWork(t *testing.T) {
 	}
 }
 
+// lookalikes returns ways to run an update of a row, whose beginnings don't tell which row that is.
+// Each takes 20 ms, and is retried after a conflict.
+func lookalikes() map[string]func(ctx context.Context, p program, update func() string, row int32) error {
+	const setTenant = "select set_config('app.tenant', $1, true)"
+	serializable := sql.TxOptions{Isolation: sql.LevelSerializable}
+	ways := make(map[string]func(context.Context, program, func() string, int32) error)
+	for name, o := range map[string]opening{
+		"SET LOCAL":  openings()["SET LOCAL"],
+		"Valuer":     openings()["Valuer"],
+		"savepoint":  func(int32) (string, []any) { return "savepoint s", nil },
+		"read":       func(int32) (string, []any) { return "select n from t where id = 200", nil },
+		"set_config": func(row int32) (string, []any) { return setTenant, []any{fmt.Sprint(row % 3)} },
+	} {
+		body := func(tx *sql.Tx, update string, row int32) error {
+			query, args := o(row)
+			if _, err := tx.Exec(query, args...); err != nil {
+				return err
+			}
+			virtualtime.Sleep(20 * time.Millisecond)
+			return errorOnly(tx.Exec(update, row))
+		}
+		ways[name+" in RunTx"] = func(ctx context.Context, p program, update func() string, row int32) error {
+			return driver.RunTx(ctx, p.db, &driver.TxOptions{TxOptions: serializable}, func(_ context.Context, tx *sql.Tx) error {
+				return body(tx, update(), row)
+			})
+		}
+		ways[name+" in a loop"] = func(ctx context.Context, p program, update func() string, row int32) error {
+			for {
+				tx, err := p.db.BeginTx(ctx, &serializable)
+				if err != nil {
+					return err
+				}
+				if err = body(tx, update(), row); err == nil {
+					return tx.Commit()
+				}
+				if tx.Rollback() != nil || !driver.IsRetryable(err) {
+					return err
+				}
+			}
+		}
+	}
+	return ways
+}
+
+func TestRareConflictsQueueNoOtherWork(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	const conflictPercent = 8
+	for name, run := range lookalikes() {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				_, err := a.sim.Fail(simnode.Statements("% as conflicting %"), "40001", 0)
+				require.NoError(t, err)
+				var last atomic.Int32
+				a.getsThrough(12, 16, func(ctx context.Context, p program, rng *rand.Rand) error {
+					return run(ctx, p, func() string {
+						if rng.IntN(100) < conflictPercent {
+							return "update t as conflicting set n = n + 1 where id = $1"
+						}
+						return "update t set n = n + 1 where id = $1"
+					}, last.Add(1))
+				})
+				require.Positive(t, a.conflicts())
+				require.Zero(t, a.programs[0].pool.Stats().Keys.Waited)
+			})
+		})
+	}
+}
+
+// Outside a transaction too, the driver may be unable to tell the rows apart.
+func TestOneConflictQueuesNoSimilarAutocommitWork(t *testing.T) {
+	const update = "update t set n = n + 1 where id = $1"
+	for name, run := range map[string]func(context.Context, *cluster.Pool, int32) error{
+		"Valuer": func(ctx context.Context, pool *cluster.Pool, row int32) error {
+			_, err := pool.Exec(ctx, update, sealedID{&row})
+			return err
+		},
+		"batch": func(ctx context.Context, pool *cluster.Pool, row int32) error {
+			var b pgx.Batch
+			b.Queue("select set_config('app.tenant', 'a', true)")
+			b.Queue(update, row)
+			return pool.SendBatch(ctx, &b).Close()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				pool := a.programs[0].pool
+				a.failUpdates(1, 1)
+				require.NoError(t, run(driver.WithNode(t.Context(), a.sim.Node(1).Addr()), pool, 1))
+				entered := pool.Stats().Keys.Entered
+				require.NoError(t, run(t.Context(), pool, 2))
+				require.Equal(t, entered, pool.Stats().Keys.Entered)
+			})
+		})
+	}
+}
+
 func TestConflictQueuesOnlyTheSameValues(t *testing.T) {
-	for _, name := range []string{"slice", "pgtype", "Valuer"} {
+	for _, name := range []string{"slice", "pgtype"} {
 		t.Run(name, func(t *testing.T) {
 			inArena(t, 1, false, func(t *testing.T, a *arena) {
 				o, p := openings()[name], a.programs[0]
-				a.failUpdates(2, 1)
+				const frequentConflicts = 10
+				a.failUpdates(frequentConflicts, 1)
 				require.NoError(t, o.increment(driver.WithNode(t.Context(), a.sim.Node(1).Addr()), p.db, 1))
 				a.requireNoQueue(o)
 

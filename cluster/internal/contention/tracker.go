@@ -15,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/sqlstate"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // Tracker holds the turns and the last conflict of a session's current operation, which is
@@ -159,6 +160,9 @@ func (t *Tracker) Acquire(ctx context.Context, r Request) error {
 	}
 	if m.registry != nil {
 		t.op.Set(t.tx.open, t.stmt.SQL, t.stmt.Args)
+		if t.stmt.Batch != nil {
+			t.op.MarkBatch()
+		}
 		t.generation = m.registry.Generation()
 	}
 	var err error
@@ -211,7 +215,7 @@ func (t *Tracker) BecameContended() bool {
 
 // RecordConflict records that the attempt has failed with the conflict err on a node.
 func (t *Tracker) RecordConflict(ctx context.Context, node *topology.Node, err *pgconn.PgError) {
-	if t.manager == nil {
+	if t.manager == nil || t.restartsInPlace() {
 		return
 	}
 	if t.raise != nil && !t.tx.open {
@@ -223,6 +227,15 @@ func (t *Tracker) RecordConflict(ctx context.Context, node *topology.Node, err *
 	} else {
 		t.recordContention(ctx, node, err)
 	}
+}
+
+// restartsInPlace reports whether the program retries the transaction by CockroachDB's protocol, as
+// cockroach-go does. All its transactions then begin with the same savepoint, and roll back to it after a
+// conflict. A limiter would hold up the whole program, and couldn't pace those retries.
+func (t *Tracker) restartsInPlace() bool {
+	first := t.op.SQL()
+	return t.tx.work == nil && stmtclass.Mentions(first, "cockroach_restart") &&
+		stmtclass.Classify(first).Control == stmtclass.ControlSavepoint
 }
 
 // recordContention records a conflict that other work has caused.

@@ -100,6 +100,7 @@ type entry struct {
 	id      uint64
 	expires time.Time
 	score   int
+	rate    conflictRate // rate decides whether the conflicts of vague work add to the score.
 
 	limiter *keyqueue.Limiter // limiter belongs to a statement or a row.
 
@@ -207,6 +208,9 @@ func (e *entry) differences(f *features) (set uint16) {
 	return set &^ e.varies
 }
 
+// excuses reports whether the conflicts of f are too rare for a penalty.
+func (e *entry) excuses(f *features) bool { return f.vague && !e.rate.frequent && e.score <= 0 }
+
 // addPenalty counts a conflict. A conflict of contended work counts double, because running
 // that work without a limiter also causes conflicts in other processes.
 func (e *entry) addPenalty(penalty int) {
@@ -227,17 +231,21 @@ func (e *entry) addShapePenalty() {
 // decay counts a run and reports whether the work is contended. frozen keeps a positive score
 // unchanged.
 func (e *entry) decay(penalty int, frozen bool) bool {
-	contended := e.score > 0
+	contended, minScore := e.score > 0, -toleratedConflicts*penalty
 	if !contended || !frozen {
-		e.score = max(e.score-1, -toleratedConflicts*penalty)
+		e.score = max(e.score-1, minScore)
+	}
+	e.rate.addRun()
+	if e.score == minScore && e.rate.excess <= 0 {
+		e.rate.frequent = false
 	}
 	return contended
 }
 
-// addConflict records a conflict and returns the statement's own limiter. exclusive reports
-// whether the attempt held an exclusive permit, and shared whether it held a permit of the
-// shared limiter.
-func (r *Registry) addConflict(f *features, row string, exclusive, shared bool, now time.Time) *keyqueue.Limiter {
+// addConflict records a conflict and returns the statement's own limiter, and whether the conflict
+// was excused as rare. exclusive reports whether the attempt held an exclusive permit, and shared
+// whether it held a permit of the shared limiter.
+func (r *Registry) addConflict(f *features, row string, exclusive, shared bool, now time.Time) (own *keyqueue.Limiter, rare bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// A conflict of a statement that is already contended counts for the shape only if the
@@ -246,10 +254,11 @@ func (r *Registry) addConflict(f *features, row string, exclusive, shared bool, 
 		r.addShapeConflictLocked(f, now)
 	}
 	e := r.addExactConflictLocked(f, row, now)
-	if exclusive {
+	rare = e.excuses(f)
+	if exclusive && !rare {
 		e.sharedRuns = min(e.sharedRuns+4*exactPenalty, maxScore)
 	}
-	return e.limiter
+	return e.limiter, rare
 }
 
 // addDeadlock records a deadlock, and returns the limiter of the next attempt. A deadlock counts
@@ -274,7 +283,13 @@ func (r *Registry) addExactConflictLocked(f *features, row string, now time.Time
 	r.publishExpiryLocked(f.shape, now)
 	e, _ := r.upsertLocked(f.exact, now)
 	e.exact = true
-	e.addPenalty(exactPenalty)
+	if e.excuses(f) {
+		e.score = 0 // the rate has already taken the runs without a conflict into account
+	}
+	e.rate.addConflict()
+	if !e.excuses(f) {
+		e.addPenalty(exactPenalty)
+	}
 	owner := e
 	if row != "" {
 		e.row = row
@@ -294,8 +309,10 @@ func (r *Registry) newLimiter() *keyqueue.Limiter {
 // addShapeConflictLocked records a conflict for the shape of f.
 func (r *Registry) addShapeConflictLocked(f *features, now time.Time) {
 	e := r.upsertShapeLocked(f, now)
-	if e.varies == 0 {
-		e.score = max(e.score, shapePenalty-toleratedConflicts*shapePenalty) // the entry of the exact statement suffices
+	e.rate.addConflict()
+	exactSuffices := e.varies == 0
+	if exactSuffices || e.excuses(f) {
+		e.score = max(e.score, shapePenalty-toleratedConflicts*shapePenalty) // above the minimum, the entry keeps its values
 		return
 	}
 	e.addShapePenalty()

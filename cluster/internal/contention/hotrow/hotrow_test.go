@@ -106,6 +106,12 @@ func newTestRegistry() testRegistry {
 
 func opOf(sql string, args ...any) *Op {
 	op := new(Op)
+	op.Set(false, sql, args)
+	return op
+}
+
+func txOf(sql string, args ...any) *Op {
+	op := new(Op)
 	op.Set(true, sql, args)
 	return op
 }
@@ -153,8 +159,45 @@ func TestShapeKeepsWhatItsConflictsHaveInCommon(t *testing.T) {
 	assert.Equal(t, shapeWarmupRuns+2*shapePenalty, m.runs(opOf("update", 99, "hot")))
 }
 
+// runWithConflicts runs transactions, of which a share conflicts. It returns how many found their work contended.
+func (m testRegistry) runWithConflicts(runs, percent, tenants int) (contended int) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for range runs {
+		op := txOf("select set_config('app.tenant', $1, true)", rng.IntN(tenants))
+		if m.NewTicket(op, nil) != nil {
+			contended++
+		}
+		if rng.IntN(100) < percent {
+			m.conflict(op, "")
+		}
+	}
+	return contended
+}
+
+func TestOnlyFrequentConflictsMakeTransactionsContended(t *testing.T) {
+	for _, tenants := range []int{1, 5, 1000} {
+		virtualtime.Test(t, func(t *testing.T) {
+			m := newTestRegistry()
+			assert.Zero(t, m.runWithConflicts(20_000, 8, tenants), "%d tenants", tenants)
+			assert.Greater(t, m.runWithConflicts(200, 50, tenants), 100, "%d tenants", tenants)
+			m.runWithConflicts(2*maxScore, 0, tenants)
+			assert.Zero(t, m.runWithConflicts(2000, 8, tenants), "%d tenants, after the contention", tenants)
+		})
+	}
+}
+
+func TestOnlyRepeatedRetriesOfRareConflictsShareALimiter(t *testing.T) {
+	m, op := newTestRegistry(), txOf("set local")
+	var first, second *Conflict
+	for retry := range maxSoloRetries + 1 {
+		first, second = m.RecordConflict(op, nil, first, ConflictReport{}), m.RecordConflict(op, nil, second, ConflictReport{})
+		assert.Equal(t, retry == maxSoloRetries, first.limiter == second.limiter, "retry %d", retry)
+		assert.Nil(t, m.NewTicket(op, nil))
+	}
+}
+
 func TestOnlyFrequentDeadlocksMakeWorkContended(t *testing.T) {
-	m, op := newTestRegistry(), opOf("set local")
+	m, op := newTestRegistry(), txOf("set local")
 	var last *Conflict
 	for range toleratedConflicts + 1 {
 		assert.False(t, m.IsContended(op))

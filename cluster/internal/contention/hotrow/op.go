@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/anywriter/anywriter/cluster/internal/wire/argtype"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -20,26 +21,36 @@ type Op struct {
 	args   []any
 	values [valueSlots]uint32 // values has the hashes of the arguments once args is nil.
 	tx     bool
+	vague  bool // vague is features.vague; it covers the arguments once args is nil.
 }
 
 // Set stores a statement. The arguments of a transaction are hashed at once, because its
 // conflict may come at COMMIT. Other arguments must stay unchanged until Clear.
 func (o *Op) Set(tx bool, sql string, args []any) {
 	o.sql, o.args, o.values, o.tx = sql, args, [valueSlots]uint32{}, tx
+	o.vague = tx
 	if tx {
 		o.hashArgs()
 	}
 }
 
+// MarkBatch records, after Set, that the statement stands for several.
+func (o *Op) MarkBatch() { o.vague = true }
+
+// SQL returns the statement's text, or "".
+func (o *Op) SQL() string { return o.sql }
+
 // Clear forgets the statement.
 func (o *Op) Clear() { o.sql, o.args = "", nil }
 
 func (o *Op) hashArgs() {
+	var hasher valueHasher
 	for i, a := range o.args {
 		v := &o.values[min(i, valueSlots-1)]
-		*v = uint32(mix(uint64(*v), hashValue(a)) >> 32)
+		*v = uint32(mix(uint64(*v), hasher.hash(a)) >> 32)
 	}
 	o.args = nil
+	o.vague = o.vague || hasher.skipped
 }
 
 // Only these many bytes of a value and of a statement are hashed, which bounds the cost.
@@ -65,11 +76,15 @@ type features struct {
 	shape  uint64                 // shape covers the text without literals, comments and spaces.
 	values [2 * valueSlots]uint32 // values covers the arguments, then the literals.
 	exact  uint64                 // exact covers shape and values.
+	// vague is set if work on other rows may have the same hashes: it has further statements, or an
+	// argument that can't be read.
+	vague bool
 }
 
 func (o *Op) features() (f features) {
 	o.hashArgs()
 	copy(f.values[:], o.values[:])
+	f.vague = o.vague
 	if o.tx {
 		f.shape = 1 // a statement in a transaction differs from the same statement in autocommit
 	}
@@ -128,6 +143,9 @@ func hashesValueFully(a any) bool {
 		return true
 	case []byte:
 		return len(a) <= maxValueBytes
+	}
+	if argtype.MayBeGuarded(reflect.TypeOf(a)) {
+		return false
 	}
 	v := reflect.Indirect(reflect.ValueOf(a))
 	if v.Kind() == reflect.String || v.Kind() == reflect.Array && v.Type().Elem().Kind() == reflect.Uint8 {

@@ -15,6 +15,10 @@ const maxQueuedConflicts = 24
 // the cause without being ejected, if other work of the same shape commits there.
 const bypassEvery = 13
 
+// maxSoloRetries is the number of retries after rare conflicts that wait for no other work. Later
+// retries queue behind each other, because a hot row may hide among much work that begins alike.
+const maxSoloRetries = 2
+
 // Ticket holds the limiters and permits of one attempt of contended work. A nil Ticket stands
 // for work that isn't contended. A Ticket is not safe for concurrent use.
 type Ticket struct {
@@ -246,7 +250,11 @@ func (r *Registry) RecordConflict(op *Op, t *Ticket, previous *Conflict, report 
 		r.shared.RecordDeadlock(now)
 		recorded.limiter.RecordDeadlock(now)
 	} else {
-		recorded.limiter = r.addConflict(&f, recorded.row, queued && exclusive, queued && shared != nil, now)
+		var rare bool
+		recorded.limiter, rare = r.addConflict(&f, recorded.row, queued && exclusive, queued && shared != nil, now)
+		if rare && recorded.row == "" && recorded.count <= maxSoloRetries {
+			recorded.limiter = r.newLimiter()
+		}
 	}
 	recorded.Queued = queued && !recorded.limiter.Disabled(now) && !r.shared.Disabled(now)
 	return recorded

@@ -15,6 +15,10 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
+type uuid [16]byte
+
+func (u uuid) Value() (driver.Value, error) { return u[:], nil }
+
 // compositesOf returns arguments of many types that all hold n.
 func compositesOf(n int64) []any {
 	text, at := strconv.FormatInt(n, 10), time.Unix(n, 0)
@@ -31,11 +35,10 @@ func compositesOf(n int64) []any {
 		pgtype.Numeric{Int: big.NewInt(n)},
 		pgtype.Timestamptz{Time: at},
 		sql.Null[int64]{V: n},
-		struct{ id int64 }{n},
-		&struct{ id int64 }{n},
-		struct{ id *int64 }{&n},
-		struct{ ids any }{[]int64{n}},
-		struct{ decimal *big.Int }{big.NewInt(n)},
+		big.NewInt(n),
+		uuid{15: byte(n)},
+		[]uuid{{15: byte(n)}},
+		pgtype.FlatArray[int64]{n},
 		netip.AddrFrom4([4]byte{3: byte(n)}),
 		pgx.NamedArgs{"id": n, "other": 7},
 	}
@@ -70,11 +73,26 @@ func (g *guardedID) Value() (driver.Value, error) {
 
 func TestValuerIsNeverCalled(t *testing.T) {
 	m, id := newTestRegistry(), &guardedID{ID: 1}
-	m.conflict(opOf("update", id), "")
+	for range toleratedBurst + 1 {
+		m.conflict(opOf("update", id), "")
+	}
 	assert.True(t, m.IsContended(opOf("update", id)))
 	assert.NotNil(t, m.NewTicket(opOf("update", id), nil))
 	assert.Zero(t, id.Calls)
 }
+
+// The methods of these types could take a lock that their fields don't show.
+type (
+	guardedMap    map[string]int64
+	guardedSlice  []int64
+	guardedNumber int64
+	guardedFields struct{ IDs []int64 }
+)
+
+func (guardedMap) Value() (driver.Value, error)     { return nil, nil }
+func (guardedSlice) Value() (driver.Value, error)   { return nil, nil }
+func (*guardedNumber) Value() (driver.Value, error) { return nil, nil }
+func (guardedFields) MarshalJSON() ([]byte, error)  { return nil, nil }
 
 func TestSharedPartsAreNotRead(t *testing.T) {
 	type parent struct{ Visits int64 }
@@ -82,12 +100,31 @@ func TestSharedPartsAreNotRead(t *testing.T) {
 		Parent *parent
 		Cache  []int64 `json:"-"`
 	}
-	assert.Equal(t, hashValue(child{&parent{1}, []int64{1}}), hashValue(child{&parent{2}, []int64{2}}))
-	assert.Equal(t, hashValue(&guardedID{ID: 1}), hashValue(&guardedID{ID: 2}))
+	sharing := func(n int64) (args []any) {
+		for _, a := range []any{
+			child{&parent{n}, []int64{n}},
+			&guardedID{ID: n},
+			guardedMap{"id": n},
+			guardedSlice{n},
+			(*guardedNumber)(&n),
+			guardedFields{[]int64{n}},
+			&guardedFields{[]int64{n}},
+		} {
+			args = append(args, a, &a, []any{a}, sql.Null[any]{V: a}, pgx.NamedArgs{"a": a}, map[string]any{"a": a})
+		}
+		return args
+	}
+	other := sharing(2)
+	for i, a := range sharing(1) {
+		assert.Equal(t, featuresOf(true, "select", a), featuresOf(true, "select", other[i]), "%#v", a)
+		assert.False(t, HashesFully("select", []any{a}), "%#v", a)
+	}
 }
 
 func TestMapsAreToldApart(t *testing.T) {
-	document := func(id int) any { return map[string]any{"id": id, "name": "a", "tags": []string{"b"}} }
-	assert.Equal(t, hashValue(document(1)), hashValue(document(1)))
-	assert.NotEqual(t, hashValue(document(1)), hashValue(document(2)))
+	document := func(id int) features {
+		return featuresOf(true, "select", map[string]any{"id": id, "name": "a", "tags": []string{"b"}})
+	}
+	assert.Equal(t, document(1), document(1))
+	assert.NotEqual(t, document(1), document(2))
 }
