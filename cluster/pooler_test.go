@@ -210,9 +210,9 @@ func TestTransactionPooler(t *testing.T) {
 		require.Empty(t, p.names())
 		require.EqualValues(t, 15, rows()-before, "one row for each write")
 	})
-	// In the default mode there are some: the count is able to find them.
+	// In the default mode there are some, if the driver doesn't look for a pooler: the count is able to find them.
 	p, dsn := startPooler(t)
-	_, _ = drivertest.OpenDSN(t, dsn).Exec("select $1::int", 1) // works if it meets the same session twice
+	_, _ = drivertest.OpenDSN(t, drivertest.WithParams(dsn, "engine=dsql")).Exec("select $1::int", 1) // works if it meets the same session twice
 	require.NotEmpty(t, p.names())
 }
 
