@@ -209,6 +209,9 @@ type Info struct {
 	// Utility is true if any of the commands is a Write other than DML and COPY, such as DDL,
 	// CALL or a command that PostgreSQL doesn't have.
 	Utility bool
+	// Streams is true if the last command is CockroachDB's changefeed without a sink, whose rows
+	// may never end.
+	Streams bool
 	// Truncates is true if any of the commands is TRUNCATE.
 	Truncates bool
 	// ServerLocal is true if any of the commands uses something that servers never share:
@@ -233,7 +236,7 @@ type Info struct {
 	// CopyIn is true if any of the commands is COPY … FROM STDIN: after it the
 	// server waits for data.
 	CopyIn bool
-	// DML is true if the text is one SELECT, VALUES, TABLE, INSERT, UPDATE, DELETE
+	// DML is true if the text is one SELECT, VALUES, TABLE, INSERT, UPSERT, UPDATE, DELETE
 	// or MERGE, with or without WITH: it runs inside the transaction that it
 	// finds and can't end it, so other commands can be given the same fate.
 	DML bool

@@ -104,6 +104,10 @@ type command struct {
 	drops   bool   // drops is set if ON COMMIT DROP was seen.
 	holds   bool   // holds is set if WITH HOLD was seen.
 
+	selects  uint64 // selects has bit d set if the open parenthesis at depth d has a SELECT.
+	brackets int    // brackets is the nesting of square brackets.
+	into     bool   // into is set if INTO was seen.
+
 	jsonTable    bool // jsonTable is set if JSON_TABLE was seen.
 	createsTable bool // createsTable is set if CREATE or the INTO of SELECT INTO was seen, and no TEMP after it.
 }
@@ -145,6 +149,13 @@ func (c *classifier) take(t token) {
 		c.open()
 	case tokenClose:
 		c.close()
+	case tokenOther:
+		switch c.lex.text[t.start] {
+		case '[':
+			c.cmd.brackets++
+		case ']':
+			c.cmd.brackets--
+		}
 	case tokenDot:
 		if c.last[0].kw == kwPgTemp {
 			c.cmd.dirt |= DirtTemp
@@ -158,7 +169,7 @@ func (c *classifier) take(t token) {
 func (c *classifier) word(s seen) {
 	switch c.cmd.words++; c.cmd.words {
 	case 1:
-		c.cmd.verb, c.cmd.first = s.kw, s.token
+		c.cmd.verb, c.cmd.first = c.verbOf(s), s.token
 	case 2:
 		c.cmd.second = s.kw
 		c.info.AltersSystem = c.info.AltersSystem || c.isWord(s, "system") && c.isWord(c.last[0], "alter")
@@ -178,6 +189,9 @@ func (c *classifier) word(s seen) {
 		c.subquery()
 		c.cmd.query = c.cmd.query || s.kw != kwTable
 		c.cmd.ctes &^= c.level()
+		if s.kw == kwSelect {
+			c.cmd.selects |= c.level()
+		}
 	case kwInsert:
 		c.cmd.inserts = true
 	case kwDelete:
@@ -195,7 +209,8 @@ func (c *classifier) word(s seen) {
 			c.info.LocksRows = true
 		}
 	case kwInto:
-		if before != kwInsert && before != kwMerge {
+		c.cmd.into = true
+		if before != kwInsert && before != kwMerge && c.inSelect() {
 			c.cmd.dirt |= DirtTemp
 			c.cmd.createsTable = true
 		}
@@ -214,6 +229,27 @@ func (c *classifier) word(s seen) {
 		c.cmd.changes = c.cmd.changes || s.kw != kwUpdate || before != kwFor && before != kwLock
 	}
 	c.routineBlock(s.kw, before)
+}
+
+// verbOf returns the keyword of a command's first word. CockroachDB's UPSERT and USE are ordinary
+// names anywhere else.
+func (c *classifier) verbOf(first seen) keyword {
+	switch {
+	case first.kw != kwNone:
+		return first.kw
+	case c.isWord(first, "upsert"):
+		return kwInsert
+	case c.isWord(first, "use"):
+		return kwUse
+	default:
+		return kwNone
+	}
+}
+
+// inSelect reports whether an INTO at this place is that of SELECT INTO, and not that of UPSERT,
+// IMPORT, SPLIT or the like. CockroachDB allows a statement in square brackets in place of a table.
+func (c *classifier) inSelect() bool {
+	return c.cmd.brackets == 0 && (c.cmd.selects&c.level() != 0 || c.depth >= maxDepth)
 }
 
 // isSettings reports whether s is the name of the view pg_settings: an UPDATE of
@@ -280,6 +316,7 @@ func (c *classifier) open() {
 		c.cmd.spoil(WhyParens, token{})
 	}
 	c.depth++
+	c.cmd.selects &^= c.level()
 	c.cmd.ctes &^= c.level()
 }
 
@@ -319,6 +356,12 @@ func (c *classifier) commitsEarly() bool {
 	return len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix)
 }
 
+// streams reports whether the command that just ended is one of Info.Streams. INTO names a sink.
+func (c *classifier) streams() bool {
+	l := lexer{text: c.lex.text[c.cmd.first.start:]}
+	return !c.cmd.into && l.isOne(l.next(), "create", "experimental") && l.isOne(l.next(), "changefeed")
+}
+
 // endCommand closes the books on one command.
 func (c *classifier) endCommand() {
 	if c.cmd.used {
@@ -354,6 +397,7 @@ func (c *classifier) endCommand() {
 		c.info.Copy = c.info.Copy || c.cmd.verb == kwCopy
 		c.info.DML = c.cmd.verb.dml()
 		c.info.InSteps = class == Write && (c.cmd.verb == kwNone || c.cmd.verb == kwCreate) && inSteps(c.lex.text[c.cmd.first.start:])
+		c.info.Streams = c.info.Utility && c.streams()
 		c.info.Procedural = c.cmd.verb == kwCall || c.cmd.verb == kwDo
 	}
 	c.cmd, c.depth = command{}, 0

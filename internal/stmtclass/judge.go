@@ -15,6 +15,8 @@ func (c *classifier) judge() (Class, Control) {
 		return Write, ControlNone
 	case kwSet:
 		return cmd.judgeSet()
+	case kwUse: // CockroachDB's form of SET database
+		return cmd.session(DirtSetting)
 	case kwReset, kwUnlisten: // they may undo what a login hook has set
 		return cmd.session(DirtSetting)
 	case kwFetch, kwMove, kwClose:

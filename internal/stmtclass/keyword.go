@@ -65,6 +65,7 @@ const (
 	kwTransaction
 	kwUnlisten
 	kwUpdate
+	kwUse // only as a verb
 	kwValues
 	kwWith
 )

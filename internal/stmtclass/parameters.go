@@ -32,6 +32,8 @@ func ChangeOf(command string, args [][]byte) (c ParameterChange) {
 	switch verb := l.next(); {
 	case l.isOne(verb, "set"):
 		return l.changeOfSet()
+	case l.isOne(verb, "use"):
+		c.add("database")
 	case l.isOne(verb, "reset"):
 		c = l.changeOfSet()
 		c.ToDefault = true

@@ -16,15 +16,15 @@ func Commands(sql string) iter.Seq[string] {
 }
 
 // IsSetting reports whether a text is one command that changes settings of the session and does
-// nothing else, so that it may run any number of times. That is SET, RESET, or a SELECT of calls
-// of set_config whose arguments are constants or parameters.
+// nothing else, so that it may run any number of times. That is SET, RESET, CockroachDB's USE, or
+// a SELECT of calls of set_config whose arguments are constants or parameters.
 func IsSetting(command string) bool {
 	if info := Classify(command); info.Commands != 1 || info.Dirt != DirtSetting || info.Ambiguous || info.Malformed {
 		return false
 	}
 	l := lexer{text: command}
 	verb := l.next()
-	return l.isOne(verb, "set", "reset") || l.isOne(verb, "select") && l.onlyCallsSetConfig()
+	return l.isOne(verb, "set", "reset", "use") || l.isOne(verb, "select") && l.onlyCallsSetConfig()
 }
 
 // OnlySets reports whether all commands of a text are settings, and at least one isn't RESET.

@@ -6,12 +6,17 @@ import "strings"
 // carries out in several transactions, or with effects that no rollback takes back,
 // and therefore forbids inside a transaction: when it fails, what the steps before
 // had done stands (chapter "SQL Commands" of the PostgreSQL manual). Where that
-// depends on the table, a partitioned one for example, it is true for all.
+// depends on the table, a partitioned one for example, it is true for all. It is also true for
+// CockroachDB's bulk commands, which write files, or start a job that outlives the statement.
 func inSteps(text string) bool {
 	l := lexer{text: text}
 	switch first := l.next(); {
 	case l.isOne(first, "vacuum", "analyze", "analyse", "cluster", "reindex"):
 		return true
+	case l.isOne(first, "backup", "restore", "export"):
+		return true
+	case l.isOne(first, "import"):
+		return !l.isOne(l.next(), "foreign")
 	case l.isOne(first, "create", "drop"):
 		second := l.next()
 		if l.isOne(second, "unique") {

@@ -95,7 +95,7 @@ func (i Info) Because(sql string) string {
 	}
 }
 
-// isCommand reports whether a word begins a command of PostgreSQL. Other first
+// isCommand reports whether a word begins a command of PostgreSQL, or is UPSERT or USE. Other first
 // words aren't shown: they may be anything.
 func isCommand(word string) bool {
 	switch strings.ToLower(word) {
@@ -103,7 +103,7 @@ func isCommand(word string) bool {
 		"copy", "create", "deallocate", "declare", "delete", "discard", "do", "drop", "end", "execute", "explain",
 		"fetch", "grant", "import", "insert", "listen", "load", "lock", "merge", "move", "notify", "prepare",
 		"reassign", "refresh", "reindex", "release", "reset", "revoke", "rollback", "savepoint", "security",
-		"select", "set", "show", "start", "table", "truncate", "unlisten", "update", "vacuum", "values", "with":
+		"select", "set", "show", "start", "table", "truncate", "unlisten", "update", "upsert", "use", "vacuum", "values", "with":
 		return true
 	default:
 		return false

@@ -146,8 +146,12 @@ func (m *modeReader) take(word string, info *Info) {
 	m.previous = word
 }
 
-// isAccessMode reports whether a word completes READ ONLY or READ WRITE.
+// isAccessMode reports whether a word completes READ ONLY, READ WRITE, or CockroachDB's AS OF SYSTEM
+// TIME, which implies READ ONLY.
 func (m *modeReader) isAccessMode(word string) bool {
+	if strings.EqualFold(m.previous, "system") {
+		return strings.EqualFold(word, "time")
+	}
 	return strings.EqualFold(m.previous, "read") && (strings.EqualFold(word, "only") || strings.EqualFold(word, "write"))
 }
 
