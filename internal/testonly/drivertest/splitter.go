@@ -18,7 +18,7 @@ import (
 // Splitter is a server in memory that commits an open transaction when a schema
 // change comes in it, as CockroachDB does with autocommit_before_ddl: the schema
 // change then runs by itself, and so does everything after it. It keeps what has been
-// committed.
+// committed. It also knows UPSERT and USE, and a changefeed, which sends two rows and never ends.
 type Splitter struct {
 	KeepsWhole bool // autocommit_before_ddl is off
 	// FailsAtParse makes the server commit, and consult Fail, when a schema change in a
@@ -31,11 +31,14 @@ type Splitter struct {
 	// Login, if set, is asked at each login; its answer is the SQLSTATE with which the
 	// user is refused, or "".
 	Login func(user string) string
+	// Values has the queries that return a row, with its one text.
+	Values map[string]string
 	// Running counts the sessions that are being served.
 	Running sync.WaitGroup
 
 	mu        sync.Mutex
 	times     map[string]int
+	parses    map[string]int
 	committed []string
 }
 
@@ -67,7 +70,24 @@ func (s *Splitter) Dial(context.Context, string, string) (net.Conn, error) {
 	return client, nil
 }
 
-// Rows returns the statements that have been committed.
+// Counts returns how often a statement has been parsed by the extended protocol, and how often it has run.
+func (s *Splitter) Counts(sql string) (parses, runs int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.parses[sql], s.times[sql]
+}
+
+func (s *Splitter) countParse(sql string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.parses == nil {
+		s.parses = map[string]int{}
+	}
+	s.parses[sql]++
+}
+
+// Rows returns the statements that have been committed. After USE, they begin with the database
+// and a colon.
 func (s *Splitter) Rows() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +125,8 @@ type splitSession struct {
 	sql     string            // of the portal
 	pending []string
 	status  byte
-	failed  bool // the rest up to Sync is ignored
+	prefix  string // names the database after USE
+	failed  bool   // the rest up to Sync is ignored
 }
 
 func (s *splitSession) serve() {
@@ -148,15 +169,16 @@ func (s *splitSession) answer(m pgproto3.FrontendMessage) bool {
 		if s.server.FailsAtParse && s.split(m.Query) {
 			return s.execute(m.Query)
 		}
+		s.server.countParse(m.Query)
 		s.texts[m.Name] = m.Query
 		s.b.Send(&pgproto3.ParseComplete{})
 	case *pgproto3.Describe:
+		sql := s.sql
 		if m.ObjectType == 'S' {
+			sql = s.texts[m.Name]
 			s.b.Send(&pgproto3.ParameterDescription{})
 		}
-		if isRoleProbe(s.sql) {
-			s.b.Send(&pgproto3.RowDescription{Fields: []pgproto3.FieldDescription{{Name: []byte("role"), DataTypeOID: pgtype.TextOID}}})
-		} else {
+		if !s.describeRows(sql) {
 			s.b.Send(&pgproto3.NoData{})
 		}
 	case *pgproto3.Bind:
@@ -168,7 +190,12 @@ func (s *splitSession) answer(m pgproto3.FrontendMessage) bool {
 		s.b.Send(&pgproto3.CloseComplete{})
 	case *pgproto3.Query:
 		for _, sql := range strings.Split(m.String, ";") {
-			if !s.failed && !s.execute(strings.TrimSpace(sql)) {
+			if s.failed {
+				break
+			}
+			sql = strings.TrimSpace(sql)
+			s.describeRows(sql)
+			if !s.execute(sql) {
 				return false
 			}
 		}
@@ -179,6 +206,28 @@ func (s *splitSession) answer(m pgproto3.FrontendMessage) bool {
 		return false
 	}
 	return true
+}
+
+// describeRows sends the description of a statement's rows, and reports whether it has any.
+func (s *splitSession) describeRows(sql string) bool {
+	hasRows := isRoleProbe(sql) || isChangefeed(sql) || s.server.Values[sql] != ""
+	if hasRows {
+		s.b.Send(&pgproto3.RowDescription{Fields: []pgproto3.FieldDescription{{Name: []byte("value"), DataTypeOID: pgtype.TextOID}}})
+	}
+	return hasRows
+}
+
+// streamChanges sends a changefeed's rows, and returns when the client leaves.
+func (s *splitSession) streamChanges() {
+	s.b.Send(&pgproto3.DataRow{Values: [][]byte{[]byte("first")}})
+	s.b.Send(&pgproto3.DataRow{Values: [][]byte{[]byte("second")}})
+	for err := s.b.Flush(); err == nil; {
+		var m pgproto3.FrontendMessage
+		m, err = s.b.Receive()
+		if _, leaves := m.(*pgproto3.Terminate); leaves {
+			return
+		}
+	}
 }
 
 func (s *splitSession) ready() {
@@ -198,7 +247,7 @@ func (s *splitSession) split(sql string) bool {
 }
 
 func (s *splitSession) execute(sql string) bool {
-	word, _, _ := strings.Cut(strings.ToLower(sql), " ")
+	word, rest, _ := strings.Cut(strings.ToLower(sql), " ")
 	s.split(sql)
 	tag := strings.ToUpper(word)
 	switch code := s.server.verdict(sql); {
@@ -225,6 +274,15 @@ func (s *splitSession) execute(sql string) bool {
 	switch {
 	case isRoleProbe(sql):
 		s.b.Send(&pgproto3.DataRow{Values: [][]byte{[]byte("writer")}})
+	case s.server.Values[sql] != "":
+		s.b.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(s.server.Values[sql])}})
+	case isChangefeed(sql):
+		s.streamChanges()
+		return false
+	case word == "use":
+		s.prefix = rest + ": "
+	case sql == "reset all":
+		s.prefix = ""
 	case word == "begin":
 		s.status = 'T'
 	case word == "commit" && s.status != 'E':
@@ -232,18 +290,19 @@ func (s *splitSession) execute(sql string) bool {
 		s.pending, s.status = nil, 'I'
 	case word == "commit", word == "rollback":
 		s.pending, s.status, tag = nil, 'I', "ROLLBACK"
-	case word != "insert" && word != "create":
+	case word != "insert" && word != "upsert" && word != "create":
 	case s.status == 'T':
-		s.pending = append(s.pending, sql)
+		s.pending = append(s.pending, s.prefix+sql)
 	default:
-		s.server.commit(sql)
+		s.server.commit(s.prefix + sql)
 	}
 	s.b.Send(&pgproto3.CommandComplete{CommandTag: []byte(tag)})
 	return true
 }
 
-// isRoleProbe tells the question for the server's role, which is the only one that has
-// an answer.
+func isChangefeed(sql string) bool { return strings.Contains(sql, " changefeed ") }
+
+// isRoleProbe recognises the query for the server's role.
 func isRoleProbe(sql string) bool {
 	return strings.HasPrefix(sql, "select case when pg_catalog.pg_is_in_recovery()")
 }
