@@ -25,6 +25,7 @@ func cockroachdb() Profile {
 				"and a failover to another cluster can lose them.",
 		},
 		CommitsBeforeSchemaChange: true,
+		NoReadOnlyNodes:           true,
 		LockTimeout:               true,
 		Limits: []string{
 			"A schema change inside a transaction commits the statements before it (`autocommit_before_ddl`, on by default from v25.1 on), so `RunTx` doesn't run such a transaction again.",
@@ -33,6 +34,9 @@ func cockroachdb() Profile {
 			"`XXA00` means that a transaction was committed, but one of its schema changes failed afterwards.",
 			"`XXUUU` is an error of unknown cause. The driver takes it for an error of the statement and not of the node.",
 			"If applications may not read `crdb_internal` (`allow_unsafe_internals`), the driver can't recognise two names of one node, or nodes of different clusters.",
+			"The driver treats `UPSERT` like `INSERT`, and `USE` like `SET`.",
+			"A changefeed without a sink delivers each row at once. `Query` returns with the first row. Cancel its context before you close the rows, because `Close` waits for the last one.",
+			"An error of a running `BACKUP`, `RESTORE`, `IMPORT` or `EXPORT` outside a transaction leaves the outcome unknown, because its job or its files may remain.",
 		},
 		Sources: []string{
 			"https://www.cockroachlabs.com/docs/stable/transaction-retry-error-reference",
@@ -42,6 +46,9 @@ func cockroachdb() Profile {
 			"https://www.cockroachlabs.com/docs/stable/crdb-internal",
 			"https://www.cockroachlabs.com/docs/v26.3/cursors",
 			"https://www.cockroachlabs.com/docs/v26.3/as-of-system-time",
+			"https://www.cockroachlabs.com/docs/v25.2/sql-statements",
+			"https://www.cockroachlabs.com/docs/v25.2/set-vars",
+			"https://www.cockroachlabs.com/docs/v25.2/changefeed-for",
 			"https://github.com/cockroachdb/cockroach/blob/master/pkg/sql/pgwire/pgcode/codes.go",
 			"https://github.com/cockroachdb/cockroach/blob/master/pkg/sql/set_session_authorization.go",
 		},

@@ -140,6 +140,8 @@ func roles(p Profile) string {
 	switch {
 	case p.Timeline != "":
 		return "probe and timeline"
+	case p.NoReadOnlyNodes:
+		return "nothing: all nodes are writers"
 	case p.Roles:
 		return "probe"
 	default:
@@ -191,6 +193,14 @@ var topics = map[string]string{
 	"https://docs.yugabyte.com/stable/architecture/transactions/distributed-txns/":                        "unique keys and reads",
 	"https://docs.yugabyte.com/stable/explore/transactions/explicit-locking/":                             "advisory locks",
 	"https://docs.yugabyte.com/stable/api/ysql/the-sql-language/statements/cmd_listen_notify/":            "`LISTEN`",
+	"https://www.cockroachlabs.com/docs/v25.2/sql-statements":                                             "`UPSERT` and the other statements",
+	"https://www.cockroachlabs.com/docs/v25.2/set-vars":                                                   "`USE`",
+	"https://www.cockroachlabs.com/docs/v25.2/changefeed-for":                                             "changefeeds",
+	"https://docs.yugabyte.com/stable/api/ysql/the-sql-language/statements/":                              "statements",
+	"https://docs.yugabyte.com/stable/api/ysql/the-sql-language/statements/ddl_create_sequence/":          "the cache of a sequence",
+	"https://docs.yugabyte.com/stable/additional-features/connection-manager-ysql/ycm-setup/":             "Connection Manager",
+	"https://docs.yugabyte.com/stable/best-practices-operations/administration/":                          "statements during DDL",
+	"https://github.com/yugabyte/yugabyte-db/issues/1506":                                                 "the delay of DDL",
 	"https://github.com/yugabyte/yugabyte-db/issues/25818":                                                "the identity of a cluster",
 	"https://docs.aws.amazon.com/aurora-dsql/latest/userguide/working-with-concurrency-control.html":      "conflicts, unique keys and reads",
 	"https://docs.aws.amazon.com/aurora-dsql/latest/userguide/working-with-postgresql-compatibility.html": "commands",

@@ -20,6 +20,9 @@ type Profile struct {
 	// role or its database), "read-only", "standby" or "no majority". Of other
 	// servers it is believed until they refuse a write.
 	Roles bool
+	// NoReadOnlyNodes is set if no server refuses writes that the others take. A refused write
+	// then says nothing about its server.
+	NoReadOnlyNodes bool
 	// SharedStorage is set if one server takes writes and its standbys read the same storage. A
 	// promotion among them loses no commit and shuts the old writer out, so there are no
 	// timelines. A failover to a copy of the storage, as in another Region, can lose commits.
@@ -65,6 +68,9 @@ type Profile struct {
 	// It leaves prepared statements alone, because a client's statement cache believes in them.
 	// The exception is a profile with AfterReset.
 	Reset string
+	// ResetKeepingSequences, if not empty, replaces Reset unless session_reset is strict. It is for
+	// an engine whose sessions cache many values of each sequence, which Reset would waste.
+	ResetKeepingSequences string
 	// AfterReset, if not empty, says that Reset must be sent by itself and drops the prepared
 	// statements. It follows Reset in a second round trip.
 	AfterReset string
@@ -116,6 +122,9 @@ type Profile struct {
 	// NonTransactionalDDL is set if a schema change or TRUNCATE is committed by itself, even in
 	// a transaction, so that no rollback undoes it.
 	NonTransactionalDDL bool
+	// SchemaDelay is how long the other servers may take to learn of a schema change. The driver
+	// prefers the server that has made it for that long. It is 0 if there is no such delay.
+	SchemaDelay time.Duration
 	// CommitsBeforeSchemaChange is set if the server may commit an open transaction
 	// before it runs a schema change in it. The schema change and the statements after it
 	// are then in no transaction.
@@ -138,6 +147,9 @@ type Profile struct {
 	// Processes is set if each session is an operating system process, and the server
 	// sends its process ID at login.
 	Processes bool
+	// BuiltInPooler is a query that returns "on" in a session of the engine's own pooler, whose clients
+	// keep their settings, temporary tables, cursors and prepared statements. Empty if there is none.
+	BuiltInPooler string
 	// LockTimeout is set if the server knows the parameter lock_timeout.
 	LockTimeout bool
 	// Limits are further facts for users of the engine: whole sentences, for

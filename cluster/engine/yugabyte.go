@@ -1,5 +1,7 @@
 package engine
 
+import "time"
+
 // yugabyte is the profile of YugabyteDB's YSQL. Time-outs between its nodes,
 // also those of a commit, are reported with XX000.
 func yugabyte() Profile {
@@ -7,7 +9,7 @@ func yugabyte() Profile {
 		Name:      "yugabyte",
 		Probe:     "select 1",
 		Identity:  "select universe_uuid::text, host::text, null::text from yb_servers() where host = host(inet_server_addr())",
-		Reset:     "reset all; " + resetRole + "; close all; discard temp; discard sequences; " + yugabyteUnlock + "; " + yugabyteUnlisten,
+		Reset:     "discard sequences; " + yugabyteReset,
 		Dialect:   Dialect{FaultsInDoubt: true},
 		ReadGuard: ReadGuard{Setting: "set local yb_read_from_followers = off"},
 		Fence: Support{
@@ -21,17 +23,25 @@ func yugabyte() Profile {
 			Limit: "Reads with `yb_read_from_followers` or `yb_read_after_commit_visibility=relaxed` can miss a token's writes, " +
 				"and an xCluster failover can lose them.",
 		},
-		ForeignTables:        true,
-		CommitsCopyInBatches: true,
-		NonTransactionalDDL:  true,
-		LockTimeout:          true,
-		Processes:            true,
+		ForeignTables:         true,
+		CommitsCopyInBatches:  true,
+		NonTransactionalDDL:   true,
+		LockTimeout:           true,
+		Processes:             true,
+		NoReadOnlyNodes:       true,
+		ResetKeepingSequences: yugabyteReset,
+		SchemaDelay:           2 * time.Second, // two of the heartbeats that carry the catalog's version
+		BuiltInPooler:         "select pg_catalog.current_setting('yb_is_client_ysqlconnmgr', true)",
 		Limits: []string{
 			"Your own read-only transactions keep their follower reads. A repeated or hedged read outside of them goes to the leaders, even in a session that is read-only by default. " +
 				"It can still be stale on an old server, where `SET LOCAL` has no effect on `yb_read_from_followers`.",
 			"Advisory locks exist from 2025.1 on, `LISTEN` from 2025.2.3 on. The driver releases them after a session where the server has them.",
 			"During an upgrade from an older version to 2025.1 or later, new servers have no advisory locks yet. The commands below fail there, and the driver opens a new connection.",
 			"Before 2024.2.3 a server doesn't tell which cluster it belongs to. The driver can't recognise two names of one node, or nodes of different clusters, there.",
+			"Other nodes learn of a schema change a moment later, so the pool [prefers its node](../reference/engines.md#schema-changes-on-yugabytedb) for 2 s.",
+			"A session caches 100 values of a sequence by default. Only `session_reset=strict` sends `discard sequences`, which wastes them. Otherwise `lastval` and `currval` outlast the reset.",
+			"Behind YSQL Connection Manager, a `sql.Conn` keeps its settings, temporary tables, cursors and prepared statements. After an advisory lock or `LISTEN`, it fails with `ErrSessionLost` if its server process changes.",
+			"The driver recognises PgBouncer in front of YugabyteDB, but not in front of Connection Manager. A `SET` can be lost there without an error.",
 		},
 		Sources: []string{
 			"https://docs.yugabyte.com/stable/develop/learn/transactions/transactions-errorcodes-ysql/",
@@ -40,10 +50,18 @@ func yugabyte() Profile {
 			"https://docs.yugabyte.com/stable/explore/transactions/explicit-locking/",
 			"https://docs.yugabyte.com/stable/api/ysql/the-sql-language/statements/cmd_listen_notify/",
 			"https://docs.yugabyte.com/stable/explore/going-beyond-sql/follower-reads-ysql/",
+			"https://docs.yugabyte.com/stable/api/ysql/the-sql-language/statements/",
+			"https://docs.yugabyte.com/stable/api/ysql/the-sql-language/statements/ddl_create_sequence/",
+			"https://docs.yugabyte.com/stable/additional-features/connection-manager-ysql/ycm-setup/",
+			"https://docs.yugabyte.com/stable/best-practices-operations/administration/",
+			"https://github.com/yugabyte/yugabyte-db/issues/1506",
 			"https://github.com/yugabyte/yugabyte-db/issues/25818",
 		},
 	}
 }
+
+// yugabyteReset leaves the sequences alone. By default a session caches at least 100 values of each.
+const yugabyteReset = "reset all; " + resetRole + "; close all; discard temp; " + yugabyteUnlock + "; " + yugabyteUnlisten
 
 // yugabyteUnlock releases advisory locks where there are any: from 2025.1 on, and in
 // 2.25 as a preview that a setting switches on. Older servers have the functions too,
