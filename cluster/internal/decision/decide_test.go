@@ -104,6 +104,7 @@ func TestUsualCases(t *testing.T) {
 		{"with foreign tables", "postgres", commit, conflict, Lookups{RemoteTables: Yes}, Session{}, RemoteMayHaveCommitted, RepeatNothing, never},
 		{"without the catalog", "postgres", commit, conflict, Lookups{RemoteTables: Unavailable}, Session{}, RemoteTablesUnknown, RepeatNothing, never},
 		{"at an implicit commit", "citus", completed, conflict, Lookups{}, Session{}, RemoteMayHaveCommitted, RepeatNothing, never},
+		{"a write of a read-only role", "cockroachdb", write, answer(ConnIdle, "25006"), Lookups{}, Session{}, ServerRolledBack, RepeatNothing, never},
 		{"an ambiguous COMMIT", "cockroachdb", commit, answer(ConnIdle, "40003"), Lookups{}, Session{}, ServerInDoubt, RepeatNothing, never},
 		{"a cancelled write", "postgres", write, canceled, Lookups{}, Session{}, ServerRolledBack, RepeatNothing, never},
 		{"a cancel after its tag", "postgres", completed, canceled, Lookups{}, Session{}, ServerInDoubt, RepeatNothing, never},

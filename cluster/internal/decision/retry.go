@@ -29,7 +29,7 @@ func advise(f *Facts, v sqlstate.Verdict, reason Reason) Advice {
 		a.Retry = sqlstate.RetryOtherNode // as after a lost connection
 	case v.Kind == sqlstate.Reconfiguring && s.Use != sessionstate.Unused:
 		a.Retry = sqlstate.RetryAnyNode // the session can't leave, but its node is usually back in a moment
-	case v.Kind == sqlstate.NotWritable && s.ChoseReadOnly:
+	case v.Kind == sqlstate.NotWritable && (s.ChoseReadOnly || f.Profile.NoReadOnlyNodes):
 		a.Node, a.Retry = sqlstate.NodeFine, sqlstate.RetryNever // every node would refuse the write
 	case s.Node == Standby && isConflict(errorCode):
 		a.Retry, a.RecoveryConflict = sqlstate.RetryOtherNode, true

@@ -414,7 +414,7 @@ func TestRefusalIsAllThatIsKnown(t *testing.T) {
 		on, err := drivertest.TryControl(nodes[0], "show default_transaction_read_only")
 		return err == nil && on == "on"
 	}, 20*time.Second, time.Millisecond)
-	db, log := drivertest.OpenRoles(t, strings.Replace(dsn, "engine=independent", "engine=cockroachdb", 1)+"&balancer=round_robin&probe_interval=10ms")
+	db, log := drivertest.OpenRoles(t, strings.Replace(dsn, "engine=independent", "engine=dsql", 1)+"&balancer=round_robin&probe_interval=10ms")
 	drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter)
 	for i := range 50 {
 		_, err := db.Exec("insert into ledger values ($1)", i)
