@@ -22,6 +22,9 @@ type Request struct {
 	// is the program's, and not one that the driver has learned.
 	Key    string
 	OwnKey bool
+	// SchemaNode, if not nil, has made a schema change that the others may not know yet. It is the
+	// request's home node, whatever the Key is; see HomeKey.
+	SchemaNode *Node
 	// Avoid has the nodes that are taken only if there is no other.
 	Avoid balancer.Set
 	// Ejected has the nodes that answer the work with nothing but conflicts. Unlike those of
@@ -157,6 +160,7 @@ func (t *Topology) acquire(ctx context.Context, r *Request, choice *Choice) (Lea
 		choice.hint, choice.read, choice.renewed = s.Node, s.kind.Access == nodestate.Read, s.Renew.Node != nil
 		choice.spare, choice.avoid, choice.failed = s.Spare, s.Avoid, s.failed
 		choice.far = s.far.nodes
+		choice.onSchemaNode = s.SchemaNode != nil && s.lease.Node == s.SchemaNode
 		choice.ejected, choice.keyed, choice.confinement = balancer.Set{}, s.OwnKey, s.confinement
 		if s.ejects {
 			choice.ejected = s.Ejected
@@ -174,6 +178,9 @@ func (n *Node) TryReuse(r *Request, choice *Choice) bool {
 	s.init(t, r)
 	s.beginRound(s.beganAt)
 	suitable := s.route.has(n) && s.wants(n)
+	if r.SchemaNode != nil && r.SchemaNode != n && s.home() != balancer.None {
+		return false
+	}
 	nodeMatters := s.view.gathering != nodestate.NoGathering || s.view.divided != nil
 	if suitable && r.OwnKey && nodeMatters {
 		i := s.pick()
@@ -313,6 +320,8 @@ type Choice struct {
 	far balancer.Set
 	// read is set for a read, and renewed if the Request asked for a new connection to one node.
 	read, renewed bool
+	// onSchemaNode is set if the chosen node is the Request's SchemaNode.
+	onSchemaNode bool
 	// keyed is the Request's OwnKey.
 	keyed       bool
 	confinement confinement
@@ -380,6 +389,8 @@ func (c *Choice) Reason(now bool) string {
 		return "reconnected after the server ended the previous session"
 	case c.group.lastResort:
 		return "as a last resort: no better node is available"
+	case c.onSchemaNode:
+		return "the node that has just changed the schema"
 	case !c.far.Empty() && c.trace.Rule == balancer.RuleOnly:
 		return "the nearest eligible node"
 	case c.group.picks.Panic():
@@ -474,6 +485,8 @@ func (c *Choice) describe(x *Candidate, n *Node, k int) {
 		x.Note = "left out"
 	case c.far.Has(n.index):
 		x.Note = passedOver
+	case c.onSchemaNode:
+		x.Note = "left out, it may not know the new schema yet"
 	case c.renewed:
 		x.Note = "not considered for the reconnect"
 	default:

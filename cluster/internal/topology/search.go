@@ -77,6 +77,9 @@ func (s *search) init(t *Topology, r *Request) {
 	if r.Key != "" {
 		s.draw.Key, s.draw.Keyed = balancer.KeyOf(r.Key), true
 	}
+	if r.SchemaNode != nil {
+		s.Key = HomeKey // without that node, the draw still goes by the request's key
+	}
 }
 
 // run returns the index in s.group of the node that gave a connection, or None.
@@ -458,6 +461,10 @@ func (s *search) anyAvailable(match func(*Node) bool) bool {
 // node. The connections may be held by work that waits for this search.
 const homeTimeout = time.Second
 
+// schemaNodeTimeout replaces homeTimeout for a Request.SchemaNode. It lets a burst of short statements
+// through. It is short because all the pool's work waits, and little of that needs the new schema.
+const schemaNodeTimeout = 100 * time.Millisecond
+
 // home returns the home node's index in s.group, or None if the search may take any node.
 func (s *search) home() int {
 	if s.Key != HomeKey || s.Node != "" || s.Renew.Node != nil || s.Spare != "" || s.homeTimeLeft() <= 0 {
@@ -466,6 +473,9 @@ func (s *search) home() int {
 	for _, g := range s.route.groups {
 		best, bestHash := balancer.None, uint64(0)
 		for i, n := range g.nodes {
+			if s.SchemaNode != nil && (n != s.SchemaNode || g.lastResort) {
+				continue
+			}
 			hash := n.state().HomePriority(balancer.KeyOf(g.picks.Candidate(i).Name))
 			if hash >= bestHash && g.picks.Pickable(i) && s.wants(n) && !s.failed.Has(n.index) && !s.Avoid.Has(n.index) {
 				best, bestHash = i, hash
@@ -486,6 +496,9 @@ func (s *search) home() int {
 // homeTimeLeft returns for how much longer the search insists on the home node.
 func (s *search) homeTimeLeft() time.Duration {
 	timeout := homeTimeout
+	if s.SchemaNode != nil {
+		timeout = schemaNodeTimeout
+	}
 	if settings := &s.topology.settings; settings.AcquireLimited() {
 		timeout = min(timeout, settings.AcquireTimeout/2)
 	}
