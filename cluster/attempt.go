@@ -170,6 +170,8 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	switch {
 	case o.Guarded(): // the write may come at any row
 		err = rows.readAhead(false)
+	case o.Info.Streams:
+		err = rows.peekRow()
 	case (!s.use.Used() || o.Info.Changes) && !o.Tx.Open() && o.Info.Class != stmtclass.Read && !o.HasMultipleResults():
 		err = rows.readAhead(s.use.Used())
 	default:
@@ -280,6 +282,9 @@ func (s *Session) endAttempt(ctx context.Context, o *operation) {
 		s.server.gatherIfUnrepeatable(o)
 	}
 	s.server.endWrite()
+	if mayDefineRelation(&o.Info) || s.route.schemaChangeOpen {
+		s.route.schemaChangeOpen = s.cluster.schema.observe(o, s.route.schemaChangeOpen, result.Ended)
+	}
 	s.commitCounter().recordEffect(ctx, o)
 	if s.cluster.events.attempts.Load() {
 		s.reportAttempt(ctx, o)

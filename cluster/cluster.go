@@ -52,6 +52,7 @@ type Cluster struct {
 	checked    *prepared.Texts // checked has the texts that Prepare needn't check again.
 
 	refusedByWorker *prepared.Texts // refusedByWorker has the texts that only a coordinator can run.
+	schema          schemaTracker
 	// txOnLockNode is set once a transaction has come to a lock on another node; see checkLockNode.
 	txOnLockNode atomic.Bool
 
@@ -85,6 +86,7 @@ func openCluster(config Config, forOperation bool) (*Cluster, error) {
 	c := &Cluster{
 		config: config, settings: *config.Settings.toDSN(), execMode: config.execMode(), clock: topology.NewClock(),
 		checked: prepared.NewTexts(), refusedByWorker: prepared.NewTexts(),
+		schema: schemaTracker{temporary: prepared.NewTexts()},
 	}
 	c.fence = commitFence{events: &c.events, clock: c.clock, mode: c.settings.CommitFence, hasAfterConnect: config.AfterConnect != nil}
 	c.fence.Fence, err = commitfence.New(c.settings)
@@ -152,7 +154,7 @@ func (c *Cluster) topologyConfig(forOperation bool) topology.Config {
 			WrapTracer: c.wrapTracer,
 		},
 		Attach: func(conn *topology.Conn) topology.Attachment {
-			return exchange.Attach(conn, &c.fence.Fence)
+			return exchange.Attach(conn, &c.fence.Fence, c.settings.ResetsStrictly())
 		},
 		Mismatch: func(m topology.Mismatch) error { return (*IdentityError)(&m) },
 	}

@@ -194,6 +194,7 @@ func TestSessionMovesBehindBouncer(t *testing.T) {
 			t.Run(mode+", "+text, func(t *testing.T) { moveSession(t, b, mode, text) })
 		}
 	}
+	t.Run("before YugabyteDB", func(t *testing.T) { moveSession(t, b, "cache_statement", texts[0], "engine=yugabyte") })
 	var n int
 	require.NoError(t, plain.QueryRow("select count(*) from t where a = 2").Scan(&n))
 	require.Zero(t, n, "rows where the search path didn't lead")
@@ -201,10 +202,11 @@ func TestSessionMovesBehindBouncer(t *testing.T) {
 
 // moveSession has a checkout leave something in its server session, and the pooler give
 // it another one.
-func moveSession(t *testing.T, b *pgtest.Bouncer, mode, text string) {
+func moveSession(t *testing.T, b *pgtest.Bouncer, mode, text string, params ...string) {
 	ctx := t.Context()
 	// A probe, or the check of a second connection, could take the server session before the test does.
-	db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "default_query_exec_mode="+mode, "probe_interval=1m", "min_idle=0", "max_conns_per_node=1"))
+	params = append(params, "default_query_exec_mode="+mode, "probe_interval=1m", "min_idle=0", "max_conns_per_node=1")
+	db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), params...))
 	conn, err := db.Conn(ctx)
 	require.NoError(t, err)
 	var args []any

@@ -60,6 +60,9 @@ func (s *Session) fillRequest(r *topology.Request, work *workload) {
 	r.Avoid, r.Renew, r.MustPing = s.route.avoid, s.route.renew, s.route.mustPing
 	r.SkipsFailover = work.op != nil && work.op.SQL == pingSQL
 	r.Ejected = s.contention.Ejected()
+	if change := s.cluster.schema.latest.Load(); change != nil {
+		r.SchemaNode = s.cluster.schema.nodeOf(change, s.cluster.clock.Nanos())
+	}
 }
 
 // workload describes an operation, which may be nil. The result is valid until the next call.
@@ -156,6 +159,8 @@ type route struct {
 	needsWriter bool
 	// reserving is set while Cluster.Acquire gets a connection for statements that are still unknown.
 	reserving bool
+	// schemaChangeOpen is set from a schema change that schemaTracker has recorded to the end of its transaction.
+	schemaChangeOpen bool
 	// wasOnLockNode is set if the current connection has been used while its node was the lock node.
 	wasOnLockNode bool
 	placed        placedFor

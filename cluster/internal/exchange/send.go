@@ -355,6 +355,11 @@ func (x *Exchange) checkServerSession(ctx context.Context) error {
 	if keeps, err := x.Conn.PgpoolKeepsSession(ctx); keeps || err != nil {
 		return err
 	}
+	if leavesState {
+		if keeps, err := x.Conn.poolerKeeps(ctx, x.Info.Dirt&stmtclass.Always); keeps || err != nil {
+			return err
+		}
+	}
 	x.pidCheck = prepared.BackendPIDQuery(pid)
 	sharesFlush := x.Info.DML || x.Info.Class == stmtclass.Session && x.Info.Dirt&stmtclass.DirtDiscard == 0
 	if sharesFlush && x.Mode != pgx.QueryExecModeSimpleProtocol {

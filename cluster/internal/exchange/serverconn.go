@@ -63,11 +63,15 @@ type ServerConn struct {
 	names map[string]string
 	// hooksPrepareNothing is set once a reset has found no statement of a login hook to deallocate.
 	hooksPrepareNothing bool
+	// strictReset is set with session_reset=strict.
+	strictReset bool
+	// pooler is the result of poolerKeeps's query.
+	pooler poolerKind
 }
 
 // Attach returns the ServerConn of a new connection, for topology.Config. The connection's
 // configuration must have been passed to Configure last.
-func Attach(conn *topology.Conn, f *commitfence.Fence) *ServerConn {
+func Attach(conn *topology.Conn, f *commitfence.Fence, strictReset bool) *ServerConn {
 	config := conn.Node.ConnConfig()
 	stmts := prepared.NewCache(config.StatementCacheCapacity)
 	raw := conn.Pgx.Config().Tracer.(*rawTracer)
@@ -75,7 +79,7 @@ func Attach(conn *topology.Conn, f *commitfence.Fence) *ServerConn {
 	return &ServerConn{
 		Conn: conn, Stmts: stmts, Preparer: prepared.New(conn.PG, stmts), Causal: causal.NewServer(conn),
 		fence: f, tracer: trace.New(config.Tracer), bundle: bundle.New(conn.PG),
-		raw: raw,
+		raw: raw, strictReset: strictReset,
 	}
 }
 
@@ -109,6 +113,39 @@ func (sc *ServerConn) ForgetWarning() { hook.TakeInDoubt(sc.PG) }
 // BehindPooler reports whether the connection leads to a pooler. The pooler's mode is unknown,
 // so the next flush may reach another server session.
 func (sc *ServerConn) BehindPooler() bool { return sc.Preparer.Pooled() || sc.Pooled() }
+
+// poolerKind tells an engine's own pooler from others.
+type poolerKind uint8
+
+const (
+	unknownPooler poolerKind = iota
+	builtInPooler
+	otherPooler
+)
+
+// keptByBuiltInPooler is the state that YugabyteDB's Connection Manager restores in each server
+// session, or for which it reserves one. Its manual lists neither advisory locks nor LISTEN.
+const keptByBuiltInPooler = stmtclass.DirtSetting | stmtclass.DirtTemp | stmtclass.DirtCursor | stmtclass.DirtPrepare | stmtclass.DirtDiscard
+
+// poolerKeeps reports whether the connection's pooler preserves some session state by itself. It
+// queries the server at most once.
+func (sc *ServerConn) poolerKeeps(ctx context.Context, state stmtclass.Dirt) (bool, error) {
+	query := sc.Node.Profile().BuiltInPooler
+	if query == "" || state&^keptByBuiltInPooler != 0 {
+		return false, nil
+	}
+	if sc.pooler == unknownPooler && sc.PG.TxStatus() != 'E' {
+		result := sc.PG.ExecParams(ctx, query, nil, nil, nil, nil).Read()
+		if result.Err != nil {
+			return false, result.Err
+		}
+		sc.pooler = otherPooler
+		if len(result.Rows) == 1 && len(result.Rows[0]) == 1 && string(result.Rows[0][0]) == "on" {
+			sc.pooler = builtInPooler
+		}
+	}
+	return sc.pooler == builtInPooler, nil
+}
 
 // readBackendPID reads the process ID of the server session that a flush has reached, and
 // returns an error if it isn't the expected one.
@@ -267,7 +304,11 @@ func (sc *ServerConn) Reset(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := sc.execResetSQL(ctx, cmp.Or(profile.AfterReset, profile.Reset)); err != nil {
+	commands := cmp.Or(profile.AfterReset, profile.Reset)
+	if !sc.strictReset {
+		commands = cmp.Or(profile.ResetKeepingSequences, commands)
+	}
+	if err := sc.execResetSQL(ctx, commands); err != nil {
 		return err
 	}
 	if err := sc.resetStatements(ctx); err != nil {
