@@ -486,6 +486,7 @@ func (s *Session) newFailure(ctx context.Context, o *operation, err error) *fail
 	node := o.Conn.Node
 	f := &failure{cause: err, code: pgerr.Code(err), node: node, attempt: o.attempts, started: o.Result.Started}
 	f.pgxErrors = s.cluster.hasPgxErrors()
+	f.unwrapped = s.unwrappedError(ctx, err)
 	f.facts = decision.Facts{Profile: node.Profile(), Request: o.RequestFacts(), Response: o.ResponseFacts(err)}
 	request, response, session := &f.facts.Request, &f.facts.Response, &f.facts.Session
 	standby := node.Role().Reason == role.ReasonRecovery

@@ -124,4 +124,8 @@ func (c causalOp) AcquireExcept(ctx context.Context, nodes balancer.Set, maxWait
 
 func (c causalOp) Release() { c.session.server.release(false) }
 
-func (c causalOp) Writer() causal.Session { return causalOp{session: c.session.cluster.NewSession()} }
+func (c causalOp) Writer() causal.Session {
+	s := c.session.cluster.NewSession()
+	s.route.needsWriter = s.cluster.settings.OnlyStandbys() // a standby must not answer in its place
+	return causalOp{session: s}
+}

@@ -198,7 +198,8 @@ func (c *Cluster) NewSession() *Session { return &Session{cluster: c} }
 // Ping returns nil as soon as one node that takes writes answers. It asks the nodes in
 // rounds until the context or acquire_timeout ends; then it returns an error with one
 // line per node. In each round every node has an equal part of the time that is left,
-// and a second at most. If every node refuses the client it fails at once.
+// and a second at most. If every node refuses the client it fails at once. With
+// target_session_attrs=standby or read-only, it asks such a node instead.
 //
 // Unless the application has set acquire_timeout, Ping waits as long as other operations
 // do for a server that is slow to start, for a free connection, and for a busy node. Without
@@ -513,8 +514,10 @@ func anyAvailable(v *balancer.View, r balancer.Request) bool {
 	return false
 }
 
-// hasPgxErrors reports whether errors=pgx is set.
-func (c *Cluster) hasPgxErrors() bool { return c.settings.Errors == dsn.ErrorsPgx }
+// hasPgxErrors reports whether errors=pgx is set, or errors=unwrapped, which includes it.
+func (c *Cluster) hasPgxErrors() bool {
+	return c.settings.Errors == dsn.ErrorsPgx || c.settings.Errors == dsn.ErrorsUnwrapped
+}
 
 // functionVersion returns the version whose built-in functions every node has.
 func (c *Cluster) functionVersion() stmtclass.Version {

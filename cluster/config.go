@@ -358,6 +358,9 @@ func (c *Config) mixed() bool {
 // readsOnly reports whether every session begins as read-only. The server takes on, 1, and any
 // beginning of true or yes, in either case.
 func (c *Config) readsOnly() bool {
+	if c.Settings.TargetSessionAttrs != "" {
+		return true
+	}
 	chosen := strings.ToLower(c.Nodes[0].Conn.RuntimeParams["default_transaction_read_only"])
 	return chosen == "on" || chosen == "1" || chosen != "" && (strings.HasPrefix("true", chosen) || strings.HasPrefix("yes", chosen))
 }

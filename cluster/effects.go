@@ -183,6 +183,9 @@ func (e *effects) noteErrorsOf(c *Cluster) {
 
 // unwrappedCode returns the SQLSTATE of err if callerError may have removed its outcome, or else "".
 func (e *effects) unwrappedCode(err error) string {
+	if isBareConflict(err) { // IsRetryable must not accept it after a commit
+		return pgerr.Code(err)
+	}
 	if !e.pgxErrors.Load() || OutcomeOf(err) != Unknown {
 		return ""
 	}

@@ -63,7 +63,7 @@ var (
 
 // OutcomeOf returns what an error says about the statement or transaction that
 // it came from: Committed for nil, Unknown for an error that isn't ours. That includes
-// an error that errors=pgx has left unwrapped.
+// an error that the key errors has left unwrapped.
 func OutcomeOf(err error) Outcome {
 	if err == nil {
 		return Committed // the variables below are on the heap
@@ -86,7 +86,13 @@ func OutcomeOf(err error) Outcome {
 // statement) again is safe and may help: the outcome is NotSent or
 // DefinitelyAborted, and the reason was a conflict or a node rather than the
 // statement itself or the caller's context. It is false after [StopConnectionLost].
-func IsRetryable(err error) bool {
+//
+// It also accepts a bare *pgconn.PgError with the code 40001 or 40P01, as errors=unwrapped returns
+// it. If such an error comes from pgx itself, only the caller knows whether a part was committed.
+func IsRetryable(err error) bool { return allowsRetry(err) || isBareConflict(err) }
+
+// allowsRetry is IsRetryable for the errors whose outcome the driver knows.
+func allowsRetry(err error) bool {
 	var unknown *OutcomeUnknownError
 	var op *OpError
 	var none *NoNodeError
@@ -144,6 +150,7 @@ type OpError struct {
 	explained *Explanation
 	lostRuns  int    // lostRuns is operation.lostRuns.
 	pgxErrors bool   // pgxErrors is set with errors=pgx.
+	unwrapped error  // unwrapped is the result of Session.unwrappedError.
 	suffix    string // suffix is topology.RefusedError.Suffix.
 }
 
@@ -177,7 +184,11 @@ func (e *OpError) isOrdinary() bool {
 // callerError returns the error that database/sql's or pgx's interface reports for a session's
 // error, which may be nil. It must be the last step, because an unwrapped error has no outcome.
 func callerError(err error) error {
-	if e, ok := err.(*OpError); ok && e.pgxErrors && e.isOrdinary() {
+	switch e, ok := err.(*OpError); {
+	case !ok:
+	case e.unwrapped != nil && e.Outcome.SafeToRepeat():
+		return e.unwrapped
+	case e.pgxErrors && e.isOrdinary():
 		return pgerr.Verbatim(e.Err)
 	}
 	return err
@@ -659,6 +670,8 @@ type failure struct {
 	fenceErr error
 	// pgxErrors is set with errors=pgx.
 	pgxErrors bool
+	// unwrapped is the result of Session.unwrappedError.
+	unwrapped error
 }
 
 // Errors that tell the caller why an outcome is what it is.
@@ -716,7 +729,7 @@ func (f *failure) toError(d decision.Decision, attempts int, earlier []Attempt) 
 	if note != nil {
 		err = fmt.Errorf("%w (%w)", err, note)
 	}
-	return newError(d, OpError{Node: f.node.Addr(), SQLState: f.code, Attempts: attempts, Earlier: earlier, Err: err, pgxErrors: f.pgxErrors})
+	return newError(d, OpError{Node: f.node.Addr(), SQLState: f.code, Attempts: attempts, Earlier: earlier, Err: err, pgxErrors: f.pgxErrors, unwrapped: f.unwrapped})
 }
 
 // newError completes e by a decision. An unknown outcome has an error type of its own.
@@ -758,7 +771,7 @@ func errorFacts(err error) decision.ErrorFacts {
 	if err == nil {
 		return decision.ErrorFacts{}
 	}
-	f := decision.ErrorFacts{Failed: true, Decision: decisionOf(err), Outcome: outcome.Outcome(OutcomeOf(err)), Retryable: IsRetryable(err)}
+	f := decision.ErrorFacts{Failed: true, Decision: decisionOf(err), Outcome: outcome.Outcome(OutcomeOf(err)), Retryable: allowsRetry(err)}
 	f.Timeout = errors.Is(err, context.DeadlineExceeded) || f.Decision.Kind == sqlstate.Canceled
 	var none *NoNodeError
 	switch {

@@ -68,6 +68,7 @@ func RunTx(ctx context.Context, s *Session, opts *RunOptions, fn func(ctx contex
 // and return its error, wrapped or not. Once fn has committed a write with that context, or may
 // have, it isn't called again, and an error of the driver that follows has the outcome CommitSent.
 // Once a call of fn has failed without effect, a later write with its context is refused.
+// A bare *pgconn.PgError has no outcome, so fn isn't called again for it.
 //
 // The waits and the retry budget are those of the cluster on which a transaction
 // was begun with the context of the attempt. Errors of the driver come back as a

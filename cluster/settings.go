@@ -56,6 +56,13 @@ type Settings struct {
 	// ReadFrom (read_from) selects the nodes that get reads: "writers" (the default), "any"
 	// or "prefer_replicas".
 	ReadFrom string
+	// TargetSessionAttrs (target_session_attrs) is "standby" or "read-only" to run all work on one
+	// such server, whatever ReadFrom says. It is empty for the key's other values, which set ReadFrom.
+	TargetSessionAttrs string
+	// LoadBalanceHosts (load_balance_hosts) chooses one standby for TargetSessionAttrs, or for the reads
+	// of "prefer_replicas": the first ("disable") or a random one ("random"). If it is empty,
+	// "prefer_replicas" or a named balancer spreads the work over the standbys.
+	LoadBalanceHosts string
 
 	// MaxConnsPerNode (max_conns_per_node) limits the pool of server connections to each node.
 	// If it is unset, the limit is 16, but a sql.DB gets up to one connection for each handle, which
@@ -141,7 +148,8 @@ type Settings struct {
 	// the default), or at the first execution ("lazy").
 	Prepare string
 	// Errors (errors) is "pgx" to return the errors that have pgx's text without an [OpError] around
-	// them; see [OpError.Error]. The methods of a [Session] always wrap them. The default is "wrapped".
+	// them; see [OpError.Error]. With "unwrapped", the same goes for every other server error that certainly had no
+	// effect, except inside [RunTx] and [Retry]. The methods of a [Session] always wrap them. The default is "wrapped".
 	Errors string
 	// SessionReset (session_reset) selects which changes to a server session are undone before
 	// the connection is reused.

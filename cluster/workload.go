@@ -57,6 +57,8 @@ func (w *workload) MayRead() bool {
 	switch {
 	case w.route.needsWriter:
 		return false
+	case w.cluster.settings.OnlyStandbys():
+		return true // the server refuses a write
 	case w.tx.active():
 		return w.tx.readOnly() || w.tx.access == "" && w.cluster.config.readsOnly()
 	case o == nil:

@@ -35,7 +35,7 @@ func TestBadDSN(t *testing.T) {
 			"postgres://u:topsecret@h:notaport/db",
 			"postgres://u:topsecret@h:1,h:2,h:3:4/db",
 			"host=h password=topsecret max_conns_per_node=none",
-			"postgres://u:topsecret@h:1/db?target_session_attrs=standby",
+			"postgres://u:topsecret@h:1/db?target_session_attrs=replica",
 		} {
 			_, err := sql.Open("anywriter", dsn)
 			require.Error(t, err, dsn)

@@ -85,5 +85,5 @@ var ErrRowsUnknown = errors.New("anywriter: the statement was committed, but the
 func OutcomeOf(err error) Outcome { return cluster.OutcomeOf(err) }
 
 // IsRetryable reports whether running the whole transaction again is safe and
-// may help.
+// may help. It also accepts the bare conflicts of errors=unwrapped; see [cluster.IsRetryable].
 func IsRetryable(err error) bool { return cluster.IsRetryable(err) }

@@ -270,6 +270,108 @@ func TestOtherErrorsStayWrapped(t *testing.T) {
 	})
 }
 
+func openUnwrapped(t *testing.T) *sql.DB {
+	db := drivertest.OpenShared(t, "errors=unwrapped", "retry_max_attempts=2")
+	require.NoError(t, errorOf(db.Exec(refusalsSchema)))
+	require.NoError(t, errorOf(db.Exec(`create or replace function fail(code text) returns int language plpgsql
+		as $$ begin raise using errcode = code; end $$`)))
+	return db
+}
+
+// assertedCode returns the SQLSTATE that a program finds by a type assertion, or "".
+func assertedCode(err error) string {
+	if e, ok := err.(*pgconn.PgError); ok {
+		return e.Code
+	}
+	return ""
+}
+
+func TestOwnRetryLoopGetsBareErrors(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := openUnwrapped(t)
+		calls := sqlCalls(t.Context(), db)
+		for way, call := range pgxCalls(t.Context(), drivertest.ClusterOf(t, db)) {
+			calls["pool/"+way] = call
+		}
+		for way, call := range calls {
+			driverRetries := slices.Contains([]string{"RunTx", "WithCommit", "Retry", "pool/RunTx"}, way)
+			for code, retryable := range map[string]bool{"40001": true, "40P01": true, "55P03": false, "57014": false, "21000": false} {
+				err := call("select fail('" + code + "')")
+				assert.Equal(t, retryable, driver.IsRetryable(fmt.Errorf("own: %w", err)), "%s: %v", way, err)
+				if driverRetries {
+					assert.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "%s: %v", way, err)
+				} else {
+					assert.Equal(t, code, assertedCode(err), "%s: %v", way, err)
+				}
+			}
+			assert.Equal(t, "23505", assertedCode(call(takenEmail)), way)
+		}
+	})
+}
+
+func TestBareErrorsOfTransactions(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := openUnwrapped(t)
+		begin := func(query string) *sql.Tx {
+			tx, err := db.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelSerializable})
+			require.NoError(t, err)
+			t.Cleanup(func() { _ = tx.Rollback() })
+			require.NoError(t, errorOf(tx.Exec(query)))
+			return tx
+		}
+		winner, loser := begin("insert into emails select 2, 20 + count(*) from emails"), begin("insert into emails select 3, 30 + count(*) from emails")
+		require.NoError(t, winner.Commit())
+		assert.Equal(t, "40001", assertedCode(loser.Commit()))
+
+		begin("select from emails for update")
+		assert.Equal(t, "55P03", assertedCode(errorOf(db.Exec("select from emails for update nowait"))))
+
+		slow := begin("select 1")
+		assert.Equal(t, "57014", assertedCode(errorOf(slow.Exec("set local statement_timeout = 1; select pg_sleep(60)"))))
+		assert.Equal(t, "25P02", assertedCode(errorOf(slow.Exec("select 1"))))
+		assert.Equal(t, "57P01", assertedCode(errorOf(begin("select 1").Exec("select pg_terminate_backend(pg_backend_pid())"))))
+	})
+}
+
+func TestDuplicateKeyAfterARetriedConflictIsBare(t *testing.T) {
+	drivertest.InVirtualTime(t, []string{"errors=unwrapped"}, func(t *testing.T, sim *simnode.Sim, db *sql.DB) {
+		require.NoError(t, errorOf(db.Exec("create table emails (id int primary key, late int); "+takenEmail)))
+		require.NoError(t, errorOf(sim.Node(1).Fail(simnode.Commands("insert"), "40001", 1)))
+		_, err := db.ExecContext(driver.WithNode(t.Context(), sim.Node(1).Addr()), takenEmail)
+		assert.Equal(t, "23505", assertedCode(err))
+	})
+}
+
+func TestUnknownOutcomeIsNeverBare(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		const write = "update emails set late = late"
+		db := openUnwrapped(t)
+		for name, err := range map[string]error{
+			"commands":   errorOf(db.Exec(write + "; commit; select conflict()")),
+			"DO":         errorOf(db.Exec("do $$ begin " + write + "; commit; perform conflict(); end $$")),
+			"terminated": errorOf(db.Exec(write + " where pg_terminate_backend(pg_backend_pid())")),
+			"Retry": driver.Retry(t.Context(), nil, func(ctx context.Context) error {
+				require.NoError(t, errorOf(db.ExecContext(ctx, write)))
+				return errorOf(db.Exec("select conflict()")) // without the context of Retry
+			}),
+		} {
+			assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), name)
+			assert.False(t, driver.IsRetryable(err), name)
+		}
+	})
+}
+
+// The conflict may come from another driver, whose commits Retry doesn't see.
+func TestRetryDoesNotRepeatABareConflict(t *testing.T) {
+	runs, conflict := 0, &pgconn.PgError{Code: "40001"}
+	err := driver.Retry(t.Context(), nil, func(context.Context) error {
+		runs++
+		return conflict
+	})
+	assert.Same(t, conflict, err)
+	assert.Equal(t, 1, runs)
+}
+
 func TestUnwrappedErrorAfterAConflict(t *testing.T) {
 	drivertest.WithShared(t, func(t *testing.T) {
 		db, runs := openWithPgxErrors(t), 0

@@ -127,7 +127,7 @@ func RunTx(ctx context.Context, db Beginner, opts *TxOptions, fn func(ctx contex
 // Retry runs fn, and runs it again within the limits of opts if [IsRetryable] accepts its error, or
 // if AttemptTimeout expired before COMMIT was sent. fn must run one whole transaction, begin it with
 // the context that it receives, and return its error, wrapped or not. The rules of RunTx for side
-// effects, outcomes and errors apply.
+// effects, outcomes and errors apply. A bare *pgconn.PgError has no outcome, so Retry doesn't repeat fn for it.
 //
 // Retry never calls fn again after it has committed a write with its context, or may have. If a
 // later statement fails, the error wraps that statement's error and has the outcome [CommitSent].

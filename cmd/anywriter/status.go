@@ -40,7 +40,8 @@ func parseStatus(args []string, stderr io.Writer) (f statusFlags, err error) {
 	return f, err
 }
 
-// runStatus reports on a cluster. A single report fails if no node takes writes.
+// runStatus reports on a cluster. A single report fails if no node takes writes, or with
+// target_session_attrs=standby or read-only, if none gets reads.
 func runStatus(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	f, err := parseStatus(args, stderr)
 	if err != nil {
@@ -63,7 +64,11 @@ func runStatus(ctx context.Context, args []string, stdout, stderr io.Writer) err
 	if ctx.Err() != nil {
 		return errInterrupted
 	}
-	if err := f.print(stdout, report, ""); err != nil || len(report.Writes) > 0 {
+	usable := report.Writes
+	if config.Settings.TargetSessionAttrs != "" {
+		usable = report.Reads
+	}
+	if err := f.print(stdout, report, ""); err != nil || len(usable) > 0 {
 		return err
 	}
 	return errVerdict

@@ -62,6 +62,8 @@ type Settings struct {
 	Zone                                   string
 	Zones                                  []string
 	ReadFrom                               string
+	TargetSessionAttrs                     string
+	LoadBalanceHosts                       string
 	MaxConnsPerNode                        int
 	MaxConnsPerNodeSet                     bool
 	MinIdle                                int
@@ -144,8 +146,9 @@ const (
 
 // The values of errors.
 const (
-	ErrorsWrapped = "wrapped"
-	ErrorsPgx     = "pgx"
+	ErrorsWrapped   = "wrapped"
+	ErrorsPgx       = "pgx"
+	ErrorsUnwrapped = "unwrapped"
 )
 
 // The values of read_from.

@@ -109,6 +109,7 @@ var meanings = sync.OnceValue(func() map[string]string {
 		"client_encoding":         "charset encoding characterencoding",
 		"timezone":                "tz loc",
 		"balancer":                "loadbalancehosts loadbalance loadbalancing",
+		"discover_interval":       "ybserversrefreshinterval",
 		"zones":                   "topologykeys",
 		"read_from":               "targetservertype readonly readpreference",
 		"default_query_exec_mode": "prefersimpleprotocol preferquerymode preparethreshold preparedstatements statementcachemode",

@@ -1,6 +1,7 @@
 package dsn
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -75,7 +76,7 @@ func retryKeys() []Key {
 	return []Key{
 		nameKey("prepare", []string{PrepareEager, PrepareLazy}, PrepareEager,
 			func(s *Settings) *string { return &s.Prepare }),
-		optionalNameKey("errors", []string{ErrorsWrapped, ErrorsPgx}, ErrorsWrapped,
+		optionalNameKey("errors", []string{ErrorsWrapped, ErrorsPgx, ErrorsUnwrapped}, ErrorsWrapped,
 			func(s *Settings) *string { return &s.Errors }),
 		afterSet(intKey("retry_max_attempts", defaultRetryMaxAttempts, 1, 1000,
 			func(s *Settings) *int { return &s.RetryMaxAttempts }),
@@ -259,7 +260,7 @@ func (s Settings) Validate() error {
 	if s.RetryCap < s.RetryBase {
 		return fmt.Errorf("dsn: retry_cap must be at least retry_base")
 	}
-	return s.checkLifetimes()
+	return cmp.Or(s.checkRole(), s.checkLifetimes())
 }
 
 // notAllowed is the error for a bad value. It doesn't show the value: in a

@@ -183,11 +183,19 @@ func (b *builder) takeKeys(e *entry, doubtful bool) error {
 			}
 			continue
 		}
-		if before, twice := b.given[key]; twice && before != value {
-			return fmt.Errorf("dsn: %s is given with different values; it holds for the whole cluster", key)
+		if err := b.give(key, value); err != nil {
+			return err
 		}
-		b.given[key] = value
 	}
+	return nil
+}
+
+// give records the value of a key that holds for the whole cluster.
+func (b *builder) give(key, value string) error {
+	if before, twice := b.given[key]; twice && before != value {
+		return fmt.Errorf("dsn: %s is given with different values; it holds for the whole cluster", key)
+	}
+	b.given[key] = value
 	return nil
 }
 
@@ -203,6 +211,9 @@ func (b *builder) settings() (Settings, error) {
 		if found && !k.set(&s, value) {
 			return Settings{}, k.notAllowed(&s)
 		}
+	}
+	if err := b.applyRole(&s); err != nil {
+		return Settings{}, err
 	}
 	// The two bounds below depend on another key: a default gives way to what
 	// was given.

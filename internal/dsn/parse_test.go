@@ -196,8 +196,20 @@ func TestParseEnvironmentServiceAndPassfile(t *testing.T) {
 	})
 	t.Run("role from the environment", func(t *testing.T) {
 		t.Setenv("PGTARGETSESSIONATTRS", "standby")
-		_, err := Parse("host=a")
-		assert.ErrorContains(t, err, "allowed are any, read-write, primary, prefer-standby")
+		t.Setenv("PGLOADBALANCEHOSTS", "random")
+		c, err := Parse("host=a")
+		require.NoError(t, err)
+		assert.Equal(t, TargetStandby, c.Settings.TargetSessionAttrs)
+		assert.Equal(t, HostsAtRandom, c.Settings.LoadBalanceHosts)
+		assert.Nil(t, c.Nodes[0].Conn.ValidateConnect)
+
+		c, err = Parse("host=a target_session_attrs=any load_balance_hosts=disable")
+		require.NoError(t, err)
+		assert.Empty(t, c.Settings.TargetSessionAttrs)
+		assert.Equal(t, HostsInOrder, c.Settings.LoadBalanceHosts)
+
+		c.Settings.TargetSessionAttrs = "primary"
+		assert.ErrorContains(t, c.Settings.Validate(), "set ReadFrom")
 	})
 }
 
@@ -363,36 +375,36 @@ func TestParseErrors(t *testing.T) {
 		"host=a read_from=standby":                                   "allowed are writers, any, prefer_replicas",
 		"host=a fence_owner=''":                                      "fence_owner must be a role",
 		"host=a max_open_conns=3":                                    "use max_conns_per_node",
-		"host=a load_balance_hosts=random":                           "use balancer",
-		"host=a target_session_attrs=standby":                        "allowed are any, read-write",
-		"host=a target_session_attrs=read-only":                      "allowed are any, read-write, primary, prefer-standby",
-		"host=a target_session_attrs=primary read_from=any":          "contradict",
-		"host=a read_from=any;host=b target_session_attrs=primary":   "contradict",
-		"host=a target_session_attrs=primary;host=b read_from=any":   "read_from is given with different values",
-		"host=a target_session_attrs=odd":                            "allowed are any, read-write",
-		"host=a,b port=1,2,3":                                        "number of ports",
-		"host=a port=70000":                                          "1 to 65535",
-		"host=a port=x":                                              "1 to 65535",
-		"host=a sslmode=maybe":                                       "allowed are disable, allow",
-		"host=a sslrootcert=/no/such/file sslmode=verify-ca":         "doesn't exist",
-		"host=a sslcertmode=x":                                       "sslcertmode",
-		"host=a connect_timeout=x":                                   "connect_timeout",
-		"host=a channel_binding=x":                                   "channel_binding",
-		"host=a require_auth=x":                                      "require_auth",
-		"host=a min_protocol_version=9":                              "min_protocol_version",
-		"host=a max_protocol_version=9":                              "max_protocol_version",
-		"host=a min_protocol_version=3.2 max_protocol_version=3.0":   "at most max_protocol_version",
-		"host=a statement_cache_capacity=x":                          "statement_cache_capacity must",
-		"host=a description_cache_capacity=x":                        "description_cache_capacity must",
-		"host=a default_query_exec_mode=x":                           "simple_protocol",
-		"host=a service=none servicefile=/no/such":                   "service",
-		"host=a password='open":                                      "keyword/value string can't be read",
-		"just words":                                                 "neither a URL",
-		"postgres://u:%zz@a/db":                                      "the password in the URL",
-		"postgres://%zz@a/db":                                        "the user name in the URL",
-		"postgres://a/db?x=%zz":                                      "the parameters of the URL",
-		"host=a\x00b":                                                "can't be read",
-		"mysql://u:p@a/db":                                           "scheme isn't one of PostgreSQL",
+		"host=a load_balance_hosts=true":                             "allowed are disable, random",
+		"host=a target_session_attrs=standby read_from=writers":      "contradict",
+		"host=a target_session_attrs=read-only;host=b target_session_attrs=primary": "different values",
+		"host=a target_session_attrs=primary read_from=any":                         "contradict",
+		"host=a read_from=any;host=b target_session_attrs=primary":                  "contradict",
+		"host=a target_session_attrs=primary;host=b read_from=any":                  "read_from is given with different values",
+		"host=a target_session_attrs=odd":                                           "allowed are any, read-write",
+		"host=a,b port=1,2,3":                                                       "number of ports",
+		"host=a port=70000":                                                         "1 to 65535",
+		"host=a port=x":                                                             "1 to 65535",
+		"host=a sslmode=maybe":                                                      "allowed are disable, allow",
+		"host=a sslrootcert=/no/such/file sslmode=verify-ca":                        "doesn't exist",
+		"host=a sslcertmode=x":                                                      "sslcertmode",
+		"host=a connect_timeout=x":                                                  "connect_timeout",
+		"host=a channel_binding=x":                                                  "channel_binding",
+		"host=a require_auth=x":                                                     "require_auth",
+		"host=a min_protocol_version=9":                                             "min_protocol_version",
+		"host=a max_protocol_version=9":                                             "max_protocol_version",
+		"host=a min_protocol_version=3.2 max_protocol_version=3.0":                  "at most max_protocol_version",
+		"host=a statement_cache_capacity=x":                                         "statement_cache_capacity must",
+		"host=a description_cache_capacity=x":                                       "description_cache_capacity must",
+		"host=a default_query_exec_mode=x":                                          "simple_protocol",
+		"host=a service=none servicefile=/no/such":                                  "service",
+		"host=a password='open":                                                     "keyword/value string can't be read",
+		"just words":                                                                "neither a URL",
+		"postgres://u:%zz@a/db":                                                     "the password in the URL",
+		"postgres://%zz@a/db":                                                       "the user name in the URL",
+		"postgres://a/db?x=%zz":                                                     "the parameters of the URL",
+		"host=a\x00b":                                                               "can't be read",
+		"mysql://u:p@a/db":                                                          "scheme isn't one of PostgreSQL",
 	} {
 		t.Run(dsn, func(t *testing.T) {
 			_, err := Parse(dsn)

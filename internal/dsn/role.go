@@ -1,26 +1,55 @@
 package dsn
 
-import "errors"
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+)
 
-// errRole is the answer to a target_session_attrs that isn't implemented: a
-// cluster that must take no writes needs another interface than this one.
-var errRole = errors.New("dsn: the value of target_session_attrs is unknown; allowed are any, read-write, primary, prefer-standby")
+// The values of target_session_attrs that keep all work from the writers.
+const (
+	TargetStandby  = "standby"
+	TargetReadOnly = "read-only"
+)
+
+// The values of load_balance_hosts.
+const (
+	HostsInOrder  = "disable"
+	HostsAtRandom = "random"
+)
+
+const (
+	targetKey      = "target_session_attrs"
+	loadBalanceKey = "load_balance_hosts"
+)
+
+var errRole = errors.New("dsn: the value of target_session_attrs is unknown; " +
+	"allowed are any, read-write, primary, prefer-standby, standby, read-only")
 
 // errTwoRoles is the answer to a target_session_attrs that read_from contradicts.
 var errTwoRoles = errors.New("dsn: target_session_attrs and read_from contradict each other; read_from says enough")
 
-// takeRole translates target_session_attrs, which chooses one server for a
-// connection, into read_from, which chooses one for each operation. any says
-// nothing.
+var errStandbysAndWriters = errors.New("dsn: target_session_attrs=standby or read-only and read_from=writers contradict each other; " +
+	"open a second DB for the writers")
+
+// OnlyStandbys reports whether target_session_attrs keeps all work from the writers.
+func (s *Settings) OnlyStandbys() bool { return s.TargetSessionAttrs != "" }
+
+// takeRole reads target_session_attrs, which chooses one server for a connection. The values that
+// allow a writer are translated into read_from, which chooses a server for each operation.
 func (b *builder) takeRole(e *entry) error {
 	var meant string
-	switch setting(e.pairs, "target_session_attrs", "PGTARGETSESSIONATTRS") {
+	switch value := setting(e.pairs, targetKey, "PGTARGETSESSIONATTRS"); value {
 	case "", "any":
 		return nil
 	case "read-write", "primary":
 		meant = ReadFromWriters
 	case "prefer-standby":
 		meant = ReadFromPreferReplicas
+	case TargetStandby, TargetReadOnly:
+		return b.give(targetKey, value)
 	default:
 		return errRole
 	}
@@ -28,5 +57,27 @@ func (b *builder) takeRole(e *entry) error {
 		return errTwoRoles
 	}
 	b.given["read_from"] = meant
+	return b.give(targetKey, "")
+}
+
+// applyRole completes the settings that choose among standbys.
+func (b *builder) applyRole(s *Settings) error {
+	s.TargetSessionAttrs = b.given[targetKey]
+	s.LoadBalanceHosts = cmp.Or(b.given[loadBalanceKey], os.Getenv("PGLOADBALANCEHOSTS"))
+	if s.OnlyStandbys() && b.given["read_from"] == ReadFromWriters {
+		return errStandbysAndWriters
+	}
+	return nil
+}
+
+// checkRole checks the settings of applyRole, which a program may also set itself.
+func (s *Settings) checkRole() error {
+	if !slices.Contains([]string{"", HostsInOrder, HostsAtRandom}, s.LoadBalanceHosts) {
+		return errors.New("dsn: the value of load_balance_hosts or PGLOADBALANCEHOSTS is unknown; allowed are disable, random")
+	}
+	if !slices.Contains([]string{"", TargetStandby, TargetReadOnly}, s.TargetSessionAttrs) {
+		return fmt.Errorf("dsn: Settings.TargetSessionAttrs must be %s, %s or empty; for the other values of %s, set ReadFrom",
+			TargetStandby, TargetReadOnly, targetKey)
+	}
 	return nil
 }

@@ -1,5 +1,10 @@
 package dsn
 
+import (
+	"slices"
+	"strings"
+)
+
 // isServerSetting reports whether name, in lower case, is a setting that a
 // session of PostgreSQL may be started with: pg_settings of PostgreSQL 15 where
 // context is user, superuser, backend or superuser-backend, with the few that
@@ -65,5 +70,47 @@ func isServerSetting(name string) bool {
 		"operator_precedence_warning", "vacuum_cleanup_index_scale_factor":
 		return true
 	}
+	return isEngineSetting(name)
+}
+
+// isEngineSetting is isServerSetting for the settings that PostgreSQL lacks, except for those of
+// hasEnginePrefix.
+func isEngineSetting(name string) bool {
+	switch name {
+	// CockroachDB: "Session variables" in the manual of 25.2, and the connection parameter results_buffer_size.
+	case
+		"always_distribute_full_scans", "autocommit_before_ddl", "copy_from_atomic_enabled",
+		"copy_transaction_quality_of_service", "cost_scans_with_default_col_size", "default_int_size",
+		"default_transaction_priority", "default_transaction_quality_of_service",
+		"default_transaction_use_follower_reads", "disable_changefeed_replication", "disallow_full_table_scans",
+		"distribute_group_by_row_count_threshold", "distribute_scan_row_count_threshold",
+		"distribute_sort_row_count_threshold", "distsql", "enable_auto_rehoming", "enable_drop_enum_value",
+		"enable_durable_locking_for_serializable", "enable_implicit_fk_locking_for_serializable",
+		"enable_implicit_select_for_update", "enable_implicit_transaction_for_batch_statements",
+		"enable_insert_fast_path", "enable_shared_locking_for_serializable", "enable_super_regions",
+		"enable_zigzag_join", "enforce_home_region", "enforce_home_region_follower_reads_enabled",
+		"expect_and_ignore_not_visible_columns_in_copy", "force_savepoint_restart", "foreign_key_cascades_limit",
+		"idle_in_session_timeout", "index_recommendations_enabled", "inject_retry_errors_enabled",
+		"large_full_scan_rows", "legacy_varchar_typing", "multiple_active_portals_enabled", "null_ordered_last",
+		"plpgsql_use_strict_into", "prefer_lookup_joins_for_fks", "reorder_joins_limit",
+		"require_explicit_primary_keys", "results_buffer_size", "serial_normalization", "sql_safe_updates",
+		"stub_catalog_tables", "transaction_rows_read_err", "transaction_rows_read_log",
+		"transaction_rows_written_err", "transaction_rows_written_log", "troubleshooting_mode_enabled",
+		"use_declarative_schema_changer", "vector_search_beam_size", "vectorize":
+		return true
+	// YugabyteDB: the waits between the server's own retries.
+	case "retry_backoff_multiplier", "retry_max_backoff", "retry_min_backoff":
+		return true
+	}
 	return false
+}
+
+// hasEnginePrefix reports whether name, in lower case, belongs to a family of settings that grows
+// with each release of YugabyteDB or CockroachDB. The server checks the rest of the name.
+func hasEnginePrefix(name string) bool {
+	if _, ofOtherDriver := meanings()[plainWord(name)]; ofOtherDriver || !isPlainKey(name) {
+		return false
+	}
+	family, rest, _ := strings.Cut(name, "_")
+	return rest != "" && slices.Contains([]string{"yb", "ysql", "optimizer", "experimental"}, family)
 }

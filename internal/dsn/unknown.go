@@ -42,7 +42,9 @@ func checkForeignKey(key string, doubtful bool) error {
 	if why, found := unavailable()[key]; found {
 		return fmt.Errorf("dsn: the key %s can't be used: %s", key, why)
 	}
-	if isServerSetting(strings.ToLower(key)) || isExtensionSetting(key) || slices.Contains(startupKeys(), key) {
+	name := strings.ToLower(key)
+	isSetting := isServerSetting(name) || hasEnginePrefix(name) || isExtensionSetting(key)
+	if isSetting || slices.Contains(startupKeys(), key) {
 		return nil
 	}
 	return unknownKey(key, doubtful)
@@ -75,9 +77,9 @@ func unknownKey(key string, doubtful bool) error {
 	return fmt.Errorf("dsn: unknown key%s; the nearest known key is %s (%s)", shown, nearest, hint)
 }
 
-// ownNames holds the names of our own keys, and of pgxpool's.
+// ownNames holds the names of our own keys, of pgxpool's, and of libpq's load_balance_hosts.
 var ownNames = sync.OnceValue(func() map[string]bool {
-	names := make(map[string]bool)
+	names := map[string]bool{loadBalanceKey: true}
 	for _, k := range append(Keys(), pgxpoolKeys()...) {
 		names[k.Name] = true
 	}
@@ -125,6 +127,7 @@ func nearestKey(key string) (string, int) {
 	for _, k := range append(pgxKeys(), tcpKeys()...) {
 		consider(k)
 	}
+	consider(loadBalanceKey)
 	for _, k := range commonSettings() {
 		consider(k)
 	}

@@ -433,6 +433,10 @@ func (c *Choice) whyNotInGroup(n *Node, s *nodestate.State) string {
 		return "left out, it belongs to another cluster"
 	case s.Lagging:
 		return "left out, it " + s.WhyLagging(n.topology.settings.MaxLag)
+	case s.OffTarget():
+		return "left out by target_session_attrs"
+	case c.read && c.view.standby != "":
+		return "left out, reads stay on one standby"
 	case c.read && why != "":
 		return "left out by read_from"
 	case why != "":

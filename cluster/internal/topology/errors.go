@@ -200,9 +200,10 @@ func isSaturated(err error) bool {
 }
 
 // isWrongServer reports whether a new connection to a primary's address has led to a standby or to
-// a server that may be an old primary.
+// a server that may be an old primary. With target_session_attrs, a primary may be the wrong server.
 func isWrongServer(err error) bool {
-	return errors.Is(err, nodestate.ErrNotWriter) || errors.Is(err, nodestate.ErrOldPrimary) || errors.Is(err, nodestate.ErrUnsettled)
+	return errors.Is(err, nodestate.ErrNotStandby) ||
+		errors.Is(err, nodestate.ErrNotWriter) || errors.Is(err, nodestate.ErrOldPrimary) || errors.Is(err, nodestate.ErrUnsettled)
 }
 
 // isUnreachable reports whether an address has refused a connection, or closed it during the login.

@@ -190,7 +190,8 @@ func (l *Lease) ping(ctx context.Context, timeout time.Duration) (broken bool, e
 	if err == nil && claim.Reason == role.ReasonDefault {
 		n.apply(nodestate.SessionReadOnly{})
 	}
-	if err == nil && claim.Role != role.Writer && (claim.Reason != role.ReasonDefault || !n.state().Overridable) {
+	writable := claim.Role == role.Writer || claim.Reason == role.ReasonDefault && n.state().Overridable
+	if err == nil && !writable && !n.topology.settings.OnlyStandbys() {
 		err = fmt.Errorf("takes no writes: %v", claim.Reason)
 	}
 	if c.pg.IsClosed() {

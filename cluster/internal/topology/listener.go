@@ -32,9 +32,14 @@ func (t *Topology) AddListener(ctx context.Context) (_ context.Context, remove f
 }
 
 // OnlyStandbys reports whether all members respond, and none takes writes. If addr isn't empty, only
-// that member counts.
+// that member counts. Otherwise those that target_session_attrs rules out don't.
 func (t *Topology) OnlyStandbys(addr string) bool {
-	nodes := slices.DeleteFunc(t.Members(), func(n *Node) bool { return addr != "" && n.addr != addr })
+	nodes := slices.DeleteFunc(t.Members(), func(n *Node) bool {
+		if addr == "" {
+			return n.state().OffTarget()
+		}
+		return n.addr != addr
+	})
 	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(n *Node) bool {
 		s := n.state()
 		return !s.Health.Serving() || s.Role.Role != role.ReadOnly

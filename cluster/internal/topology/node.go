@@ -233,9 +233,13 @@ func (n *Node) hasRoom() bool {
 // replaceable reports whether another node could take the node's work, or its reads.
 func (n *Node) replaceable() bool {
 	v := n.topology.view.Load()
-	for _, r := range []*route{v.routes[nodestate.Named][nodestate.Write], v.readRoute()} {
+	reads := v.readRoute()
+	if n.addr == v.standby {
+		reads = v.routes[nodestate.Named][nodestate.Read]
+	}
+	for _, r := range []*route{v.routes[nodestate.Named][nodestate.Write], reads} {
 		for _, o := range r.available {
-			if o != n && r.has(n) {
+			if o != n && r.has(n) && !o.state().OffTarget() {
 				return true
 			}
 		}
@@ -645,6 +649,7 @@ func (n *Node) describeWith(waitedForSlot bool) string {
 	}
 	add(r.Breaker != health.BreakerClosed && r.Reason != health.ReasonBreaker, "its breaker is "+r.Breaker.String())
 	add(s.WhyReadOnly() != "", "takes no writes: "+s.WhyReadOnly())
+	add(s.OffTarget(), "left out by target_session_attrs="+t.settings.TargetSessionAttrs)
 	add(s.Lagging, s.WhyLagging(t.settings.MaxLag))
 	if s.LastError != nil && (!r.State.Serving() || !s.RoleKnown || s.Offline) {
 		add(true, "last error: "+pgerr.Text(s.LastError))

@@ -16,7 +16,6 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/topology/addresses"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/reach"
-	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
 	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
@@ -682,7 +681,7 @@ func (p *connPool) prepare(ctx context.Context, conn *pgx.Conn, connectedAt time
 		if err := p.verify(ctx, c, false); err != nil {
 			return nil, err
 		}
-		if w.redial && p.node.Role().Role != role.Writer {
+		if w.redial && !p.node.state().HasWantedRole() {
 			return nil, errNoPrimary
 		}
 	}

@@ -187,7 +187,7 @@ func (s *search) checkLease(ctx context.Context) error {
 		return errNoLongerSuitable
 	case state.TakesWrites(), s.Node != "" && (s.kind.Access == nodestate.Read || state.Subscriber()):
 		return nil
-	case s.kind.Access == nodestate.Read:
+	case s.kind.Access == nodestate.Read, s.topology.settings.OnlyStandbys():
 		return l.Node.checkLag(ctx, l.Conn)
 	case !s.group.lastResort || s.kind.Access == nodestate.Write || !state.Overridable:
 		return errNoLongerSuitable
@@ -273,6 +273,9 @@ func (s *search) chooseRoute() {
 	alike := routes[nodestate.Write] == routes[nodestate.Read] && routes[nodestate.Write] == routes[nodestate.ReadWrite]
 	if s.Work != nil && !alike && s.kind.Access != nodestate.Read {
 		s.kind.Access = s.Work.Access()
+	}
+	if s.looksPastStandby() {
+		s.kind.Scope, routes = nodestate.Named, &s.view.routes[nodestate.Named]
 	}
 	s.route = routes[s.kind.Access]
 }
@@ -1034,6 +1037,7 @@ func (s *search) unavailable(ctx context.Context) error {
 	e := t.unavailableWith(s.describe, s.elapsed(), ctx.Err(), causes)
 	named := &s.view.routes[nodestate.Named]
 	e.Writes = s.kind.Access != nodestate.Read && named[nodestate.Read] != named[nodestate.Write]
+	s.explainStandbys(e)
 	if s.kind.Scope == nodestate.Coordinator {
 		e.Nodes = append(e.Nodes, NodeReason{Addr: "coordinator", Reason: "no worker may run this statement; the list needs a coordinator that is up"})
 	}

@@ -125,6 +125,8 @@ func (n *Node) note(state *nodestate.State, s *NodeStats) string {
 		return pgerr.Text(state.LastError)
 	case state.Lagging:
 		return state.WhyLagging(t.settings.MaxLag)
+	case state.OffTarget() && state.Role.Role != role.Superseded:
+		return "is left out by target_session_attrs=" + t.settings.TargetSessionAttrs
 	case state.WhyReadOnly() != "":
 		return "takes no writes: " + state.WhyReadOnly()
 	case stalled != nil:

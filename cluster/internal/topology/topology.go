@@ -105,6 +105,7 @@ type Topology struct {
 	discovery discoveryStatus
 	quorum    quorumState
 	gatherer  gatherer
+	standbys  standbyState
 	idle      idleState
 	follower  Follower
 	shutdown  shutdownState
@@ -125,7 +126,8 @@ type Topology struct {
 
 	// used is set once an operation has got a connection.
 	used atomic.Bool
-	// worked is set once a node has been able to take work, and hadWriter once one took writes.
+	// worked is set once a node has been able to take work, and hadWriter once one took writes. With
+	// target_session_attrs=standby or read-only, no node takes this program's writes.
 	worked, hadWriter atomic.Bool
 	// replicationWatched is set by WatchReplication.
 	replicationWatched atomic.Bool

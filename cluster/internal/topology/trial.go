@@ -171,7 +171,7 @@ func (n *Node) trial(hookCtx context.Context, mayDial bool) {
 		}
 	}
 	s = n.state()
-	mayLeadToPrimary := (!s.TakesWrites() || s.SameAs != "") && s.Profile.HasStandbys() && !s.OneOfMany
+	mayLeadToPrimary := (s.HasOtherRole() || s.SameAs != "") && s.Profile.HasStandbys() && !s.OneOfMany
 	if !mayDial || !mayLeadToPrimary {
 		return
 	}
@@ -241,7 +241,7 @@ func (n *Node) recordBrokenConn(conn *pgconn.PgConn, err error) {
 
 // redialForPrimary opens a connection to see where the node's address leads now. If that is a
 // writer, the node moves there and the pool keeps the connection. Until then the open connections
-// stay, because the address may accept no others.
+// stay, because the address may accept no others. With target_session_attrs it looks for a standby instead.
 func (n *Node) redialForPrimary(ctx context.Context) (found bool) {
 	ctx, cancel := context.WithTimeout(ctx, poolWait+n.RoundTrips(LoginRoundTrips)) // the login goes on afterwards
 	defer cancel()

@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -30,6 +31,8 @@ type view struct {
 	lockNodePending bool
 	// incumbent is the node of nodestate.Ranker.Incumbent, or nil.
 	incumbent *Node
+	// standby is nodestate.Ranker.Standby.
+	standby string
 	// gathering says why some work gathers on one writer, and degraded is nodestate.Policy.Degraded.
 	gathering nodestate.Gathering
 	degraded  balancer.Set
@@ -354,7 +357,7 @@ func (t *Topology) publishLocked(changed map[*Node]nodestate.State) (news afterm
 		news.reports = append(news.reports, n.changes(old, next)...)
 		v.include(old, next)
 		t.worked.Store(t.worked.Load() || next.Working())
-		t.hadWriter.Store(t.hadWriter.Load() || next.Role.Role == role.Writer)
+		t.hadWriter.Store(t.hadWriter.Load() || next.Role.Role == role.Writer && !t.settings.OnlyStandbys())
 	}
 	if m := nodestate.WrongList(v.states, policy); m.Found() {
 		v.wrongList = t.mismatchError(m)
@@ -363,7 +366,10 @@ func (t *Topology) publishLocked(changed map[*Node]nodestate.State) (news afterm
 	started := t.advanceStartup(v)
 	v.degraded = v.findDegraded()
 	policy.Degraded = v.degraded
+	policy.Standbys.Current = t.standbys.current
+	policy.Standbys.Starting = t.startup.running
 	t.buildRoutes(v, nodestate.NewRanker(v.states, policy))
+	t.standbys.current = cmp.Or(v.standby, t.standbys.current)
 	if a, b := nodestate.Copies(v.states); a != "" && !t.copiesReported && policy.Engine != "mesh" {
 		t.copiesReported = true
 		news.reports = append(news.reports, t.copiesWarning(a, b, v.gathering))
@@ -416,6 +422,7 @@ func (t *Topology) policy() nodestate.Policy {
 		LimitsLag: s.MaxLag > 0, Discovers: t.discovers(), AwaitsDiscovery: t.awaitsDiscovery(), Used: t.used.Load(),
 		Unbalanced: t.quorum.unbalanced.Load(), OrdersAsListed: s.OrdersAsListed(), Hedges: s.Hedges(),
 		FailoverDelay: s.FailoverDelay, OrdersByUptime: s.OrdersByUptime(),
+		Standbys: nodestate.StandbyPolicy{Target: s.TargetSessionAttrs, LoadBalanceHosts: s.LoadBalanceHosts, Seed: t.picker.Seed()},
 	}
 }
 
@@ -437,6 +444,7 @@ func (t *Topology) copiesWarning(a, b string, g nodestate.Gathering) func() {
 // buildRoutes gives a view the route of each kind of request. The caller holds t.mu.
 func (t *Topology) buildRoutes(v *view, ranker *nodestate.Ranker) {
 	v.divided, v.lockNodePending, v.gathering = ranker.Divided, ranker.LockNodePending, ranker.Gathering
+	v.standby = ranker.Standby
 	if ranker.Incumbent >= 0 {
 		v.incumbent = v.nodes[ranker.Incumbent]
 	}

@@ -14,6 +14,7 @@ import (
 // These errors reject a new connection whose server must not get the node's work.
 var (
 	ErrNotWriter  = errors.New("the address now leads to a server that takes no writes")
+	ErrNotStandby = errors.New("the address now leads to a server that target_session_attrs rules out")
 	ErrOldPrimary = errors.New("the address leads to an old primary, and a promoted server has been seen before; " + role.OldPrimaryRemedy)
 	// ErrUnsettled lasts until a probe has shown the timeline, usually for a round trip.
 	ErrUnsettled = errors.New("the address has just led to another server, whose timeline isn't known yet")
@@ -80,6 +81,13 @@ func (e ServerSeen) apply(s *State, now time.Time) Effects {
 		s.Diverted, s.DivertedAt = Diversion(s, e.Identity), now
 		return Effects{Reject: ErrDiverted}
 	case theirs.Role == role.Unknown:
+	case s.OffTarget() && matchesTarget(s.target, theirs):
+		return move
+	case s.target != "" && s.HasWantedRole() && !matchesTarget(s.target, theirs):
+		if e.PoolEmpty { // otherwise the open connections stay in use
+			return move
+		}
+		return Effects{Reject: ErrNotStandby}
 	case writer && ours.Supersedes(theirs), s.BehindPromoted(theirs):
 		return Effects{Reject: ErrOldPrimary}
 	case other && s.address.unprobed && theirs.IsPrimary(), s.mayBeBehind(theirs): // the node's server may have replaced it

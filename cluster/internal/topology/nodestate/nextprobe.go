@@ -185,6 +185,8 @@ func RedialDue(s *State, f RedialFacts) bool {
 	switch {
 	case !s.NeedsTrial() || !s.Available() || !f.WriterMissing:
 		return false
+	case s.target != "": // only an operation without a node has addresses dialed again
+		return false
 	case f.WriterJustMissed:
 		return true
 	case f.HadWriter:
@@ -202,6 +204,6 @@ func (s *State) NeedsTrial() bool {
 	case s.Mismatch.Found(): // without a login, the mismatch may be that of a former server
 		return !s.Reachable || s.LoginRefusal != nil
 	default:
-		return !s.Available() && !s.Overruled || !s.TakesWrites() || s.SameAs != ""
+		return !s.Available() && !s.Overruled || s.HasOtherRole() || s.SameAs != ""
 	}
 }

@@ -81,6 +81,9 @@ type Ranker struct {
 	// Incumbent is the index of the node whose Tenure keeps the writes from all others, even while this
 	// program can't use it. It is negative if there is none.
 	Incumbent int
+	// Standby is the address of the one node that gets the work of standbys. It is empty if that work
+	// is spread, or if no standby works.
+	Standby string
 
 	nodes  []State
 	policy Policy
@@ -105,6 +108,7 @@ func NewRanker(nodes []State, p Policy) *Ranker {
 	}
 	r.writers = r.filter(r.members, (*State).TakesWrites)
 	r.Gathering = r.gathering(copies)
+	r.Standby = r.chooseStandby()
 	r.pinned = r.pinsWriter()
 	if r.pinned {
 		r.Incumbent, r.LockNodePending = r.findIncumbent()
@@ -127,6 +131,8 @@ func (r *Ranker) Rank(req Request) Ranking {
 	}
 	var ranking Ranking
 	switch {
+	case r.policy.Standbys.Target != "":
+		ranking.Groups = [][]int{r.targetGroup(req)}
 	case req.Scope == Named && req.Access == Read:
 		ranking.Groups = [][]int{r.members}
 	case req.Scope == Named:
@@ -249,6 +255,9 @@ func (r *Ranker) readGroups(writers []int, scope Scope) [][]int {
 		slices.Sort(all)
 		return [][]int{all}
 	case dsn.ReadFromPreferReplicas:
+		if r.Standby != "" { // with a second group, reads would spill over whenever the standby is busy
+			return [][]int{r.standbyGroup()}
+		}
 		if r.any(readOnly, func(s *State) bool { return s.Health.Serving() && s.Refusal() == nil }) {
 			return [][]int{readOnly, writers}
 		}
@@ -271,6 +280,9 @@ func (r *Ranker) hasWriter() bool {
 
 // overridable returns the read-only servers on which a request may succeed nevertheless.
 func (r *Ranker) overridable(req Request) []int {
+	if r.policy.Standbys.Target != "" {
+		return nil
+	}
 	if req.Access != MayWrite && req.Access != ReadWrite || req.Scope != Named && r.hasWriter() {
 		return nil
 	}

@@ -38,7 +38,8 @@ type Policy struct {
 	// LimitsLag is set if max_lag is.
 	LimitsLag bool
 	// Used is set once an operation has got a connection.
-	Used bool
+	Used     bool
+	Standbys StandbyPolicy
 }
 
 // spreadsReads reports whether the program has asked for reads on other nodes than its writes.
@@ -51,6 +52,9 @@ func (p Policy) spreadsWrites() bool { return p.MaxWriters > 1 || p.MaxWriters =
 
 // Reconcile updates the Relations of all nodes after an event.
 func Reconcile(nodes []State, p Policy) {
+	for i := range nodes {
+		nodes[i].target = p.Standbys.Target
+	}
 	compareClusters(nodes, p)
 	findDuplicates(nodes)
 	assignListPositions(nodes, p)

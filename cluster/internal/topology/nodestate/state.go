@@ -163,6 +163,8 @@ type Relations struct {
 	// forbid it as a writer.
 	Overridable bool
 
+	// target is StandbyPolicy.Target.
+	target string
 	// pinned is set if the Tenure decides which node is the one writer.
 	pinned bool
 	// successor is the claim that the node SupersededBy has shown.

@@ -183,20 +183,27 @@ func countNodes(r status.Report, match func(cluster.NodeStats) bool) (count int)
 // promotion is a warning: a primary that this machine can't reach may still serve others.
 const promotion = "Promote a standby only if the primary is certainly stopped, and through the failover manager if there is one."
 
+const standbysRemedy = "If the list is meant for standbys, set target_session_attrs=standby. "
+
 // whole returns the findings about the cluster.
 func (e *examination) whole(r status.Report) []Finding {
 	var out []Finding
-	switch {
+	switch target := e.config.Settings.TargetSessionAttrs; {
+	case target != "" && len(r.Reads) > 0:
+		out = append(out, Finding{Level: OK, What: fmt.Sprintf("With target_session_attrs=%s, all work goes to %d of %d nodes.", target, readersInUse(r), len(r.Nodes))})
+	case target != "":
+		out = append(out, problem("No usable node matches target_session_attrs="+target+".",
+			"Bring a standby back or add it to the list. To fall back on the primary, use prefer-standby."))
 	case len(r.Writes) > 0:
 		out = append(out, Finding{Level: OK, What: fmt.Sprintf("Writes can go to %d of %d nodes, reads to %d.", writersInUse(r), len(r.Nodes), readersInUse(r))})
 	case slices.ContainsFunc(r.Nodes, func(n status.Node) bool { return errors.As(n.Stats.Err, new(*cluster.FenceError)) }):
 		out = append(out, problem("No node gets writes.", "Solve the problem of the commit fence above."))
 	case len(r.Reads) > 0:
 		out = append(out, problem(fmt.Sprintf("No node takes writes. Reads can go to %d of %d nodes.", len(r.Reads), len(r.Nodes)),
-			"If the program writes, bring a writer back or add it to the list. "+promotion))
+			"If the program writes, bring a writer back or add it to the list. "+standbysRemedy+promotion))
 	case slices.ContainsFunc(r.Nodes, func(n status.Node) bool { return n.Askable() }):
 		out = append(out, problem("No node takes writes.",
-			"Bring a writer back or add it to the list. For reads alone, set read_from=any. "+promotion))
+			"Bring a writer back or add it to the list. For reads alone, set read_from=any. "+standbysRemedy+promotion))
 	default:
 		out = append(out, problem("No node can be used.", "Solve the problems above."))
 	}

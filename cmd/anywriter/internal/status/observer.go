@@ -59,7 +59,7 @@ func (o *Observer) Settle(ctx context.Context, limit time.Duration) (pending []s
 	defer cancel()
 	for was := false; ; {
 		_ = o.cluster.WaitDiscovery(ctx) // the report has its error; a node's answer may start it
-		pending = unsettled(o.cluster.Stats().Nodes)
+		pending = o.unsettled(o.cluster.Stats().Nodes)
 		now := len(pending) == 0
 		if was && now { // twice, because the routing follows the nodes' health
 			return nil
@@ -81,7 +81,7 @@ func (o *Observer) awaitLateProbes(ctx context.Context, limit time.Duration, tim
 	isAwaited := func(addr string) bool { return !slices.Contains(timedOut, addr) }
 	for {
 		stats := o.cluster.Stats()
-		if !slices.ContainsFunc(unsettled(stats.Nodes), isAwaited) {
+		if !slices.ContainsFunc(o.unsettled(stats.Nodes), isAwaited) {
 			return stats
 		}
 		select {
@@ -93,14 +93,15 @@ func (o *Observer) awaitLateProbes(ctx context.Context, limit time.Duration, tim
 }
 
 // unsettled returns the addresses of the nodes that are silent or suspect, or that the routing doesn't use yet.
-func unsettled(nodes []cluster.NodeStats) (addrs []string) {
+func (o *Observer) unsettled(nodes []cluster.NodeStats) (addrs []string) {
+	usesWriters := o.settings.TargetSessionAttrs == ""
 	mixed := slices.ContainsFunc(nodes, func(n cluster.NodeStats) bool { return errors.As(n.Err, new(*cluster.IdentityError)) })
 	for _, n := range nodes {
 		if full(n) {
 			continue
 		}
 		unrouted := Usable(n) && n.Role == cluster.RoleWriter && n.SameAs == "" && !n.GetsWrites && !n.Reserve && !n.Far && !n.Lagging && !mixed
-		if unrouted || Silent(n) || n.State == health.Suspect {
+		if unrouted && usesWriters || Silent(n) || n.State == health.Suspect {
 			addrs = append(addrs, n.Addr)
 		}
 	}

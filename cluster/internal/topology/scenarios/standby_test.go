@@ -1,0 +1,250 @@
+package scenarios_test
+
+import (
+	"context"
+	"database/sql"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
+)
+
+const (
+	onlyStandbys  = "target_session_attrs=standby"
+	preferStandby = "target_session_attrs=prefer-standby"
+	ownFunction   = "create function own_port() returns text language sql volatile as $$ select current_setting('port') $$"
+)
+
+func listOf(params string, servers ...*pgtest.Server) string {
+	return drivertest.Listed(servers, params)
+}
+
+// openPlain opens a DB without the fixtures' longer timeouts.
+func openPlain(t *testing.T, driverName, dsn string) *sql.DB {
+	db, err := sql.Open(driverName, dsn)
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, db.Close()) })
+	return db
+}
+
+// portsOfOpenTxs returns the servers of several read-only transactions that are open at once.
+func portsOfOpenTxs(t *testing.T, db *sql.DB) map[string]bool {
+	t.Helper()
+	ports := map[string]bool{}
+	for range 6 {
+		tx, err := db.BeginTx(t.Context(), &sql.TxOptions{ReadOnly: true})
+		require.NoError(t, err)
+		defer tx.Rollback()
+		ports[portOf(t, tx)] = true
+	}
+	return ports
+}
+
+func requireReadsOn(t *testing.T, db *sql.DB, want *pgtest.Server) {
+	t.Helper()
+	require.Equal(t, map[string]bool{port(want): true}, portsOfOpenTxs(t, db))
+}
+
+// runReplicaProgram checks what a program for a replica expects of any driver.
+func runReplicaProgram(t *testing.T, db *sql.DB, want *pgtest.Server) {
+	require.NoError(t, db.Ping())
+	requireReadsOn(t, db, want)
+	conn, err := db.Conn(t.Context())
+	require.NoError(t, err)
+	defer conn.Close()
+	require.NoError(t, conn.PingContext(t.Context()))
+	tx, err := db.Begin()
+	require.NoError(t, err)
+	defer tx.Rollback()
+	for _, on := range []reader{db, conn, tx} {
+		var got string
+		require.NoError(t, on.QueryRowContext(t.Context(), "select own_port()").Scan(&got))
+		require.Equal(t, port(want), got)
+	}
+	require.NoError(t, tx.Commit())
+	for _, write := range []string{"insert into ledger values (1)", "create table other ()", "select from ledger for update"} {
+		_, err = db.Exec(write)
+		drivertest.RequireState(t, err, "25006")
+		_, err = conn.ExecContext(t.Context(), write)
+		drivertest.RequireState(t, err, "25006")
+	}
+	_, err = db.Prepare("select from absent")
+	drivertest.RequireState(t, err, "42P01")
+}
+
+// runReplicaPool does the same for cluster.Pool.
+func runReplicaPool(t *testing.T, pool *cluster.Pool, want *pgtest.Server) {
+	ctx, began, runs := t.Context(), time.Now(), 0
+	require.NoError(t, pool.Ping(ctx))
+	conn, err := pool.Acquire(ctx)
+	require.NoError(t, err)
+	defer conn.Release()
+	var got string
+	require.NoError(t, conn.Conn().QueryRow(ctx, "select own_port()").Scan(&got))
+	require.Equal(t, port(want), got)
+	drivertest.RequireState(t, pool.RunTx(ctx, nil, func(ctx context.Context, tx pgx.Tx) error {
+		runs++
+		_, err := tx.Exec(ctx, "insert into ledger values (1)")
+		return err
+	}), "25006")
+	require.Equal(t, 1, runs)
+	_, err = pool.CopyFrom(ctx, pgx.Identifier{"ledger"}, []string{"id"}, pgx.CopyFromRows([][]any{{1}}))
+	drivertest.RequireState(t, err, "25006")
+	require.Zero(t, time.Since(began))
+}
+
+func TestStandbys(t *testing.T) {
+	primary, first := pair(t, ownFunction)
+	second := primary.Standby(t)
+	for name, c := range map[string]struct {
+		dsn, environment, ownKeys string
+		want                      *pgtest.Server
+	}{
+		"standby":           {dsn: listOf(onlyStandbys, first, second), want: first},
+		"read-only":         {dsn: listOf("target_session_attrs=read-only", primary, second, first), want: second},
+		"environment":       {dsn: listOf("", primary, second, first), environment: "standby", want: second},
+		"the writer's keys": {dsn: listOf(onlyStandbys, primary, first, second), ownKeys: "&commit_fence=table&read_from=any&max_lag=1h&hedge=p95", want: first},
+		"read-only primary": {dsn: listOf("target_session_attrs=read-only&default_transaction_read_only=on", primary, first), want: primary},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("PGTARGETSESSIONATTRS", c.environment)
+			runReplicaProgram(t, openPlain(t, "pgx", c.dsn), c.want)
+			virtualtime.Test(t, func(t *testing.T) {
+				db := openPlain(t, "anywriter", c.dsn+c.ownKeys)
+				runReplicaProgram(t, db, c.want)
+				runReplicaPool(t, drivertest.ClusterOf(t, db), c.want)
+			})
+		})
+	}
+	runWithoutStalls(t, "no standby", func(t *testing.T) {
+		db := openPlain(t, "anywriter", listOf(onlyStandbys, primary))
+		_, err := db.Exec("insert into ledger values (1)")
+		for _, err := range []error{err, db.Ping()} {
+			assert.ErrorContains(t, err, "no node available")
+			assert.ErrorContains(t, err, "left out by "+onlyStandbys)
+		}
+	})
+	runWithoutStalls(t, "refused login", func(t *testing.T) {
+		err := openPlain(t, "anywriter", listOf(onlyStandbys+"&user=absent", primary, first)).Ping()
+		drivertest.RequireState(t, err, "28000")
+		require.NotErrorIs(t, err, driver.ErrNoNode)
+	})
+	runWithoutStalls(t, "without the key", func(t *testing.T) {
+		for _, params := range []string{"", "read_from=any"} {
+			db, log := openPlain(t, "anywriter", listOf(params, first, second)), make(chan string, 10)
+			drivertest.ClusterOf(t, db).Listen(cluster.EventListener{Warned: func(message string) { log <- message }})
+			assert.ErrorContains(t, db.Ping(), onlyStandbys)
+			tx, err := db.Begin()
+			require.NoError(t, err)
+			_, err = tx.Exec("select 1")
+			assert.ErrorContains(t, err, onlyStandbys)
+			require.NoError(t, tx.Rollback())
+			require.Len(t, log, 1)
+			assert.Contains(t, <-log, onlyStandbys)
+		}
+	})
+	runWithoutStalls(t, "spreading", func(t *testing.T) {
+		for _, params := range []string{preferStandby, onlyStandbys + "&balancer=round_robin"} {
+			db := openPlain(t, "anywriter", listOf(params, primary, first, second))
+			drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleReadOnly)
+			assert.Equal(t, map[string]bool{port(first): true, port(second): true}, portsOfOpenTxs(t, db), params)
+		}
+	})
+	runWithoutStalls(t, "random", func(t *testing.T) {
+		for _, params := range []string{preferStandby, onlyStandbys} {
+			chosen := map[string]bool{}
+			for tries := 0; len(chosen) < 2; tries++ {
+				require.Less(t, tries, 40)
+				db := openPlain(t, "anywriter", listOf(params+"&load_balance_hosts=random", primary, first, second))
+				chosen[portOf(t, db)] = true
+				require.Len(t, portsOfOpenTxs(t, db), 1)
+				require.NoError(t, db.Close())
+			}
+			require.NotContains(t, chosen, port(primary))
+		}
+	})
+	runWithoutStalls(t, "prefer the first", func(t *testing.T) {
+		db := openPlain(t, "anywriter", listOf(preferStandby+"&load_balance_hosts=disable&max_conns_per_node=6", primary, second, first))
+		requireReadsOn(t, db, second)
+
+		drivertest.Control(t, second, "select pg_wal_replay_pause()")
+		defer drivertest.Control(t, second, "select pg_wal_replay_resume()")
+		ctx := driver.WithCausality(t.Context(), new(driver.Token))
+		_, err := db.ExecContext(ctx, "insert into ledger values (7)")
+		require.NoError(t, err)
+		require.NoError(t, db.QueryRowContext(ctx, "select id from ledger").Scan(new(int)), "a token leads past the standby")
+	})
+	runWithoutStalls(t, "listener", func(t *testing.T) {
+		db := openPlain(t, "anywriter", listOf(onlyStandbys, primary, first))
+		require.ErrorIs(t, drivertest.StartListener(t.Context(), t, db).Err(t), cluster.ErrCannotListen)
+	})
+}
+
+func TestWorkStaysOnItsStandby(t *testing.T) {
+	primary, first := pair(t)
+	second := primary.Standby(t)
+	drivertest.WithRealServers(t, func(t *testing.T, outside func(func() error)) {
+		const idle = "&pool_max_conn_idle_time=5s"
+		only := openPlain(t, "anywriter", listOf(onlyStandbys+idle, primary, first, second))
+		preferring := openPlain(t, "anywriter", listOf(preferStandby+idle+"&load_balance_hosts=disable", primary, first, second))
+		bothReadOn := func(want *pgtest.Server) {
+			t.Helper()
+			requireReadsOn(t, only, want)
+			requireReadsOn(t, preferring, want)
+		}
+		bothReadOn(first)
+		outside(first.Kill)
+		bothReadOn(second)
+		outside(first.Restart)
+		drivertest.WaitState(t, only, 1, health.Up)
+		bothReadOn(second)
+		virtualtime.Sleep(30 * time.Second) // the pools close their connections
+		bothReadOn(second)
+
+		outside(second.Promote)
+		virtualtime.Sleep(time.Second)
+		bothReadOn(first)
+		outside(first.Kill)
+		requireReadsOn(t, preferring, second)
+		require.ErrorIs(t, only.Ping(), driver.ErrNoNode)
+	})
+}
+
+// A reader endpoint leads to another standby after a promotion, and may lead to the primary for a time.
+func TestEndpointOfStandbys(t *testing.T) {
+	primary, first := pair(t)
+	second := primary.Standby(t)
+	drivertest.WithRealServers(t, func(t *testing.T, outside func(func() error)) {
+		var e endpoints
+		e.lead("reader", first)
+		db := e.open(t, "reader:1", onlyStandbys)
+		require.Equal(t, port(first), portOf(t, db))
+		virtualtime.Sleep(time.Minute)
+		require.EqualValues(t, 1, e.dials.Load(), "nothing looks for a primary")
+
+		tx, err := db.Begin()
+		require.NoError(t, err)
+		portOf(t, tx)
+		e.lead("reader", primary)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		_, err = db.ExecContext(ctx, "insert into ledger values (1)")
+		require.ErrorIs(t, err, driver.ErrNoNode)
+		require.NoError(t, tx.Commit())
+		require.Equal(t, port(first), portOf(t, db), "the open connection stays in use")
+
+		outside(first.Promote)
+		e.lead("reader", second)
+		virtualtime.Sleep(time.Second)
+		requireReadsOn(t, db, second)
+	})
+}
