@@ -346,7 +346,7 @@ func (c Config) option(field, flag string) string {
 	return field
 }
 
-// hasBaselineBefore reports whether a part of the baseline was written before a report.BaselineVersion.
+// hasBaselineBefore reports whether a part of the baseline was written before a report.RulesVersion.
 func (c Config) hasBaselineBefore(version int) bool {
 	return dedup.VersionOf(c.Baseline, c.BaselineReports) < version
 }

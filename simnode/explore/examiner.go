@@ -240,7 +240,7 @@ func (x *examiner) confirm(s suspect) (_ suspect, err error) {
 			x.reference.masks.LearnResults(earlier.run, run)
 		}
 		s, err = x.judge(run)
-		if len(s.Damage) > 0 && !slices.Equal(s.Damage, earlier.Damage) { // the clock may have ticked since the reference
+		if s.Reference != nil && len(s.Damage) > 0 && !slices.Equal(s.Damage, earlier.Damage) { // the clock may have ticked since the reference
 			s, err = x.judgeAfter(s.Reference.Plan, s)
 		}
 		if err != nil {

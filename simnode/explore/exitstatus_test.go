@@ -378,7 +378,8 @@ func TestNoVerdictIfTheClientFailsAndMostRoutesAreRefused(t *testing.T) {
 
 	older := *oneFailure
 	require.Equal(t, report.IDVersion, older.IDVersion, "released programs compare the two")
-	older.BaselineVersion = 0
+	require.Equal(t, report.BaselineVersion, older.BaselineVersion)
+	older.BaselineVersion, older.RulesVersion = 0, 0
 	for _, accepting := range []*report.Report{refused, &older} {
 		lockedOut.BaselineReports = []*report.Report{accepting}
 		sweep(t, lockedOut)

@@ -71,8 +71,8 @@ func exploreEachRequest(b *testbed) (*report.Report, error) {
 func newSweep(cfg Config, rec *recording) *sweep {
 	s := &sweep{cfg: cfg, recording: rec, budget: newBudget(cfg.Budget, nil), reported: findingSet{confirmed: new(sync.Map)}}
 	s.report = report.Report{
-		Version: report.Version, IDVersion: report.IDVersion, BaselineVersion: report.BaselineVersion, Orders: 1,
-		Client: rec.client, ClientOutput: rec.clientOutput, Notes: rec.notes.texts(),
+		Version: report.Version, IDVersion: report.IDVersion, BaselineVersion: report.BaselineVersion, RulesVersion: report.RulesVersion(),
+		Orders: 1, Client: rec.client, ClientOutput: rec.clientOutput, Notes: rec.notes.texts(),
 	}
 	rec.lastUse, s.reported.set.Logs = experiment.TimesOfLastUse(rec.requests), experiment.Logs(rec.requests)
 	statements := map[string][]string{}
@@ -81,7 +81,9 @@ func newSweep(cfg Config, rec *recording) *sweep {
 	}
 	s.baseline = dedup.NewBaseline(cfg.Baseline, cfg.BaselineReports, dedup.Recording{Hide: rec.hide, Statements: statements})
 	if cfg.hasBaselineBefore(dedup.VersionOfDamage) {
-		s.addNote("The baseline is from an earlier version, and accepts its races whatever they damage. Writing it again makes it stricter.")
+		s.addNote("The baseline is from an earlier version, and accepts its findings whatever they damage. Writing it again makes it stricter.")
+	} else if cfg.hasBaselineBefore(dedup.VersionOfFaultDamage) {
+		s.addNote("The baseline is from an earlier version, and knows only the damage of races. Writing it again makes it stricter.")
 	}
 	if cfg.hasBaselineInKeyOrder() && cfg.usesKeyOrder() && !cfg.DSQL {
 		s.report.KeyOrder = true

@@ -40,17 +40,18 @@ func ParseBaseline(text []byte) (ids []string, err error) {
 // KeyOrderID stands for Report.KeyOrder among the IDs of a baseline. It accepts nothing.
 const KeyOrderID = "v4 rows in the order of their keys"
 
-// IDs returns the IDs of all findings and effects, accepted or not. A report of an earlier BaselineVersion
-// without a finding gives one ID that accepts nothing, and only tells its age.
+// IDs returns the IDs of all findings and effects, accepted or not. A report without a finding gives an ID
+// that accepts nothing and only tells its age, if it has KeyOrder or an earlier RulesVersion.
 func (r *Report) IDs() (ids []string) {
 	for _, e := range r.Effects() {
 		ids = append(append(ids, e.ID), e.OtherIDs...)
 	}
+	needsVersion := r.KeyOrder || r.RulesVersion < RulesVersion()
+	if ids == nil && len(r.Routes) > 0 && needsVersion {
+		ids = []string{fmt.Sprintf("v%d no finding", max(r.RulesVersion, r.BaselineVersion, r.IDVersion, 2))}
+	}
 	if r.KeyOrder {
 		ids = append(ids, KeyOrderID)
-	}
-	if ids == nil && len(r.Routes) > 0 && r.BaselineVersion < BaselineVersion {
-		return []string{fmt.Sprintf("v%d no finding", max(r.BaselineVersion, r.IDVersion, 2))}
 	}
 	return ids
 }

@@ -3,11 +3,15 @@ package report
 // Version is the version of a Report's JSON form. Fields may be added within a version.
 const Version = 1
 
-// BaselineVersion is the version of the IDs for a baseline. It also changes with the rules that make findings.
-// From version 4 on, the ID of a race has the tables and columns that it damages.
+// RulesVersion returns the version of the IDs for a baseline. It also changes with the rules that make findings,
+// so it is no constant. From version 4 on, the ID of a race has the tables and columns that it damages, and
+// from version 5 on, so has that of any other finding.
+func RulesVersion() int { return 5 }
+
+// BaselineVersion is the value of Report.BaselineVersion from [RulesVersion] 4 on. It no longer changes.
 const BaselineVersion = 4
 
-// IDVersion is the value of Report.IDVersion from [BaselineVersion] 3 on. It no longer changes.
+// IDVersion is the value of Report.IDVersion from [RulesVersion] 3 on. It no longer changes.
 const IDVersion = 3
 
 // Report is the result of an exploration.
@@ -17,6 +21,8 @@ type Report struct {
 	IDVersion int `json:"id_version,omitempty"`
 	// BaselineVersion is set together with IDVersion, from version 4 on.
 	BaselineVersion int `json:"baseline_version,omitempty"`
+	// RulesVersion is set together with IDVersion, from version 5 on.
+	RulesVersion int `json:"rules_version,omitempty"`
 	// KeyOrder is set if a baseline has made rows come in the order of their keys. As a baseline, the report does so too.
 	KeyOrder bool `json:"key_order,omitempty"`
 	// Finding is nil if nothing was found.

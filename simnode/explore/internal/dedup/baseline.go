@@ -11,36 +11,63 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
-// The first report.BaselineVersion with each rule. The rule doesn't apply under an older baseline.
+// The first report.RulesVersion with each rule. The rule doesn't apply under an older baseline.
 const (
 	VersionOfDamage         = 4
 	VersionOfInsertionOrder = 4
 	VersionOfRefusals       = 4
+	VersionOfFaultDamage    = 5
 )
 
-// damageMark separates the name of a race from its tables and columns.
+// damageMark separates the name of an effect from its tables and columns.
 const damageMark = "; damages "
 
-func idOf(name string, damage []string) string {
-	return strings.TrimSuffix(fmt.Sprintf("v%d %s%s%s", report.BaselineVersion, name, damageMark, strings.Join(damage, ", ")), damageMark)
+func idOf(name string, damage []string) string { return idIn(report.RulesVersion(), name, damage) }
+
+func idIn(version int, name string, damage []string) string {
+	return strings.TrimSuffix(fmt.Sprintf("v%d %s%s%s", version, name, damageMark, strings.Join(damage, ", ")), damageMark)
 }
 
-// splitID returns an ID up to the end of its damageMark, and the words of its damage.
+// splitID returns an ID without its damage, and the words of its damage. The name of a race keeps its damageMark,
+// because a race with damage has no place, and mustn't stand for a race whose place is "".
 func splitID(id string) (name string, damage []string) {
 	parts := append(strings.SplitAfterN(id, damageMark, 2), "")
+	if _, kind, _ := strings.Cut(id, " "); !strings.HasPrefix(kind, string(race)) {
+		parts[0] = strings.TrimSuffix(parts[0], damageMark)
+	}
 	return parts[0], strings.Fields(strings.ReplaceAll(parts[1], ",", ""))
 }
 
-// id names an effect in a baseline, as in "v4 race: PUT /users/{id}; damages users.name".
-func (e Effect) id() string {
-	if damage := e.allDamage(); len(damage) > 0 {
-		return idOf(e.nameAt(""), damage)
+// id names an effect in a baseline, as in "v5 race: PUT /users/{id}; damages users.name".
+func (e Effect) id() string { return e.idIn(report.RulesVersion()) }
+
+// idIn returns the effect's ID in version 4 or later.
+func (e Effect) idIn(version int) string {
+	damage := e.damageIn(version)
+	if e.IsRace() && len(damage) > 0 {
+		return idIn(version, e.nameAt(""), damage)
 	}
-	return e.placeID()
+	return idIn(version, e.placeName(), damage)
 }
 
-// placeID is the ID of an effect that has no damage. The place of a race is that of its first order.
-func (e Effect) placeID() string { return idOf(e.nameAt(cmp.Or(e.first, e.Anomaly).blame.place), nil) }
+func (e Effect) damageIn(version int) []string {
+	if version < VersionOfFaultDamage && !e.IsRace() {
+		return nil
+	}
+	return e.allDamage()
+}
+
+// sharedDamageIn returns the damage for the ID of a shared cause. What a driver sends again, and what is half
+// done beside a log, is each route's own work, which that ID accepts in new routes too.
+func (e Effect) sharedDamageIn(version int) []string {
+	if e.kind == report.WrittenTwice || e.kind == report.HalfDone {
+		return nil
+	}
+	return e.damageIn(version)
+}
+
+// placeName names an effect without its damage. The place of a race is that of its first order.
+func (e Effect) placeName() string { return e.nameAt(cmp.Or(e.first, e.Anomaly).blame.place) }
 
 func (a *Anomaly) nameAt(place string) string {
 	if !a.BelongsToRoute() {
@@ -78,14 +105,17 @@ type Recording struct {
 // overwritingRoute matches the end of an ID of version 2 that says which request of a pair overwrites.
 var overwritingRoute = regexp.MustCompile(` in [A-Z]+ /.*$`)
 
-// VersionOf returns the report.BaselineVersion that has written the oldest part of a baseline, or the present
+// VersionOf returns the report.RulesVersion that has written the oldest part of a baseline, or the present
 // one if there is no baseline. It may give 2 for version 1.
 func VersionOf(ids []string, reports []*report.Report) int {
-	version := report.BaselineVersion
+	version := report.RulesVersion()
 	for _, r := range reports {
 		version = min(version, VersionOf(r.IDs(), nil))
 	}
 	for _, id := range ids {
+		if id == report.KeyOrderID && len(ids) > 1 { // later versions write it too, beside another ID
+			continue
+		}
 		ofID := 1 // it has no prefix
 		_, _ = fmt.Sscanf(id, "v%d ", &ofID)
 		version = min(version, ofID)
@@ -138,9 +168,11 @@ func (b *Baseline) accepts(e Effect, c cause) bool {
 		hasName, newDamage := b.lookUp(id, e)
 		return hasName && len(newDamage) == 0
 	}
-	hasOwnID := has(e.id()) && (!needsPlace || has(e.placeID()))
-	if hasOwnID || c.isShared && has(idOf(c.key, e.allDamage())) {
-		return true
+	for version := VersionOfDamage; version <= report.RulesVersion(); version++ {
+		hasOwnID := has(e.idIn(version)) && (!needsPlace || has(idIn(version, e.placeName(), nil)))
+		if hasOwnID || c.isShared && has(idIn(version, c.key, e.sharedDamageIn(version))) {
+			return true
+		}
 	}
 	if e.first != nil {
 		e.Anomaly, c = e.first, e.first.blame.cause
@@ -174,11 +206,14 @@ func (b *Baseline) lookUp(id string, e Effect) (hasName bool, damage []string) {
 	return hasName, damage
 }
 
-// WithNewDamage returns a copy of an effect's finding. If the baseline has the race, the title names its new damage.
+// WithNewDamage returns a copy of an effect's finding. If the baseline has its name, the title names its new damage.
 func (b *Baseline) WithNewDamage(e Effect) *report.Finding {
 	f := *e.Finding
-	if hasName, damage := b.lookUp(e.id(), e); hasName && len(damage) > 0 {
-		f.Title += " (damage that the baseline doesn't accept: " + strings.Join(damage, ", ") + ")"
+	for version := report.RulesVersion(); version >= VersionOfDamage; version-- {
+		if hasName, damage := b.lookUp(e.idIn(version), e); hasName && len(damage) > 0 {
+			f.Title += " (damage that the baseline doesn't accept: " + strings.Join(damage, ", ") + ")"
+			break
+		}
 	}
 	return &f
 }

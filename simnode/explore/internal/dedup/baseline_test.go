@@ -41,6 +41,9 @@ func TestWhatAnOlderIDAccepts(t *testing.T) {
 		{"v2 race: POST /a: orders", raceOf("users", "POST /a"), false},
 		{"v2 race: POST /a: orders", &Anomaly{kind: race, blame: blame{routes: []string{"POST /a"}, causeTable: "orders"}}, true},
 		{"v2 half done: POST /a", causedBy(report.HalfDone, "half done: writes 0123abcd"), true},
+		{"v4 half done: POST /a", faultOf("POST /a", "users").Anomaly, true},
+		{"v5 half done: POST /a", faultOf("POST /a", "users").Anomaly, false},
+		{"v5 half done: POST /a; damages users", faultOf("POST /a").Anomaly, true},
 		{"race", raceOf("users", "POST /a"), false},
 	} {
 		b := NewBaseline([]string{test.id}, nil, Recording{Hide: func(text string) string { return text }})
@@ -55,12 +58,29 @@ func TestTheVersionOfABaseline(t *testing.T) {
 		}
 		return &report.Report{IDVersion: version, Routes: make([]report.Route, 1)}
 	}
-	require.Equal(t, report.BaselineVersion, VersionOf(nil, nil))
+	require.Equal(t, report.RulesVersion(), VersionOf(nil, nil))
 	require.Equal(t, 1, VersionOf([]string{"v4 hang: POST /a", "race: POST /a: users"}, nil))
 	for stated, want := range map[int]int{0: 2, 3: 3, 4: 4} {
 		require.Equal(t, want, VersionOf(nil, []*report.Report{empty(4), empty(stated)}))
 		require.Equal(t, want, VersionOf(empty(stated).IDs(), nil))
 	}
+}
+
+func TestTheOrderOfKeysDoesNotAgeABaseline(t *testing.T) {
+	r := report.Report{BaselineVersion: report.BaselineVersion, RulesVersion: 5, KeyOrder: true, Routes: make([]report.Route, 1)}
+	require.Equal(t, 5, VersionOf(r.IDs(), nil))
+	require.Equal(t, 4, VersionOf([]string{report.KeyOrderID}, nil), "the IDs of such a report of version 4")
+}
+
+// faultOf returns half-done work.
+func faultOf(route string, damage ...string) Effect {
+	return Effect{Anomaly: &Anomaly{kind: report.HalfDone, damage: damage, blame: blame{routes: []string{route}}}, Finding: &report.Finding{}}
+}
+
+func TestTheDamageOfAFaultIsNotThatOfARace(t *testing.T) {
+	effects := []Effect{orderOf("POST /a", "a.x"), faultOf("POST /a", "b")}
+	require.Same(t, &effects[0], RaceWorsenedBy(orderOf("POST /a", "b").Anomaly, effects))
+	require.Nil(t, RaceWorsenedBy(faultOf("POST /a", "c").Anomaly, effects))
 }
 
 // orderOf returns an order of a race. Its title is its damage, and most routes add to the table log.
@@ -84,7 +104,7 @@ func TestTheOrdersOfARace(t *testing.T) {
 		require.Nil(t, RaceWorsenedBy(order.Anomaly, effects))
 		require.Equal(t, report.Finding{Title: step.shown, OtherDamage: strings.Fields(step.other)}, *effects[0].Finding)
 	}
-	require.Equal(t, "v4 race: POST /a; damages a.x, a.y, log.m, log.n", effects[0].id())
+	require.Equal(t, "v5 race: POST /a; damages a.x, a.y, log.m, log.n", effects[0].id())
 }
 
 func TestARaceInTheLogOfMostRoutesAcceptsNoOtherDamage(t *testing.T) {

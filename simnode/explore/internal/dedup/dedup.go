@@ -24,7 +24,7 @@ type Anomaly struct {
 	kind report.Kind
 	// differing has the tables and columns that differ, and resultName if a result does.
 	differing []string
-	// damage is the oracle.Verdict.Damage of a race.
+	// damage is the oracle.Verdict.Damage. Later runs may add to that of a retry, or of half-done work.
 	damage []string
 	// onlyInClockTimes is set if the rows differ only in times that a clock may have given.
 	onlyInClockTimes bool
@@ -81,6 +81,9 @@ func (s *Set) Contains(run *record.Run, v oracle.Verdict) bool {
 		hasRace = hasRace || old.kind == race
 		if overlap(a.fixes, old.fixes) {
 			old.differing = union(old.differing, a.differing)
+			if a.addsDamageTo(old) && len(run.Struck()) <= 1 {
+				old.damage = union(old.damage, a.damage)
+			}
 			old.isOfNewRule = old.isOfNewRule && a.isOfNewRule
 			return true
 		}
@@ -102,6 +105,12 @@ func (s *Set) Contains(run *record.Run, v oracle.Verdict) bool {
 	return sameKind && containsAll(causes, a.causes)
 }
 
+// addsDamageTo reports whether an anomaly shows more of one with the same fix. The later a fault comes, the more
+// writes are repeated or kept.
+func (a *Anomaly) addsDamageTo(old *Anomaly) bool {
+	return a.kind == old.kind && (a.kind == report.WrittenTwice || a.kind == report.HalfDone)
+}
+
 func union(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
@@ -118,7 +127,7 @@ func containsAll(list, elements []string) bool { return len(without(elements, li
 
 // Identify returns the anomaly of a run, and doesn't record it.
 func (s *Set) Identify(run *record.Run, v oracle.Verdict) *Anomaly {
-	a := &Anomaly{kind: v.Kind, differing: v.Difference.Names(), isOfNewRule: v.IsOfNewRule}
+	a := &Anomaly{kind: v.Kind, differing: v.Difference.Names(), damage: without(v.Damage, v.Bookkeeping), isOfNewRule: v.IsOfNewRule}
 	a.onlyInClockTimes = v.Difference.InRows() && v.Kind != report.WrittenTwice && v.Difference.Rows().OnlyRefreshes()
 	if len(v.Bookkeeping) < len(a.differing) {
 		a.differing = without(a.differing, v.Bookkeeping)
@@ -127,7 +136,7 @@ func (s *Set) Identify(run *record.Run, v oracle.Verdict) *Anomaly {
 	case run.Plan.ClosesIdle && v.Kind == report.Crash:
 		a.kind, a.isOfNewRule = idleCrash, true
 	case v.Reference != nil && run.IsInterleaved():
-		a.kind, a.damage = race, without(v.Damage, v.Bookkeeping)
+		a.kind = race
 	case v.Kind == report.WrittenTwice && v.Reference != nil:
 		a.causes = miscountedWrites(run, v.Reference, a.differing)
 	case slices.Contains([]report.Kind{report.LostWrite, report.FailedCheck, report.PartialResult, report.WrongRows, report.WrongResult}, v.Kind) && v.Reference != nil:

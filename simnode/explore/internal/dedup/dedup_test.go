@@ -36,3 +36,10 @@ func TestLostWritesOfARetriedRequestAreOneAnomaly(t *testing.T) {
 		})
 	}
 }
+
+func TestALaterRunAddsToTheDamageOfHalfDoneWork(t *testing.T) {
+	var s Set
+	a := s.Add(raceOfTwoRoutes(), oracle.Verdict{Kind: report.HalfDone, Damage: []string{"stock"}})
+	require.True(t, s.Contains(raceOfTwoRoutes(), oracle.Verdict{Kind: report.HalfDone, Damage: []string{"carts"}}))
+	require.Equal(t, []string{"carts", "stock"}, a.damage)
+}

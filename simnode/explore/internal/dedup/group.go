@@ -23,16 +23,22 @@ type Effect struct {
 // IsRace reports whether the anomaly comes from an order of the copies.
 func (a *Anomaly) IsRace() bool { return a.kind == race }
 
-// allDamage returns what a race damages in any order.
+// allDamage returns what an effect damages in any run.
 func (e Effect) allDamage() []string { return union(e.damage, e.Finding.OtherDamage) }
 
 // RaceWorsenedBy returns the race that an order belongs to, if the order damages something that no race is known
 // to damage, or is worse than the order that the race shows. Otherwise it returns nil.
 func RaceWorsenedBy(order *Anomaly, effects []Effect) (found *Effect) {
+	if !order.IsRace() {
+		return nil
+	}
 	var known []string
 	for i, e := range slices.Backward(effects) {
+		if !e.IsRace() {
+			continue
+		}
 		known = append(known, e.allDamage()...)
-		if e.IsRace() && !e.blame.excludes(order.blame) && (found == nil || overlap(e.allDamage(), order.damage)) {
+		if !e.blame.excludes(order.blame) && (found == nil || overlap(e.allDamage(), order.damage)) {
 			found = &effects[i]
 		}
 	}
@@ -196,14 +202,14 @@ func (g *group) finding(effects []Effect, hide func(string) string) *report.Find
 	var damage []string
 	var listed []Effect // those of f.Effects
 	for _, e := range effects {
-		damage = union(damage, e.allDamage())
+		damage = union(damage, e.sharedDamageIn(report.RulesVersion()))
 		i := slices.IndexFunc(listed, e.repeats)
 		if i < 0 {
 			i, listed, f.Effects = len(listed), append(listed, e), append(f.Effects, e.describe(hide))
 		}
 		f.Effects[i].Statements = union(f.Effects[i].Statements, []string{strings.Join(e.Statements, " ")})
-		if e.placeID() != e.id() {
-			f.Effects[i].OtherIDs = union(f.Effects[i].OtherIDs, []string{hide(e.placeID())})
+		if placeID := idOf(e.placeName(), nil); e.IsRace() && placeID != e.id() {
+			f.Effects[i].OtherIDs = union(f.Effects[i].OtherIDs, []string{hide(placeID)})
 		}
 	}
 	if g.cause.isShared && len(g.routes) > 1 {

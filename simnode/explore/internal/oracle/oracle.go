@@ -48,6 +48,7 @@ type Verdict struct {
 	Partial    bool
 	Difference mask.Difference
 	// Damage has the sorted tables and columns that a race has damaged, without those that differ only by the clock.
+	// For recorded requests, JudgeExcept also sets it for other anomalies: see withFaultDamage.
 	Damage []string
 	// ReusesKey is set if Difference is that of two calls with one Idempotency-Key.
 	ReusesKey bool
@@ -314,6 +315,7 @@ func (o *Oracle) JudgeExcept(run *record.Run, skip func(Verdict) bool) (_ Verdic
 	o.isReported = skip
 	v, needed := o.Judge(run)
 	o.isReported = nil
+	v = o.withFaultDamage(run, v)
 	if v.Kind == "" || !skip(v) {
 		return v, needed
 	}
@@ -334,7 +336,7 @@ func (o *Oracle) JudgeExcept(run *record.Run, skip func(Verdict) bool) (_ Verdic
 	}
 	for _, other := range o.violations(run) {
 		if other, needed = o.exempt(run, other); needed != nil || other.Kind != "" && !skip(other) {
-			return other, needed
+			return o.withFaultDamage(run, other), needed
 		}
 	}
 	return Verdict{}, nil
