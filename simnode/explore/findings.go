@@ -158,6 +158,7 @@ func (t *trial) noteFinding(e *dedup.Effect, run *record.Run) {
 	}
 	f.Token = experiment.Token(t.Kind, t.requests, f.Token)
 	e.Statements = experiment.StatementsOf(t.requests)
+	e.IsOfFieldPair = t.IsFieldPair
 	e.IsOfNewExperiment = t.reported.isBeyondV2 || slices.ContainsFunc(t.requests, func(r *experiment.Request) bool {
 		return r.Response.IsEventStream || r.HasSucceededInPart()
 	})

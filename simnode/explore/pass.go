@@ -17,6 +17,13 @@ type pass struct {
 	usualRuns int
 }
 
+// only returns the pass for those of its trials that meet a condition.
+func (p pass) only(holds func(*trial) bool) pass {
+	selects := p.selects
+	p.selects = func(t *trial) bool { return holds(t) && selects(t) }
+	return p
+}
+
 // The passes of any budget. The default budget counts trials and plans, so that neither timing nor another
 // trial changes what a trial gets.
 var (
@@ -25,10 +32,17 @@ var (
 	// shallowPass has room for the faults of about 30 statements, or for the orders with one switch. Its
 	// trials take about ten minutes at 10 runs a second.
 	shallowPass = pass{
-		name: "the shallow pass", selects: func(t *trial) bool { return !t.Minor }, maxTrials: 200,
+		name: "the shallow pass", selects: func(t *trial) bool { return !t.Minor && !t.IsFieldPair }, maxTrials: 200,
 		depth: depth{shallow: true, maxPlans: 55}, usualRuns: 15,
 	}
-	minorPass = pass{name: "the minor experiments", selects: func(t *trial) bool { return t.Minor }, maxTrials: 30, depth: shallowPass.depth, usualRuns: 10}
+	fieldPass = pass{
+		name: "the pairs of fields", selects: func(t *trial) bool { return t.IsFieldPair }, maxTrials: experiment.MaxFieldPairs,
+		depth: shallowPass.depth, usualRuns: 15,
+	}
+	minorPass = pass{
+		name: "the minor experiments", selects: func(t *trial) bool { return t.Minor && !t.IsFieldPair }, maxTrials: 30,
+		depth: shallowPass.depth, usualRuns: 10,
+	}
 )
 
 // The passes that end a sweep.

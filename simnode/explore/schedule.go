@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/dedup"
 	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 )
@@ -48,13 +49,26 @@ func newSchedule(cfg Config, jobs []*testbed, trials []*trial, spent *budget, fo
 func (s *schedule) hasDefaultBudget() bool { return s.cfg.Budget == Budget{} }
 
 func (s *schedule) passes() []pass {
-	switch shallow := []pass{firstRound, shallowPass, minorPass}; {
+	if !s.cfg.hasBaselineBefore(dedup.VersionOfFieldPairs) {
+		return append([]pass{firstRound, shallowPass, fieldPass, minorPass}, s.finalPasses()...)
+	}
+	// The pairs of fields are advisory, so they mustn't take budget from the trials that decide the status.
+	deciding, advisory := []pass{firstRound, shallowPass, minorPass}, []pass{fieldPass}
+	for _, p := range s.finalPasses() {
+		deciding = append(deciding, p.only(func(t *trial) bool { return !t.IsFieldPair }))
+		advisory = append(advisory, p.only(fieldPass.selects))
+	}
+	return append(deciding, advisory...)
+}
+
+func (s *schedule) finalPasses() []pass {
+	switch {
 	case !s.hasDefaultBudget():
-		return append(shallow, deepPass, lastPass)
+		return []pass{deepPass, lastPass}
 	case len(s.alone) <= maxRequestsOfSmallAPI:
-		return append(shallow, lastPassOfSmallAPI)
+		return []pass{lastPassOfSmallAPI}
 	default:
-		return append(shallow, lastPassOfLargeAPI)
+		return []pass{lastPassOfLargeAPI}
 	}
 }
 

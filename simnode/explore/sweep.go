@@ -28,6 +28,8 @@ type sweep struct {
 	damage   damage
 	baseline *dedup.Baseline
 	budget   *budget
+	// cappedRoutes has the routes that lack pairs because of experiment.MaxFieldPairs.
+	cappedRoutes subjects
 	// stopReason says why the sweep has ended before its budget did, or is "".
 	stopReason string
 	report     report.Report
@@ -52,9 +54,7 @@ func exploreEachRequest(b *testbed) (*report.Report, error) {
 		return &s.report, s.replayExperiment(b)
 	}
 	s.reported.announcer = &announcer{baseline: s.baseline, found: make(chan string)}
-	for _, x := range experiment.Choose(rec.requests, s.cfg.Retry) {
-		s.addTrial(x, b.profile)
-	}
+	s.chooseTrials(b.profile)
 	switch err := s.runTrials(b, began); {
 	case err != nil && b.ctx.Err() != nil:
 		s.stopReason = "the search was interrupted"
@@ -122,6 +122,20 @@ func (s *sweep) runTrials(first *testbed, began time.Time) (err error) {
 	return nil
 }
 
+func (s *sweep) chooseTrials(known *profile.Profile) {
+	chosen := experiment.Choose(s.recording.requests, s.cfg.Retry)
+	fieldPairs, capped := experiment.FieldPairs(s.recording.requests, chosen)
+	for _, x := range slices.Concat(chosen, fieldPairs) {
+		s.addTrial(x, known)
+	}
+	for _, route := range capped {
+		s.cappedRoutes = append(s.cappedRoutes, s.recording.hide(route))
+	}
+	if s.cappedRoutes != nil {
+		s.addNote("Requests that set different fields get at most %d further pairs. Pairs are left out in: %s.", experiment.MaxFieldPairs, s.cappedRoutes)
+	}
+}
+
 func (s *sweep) addTrial(x experiment.Experiment, known *profile.Profile) *trial {
 	reported := s.reported
 	t := &trial{
@@ -179,7 +193,7 @@ func (s *sweep) conclude() {
 		r.End = report.Incomplete
 	case slices.ContainsFunc(s.trials, (*trial).isOpen):
 		r.End = report.OutOfBudget
-	case s.recording.incomplete, slices.ContainsFunc(s.trials, func(t *trial) bool { return t.hasGaps }),
+	case s.recording.incomplete, s.cappedRoutes != nil, slices.ContainsFunc(s.trials, func(t *trial) bool { return t.hasGaps }),
 		slices.ContainsFunc(r.Routes, func(route report.Route) bool { return len(route.NotExplored) > 0 }):
 		r.End = report.Incomplete
 	default:

@@ -33,3 +33,25 @@ func TestTheDefaultBudgetGivesEachRouteItsTurn(t *testing.T) {
 		require.Equal(t, slices.Contains(later, x), x.reported.isBeyondV2)
 	}
 }
+
+func TestAdvisoryPairsTakeNoBudgetFromOtherTrials(t *testing.T) {
+	instances := [][]*experiment.Request{{{Route: "PUT /a"}, {Route: "PUT /a"}}}
+	var trials []*trial
+	for _, isFieldPair := range []bool{false, true} {
+		x := experiment.Experiment{Kind: experiment.Pair, Instances: instances, IsFieldPair: isFieldPair}
+		trials = append(trials, &trial{Experiment: x, requests: instances[0]})
+	}
+	for id, want := range map[string][]bool{
+		"v4 no finding": {false, false, true, true},
+		"v5 no finding": {false, true, false, true},
+	} {
+		s := newSchedule(Config{Baseline: []string{id}}, nil, trials, nil, nil)
+		var got []bool
+		for _, p := range s.passes() {
+			for _, task := range s.tasksOf(p) {
+				got = append(got, task[0].IsFieldPair)
+			}
+		}
+		require.Equal(t, want, got, id)
+	}
+}

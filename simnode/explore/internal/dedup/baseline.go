@@ -17,6 +17,7 @@ const (
 	VersionOfInsertionOrder = 4
 	VersionOfRefusals       = 4
 	VersionOfFaultDamage    = 5
+	VersionOfFieldPairs     = 5
 )
 
 // damageMark separates the name of an effect from its tables and columns.
@@ -235,8 +236,11 @@ func (b *Baseline) hasOperation(accepted []string, e Effect) bool {
 // isSameOperation allows for statements that a request sends only sometimes, as for a cache or a branch.
 func isSameOperation(a, b []string) bool { return containsAll(a, b) || containsAll(b, a) }
 
-// isAdvisory reports whether only version 3 or later can have found an effect, and an earlier one has made the baseline.
+// isAdvisory reports whether only a later version than the baseline's can have found an effect.
 func (b *Baseline) isAdvisory(e Effect) bool {
+	if e.IsOfFieldPair {
+		return b.version < VersionOfFieldPairs
+	}
 	wasUntried := e.blame.needsClose && slices.Contains(b.unfinished, b.recording.Hide(e.blame.routes[0]))
 	return b.version < 3 && (e.isOfNewRule || e.IsOfNewExperiment || wasUntried)
 }

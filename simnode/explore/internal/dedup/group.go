@@ -18,6 +18,8 @@ type Effect struct {
 	Statements []string
 	// IsOfNewExperiment is set if the versions that write IDs of version 2 wouldn't have made its run.
 	IsOfNewExperiment bool
+	// IsOfFieldPair is set if its experiment exists only from VersionOfFieldPairs on.
+	IsOfFieldPair bool
 }
 
 // IsRace reports whether the anomaly comes from an order of the copies.

@@ -69,6 +69,11 @@ func (r *Request) isCandidate() bool {
 	return r.Skipped() == "" && len(f.Statements) > 0 && (f.Effects > 0 || f.Refreshes || r.Response.Refuses() || !r.Request.IsSafe())
 }
 
+// shape is equal for the requests that have the same First.
+func (r *Request) shape() string {
+	return fmt.Sprint(r.Route, r.Response.Status, r.Response.Refuses(), r.Footprint.Statements, r.Footprint.Effects > 0)
+}
+
 // Experiment is one search.
 type Experiment struct {
 	Kind Kind
@@ -77,6 +82,8 @@ type Experiment struct {
 	Instances [][]*Request
 	// Minor is set if a bug is unlikely. The experiment then waits for the shallow pass over the others.
 	Minor bool
+	// IsFieldPair is set for the experiments of FieldPairs.
+	IsFieldPair bool
 }
 
 // Classify returns the requests of a recording.
@@ -98,7 +105,7 @@ func Classify(exchanges []*traffic.Exchange) (requests []*Request) {
 		if !r.isCandidate() {
 			continue
 		}
-		shape := fmt.Sprint(r.Route, r.Response.Status, r.Response.Refuses(), r.Footprint.Statements, r.Footprint.Effects > 0)
+		shape := r.shape()
 		r.First = cmp.Or(firsts[shape], r)
 		firsts[shape] = r.First
 	}
@@ -130,7 +137,7 @@ func Choose(requests []*Request, retries bool) (experiments []Experiment) {
 		}
 	}
 	variants := otherInputs(requests)
-	return slices.Concat(experiments, variants, lastOfSeries(requests, variants), pairs(requests))
+	return slices.Concat(experiments, variants, lastOfSeries(requests, variants), pairs(requests, func(r *Request) *Request { return r.First }))
 }
 
 // lastOfSeries returns Twice for the last request of each shape whose requests build on each other. That
@@ -155,20 +162,21 @@ const (
 	maxInstances = 3
 )
 
-// pairs returns an experiment for each two shapes of requests that touch the same rows, the nearest first.
-func pairs(requests []*Request) (experiments []Experiment) {
+// pairs returns an experiment for each two classes of requests that touch the same rows, the nearest first.
+// firstOf returns the first request of a request's class.
+func pairs(requests []*Request, firstOf func(*Request) *Request) (experiments []Experiment) {
 	explored := slices.DeleteFunc(slices.Clone(requests), func(r *Request) bool { return r.First == nil })
 	indexes := map[[2]*Request]int{}
 	for distance := 1; distance <= maxDistance; distance++ {
 		for i := 0; i+distance < len(explored); i++ {
 			a, b := explored[i], explored[i+distance]
-			index, known := indexes[[2]*Request{a.First, b.First}]
+			index, known := indexes[[2]*Request{firstOf(a), firstOf(b)}]
 			if known && !experiments[index].Minor && len(experiments[index].Instances) >= maxInstances || !mayRace(a, b) {
 				continue
 			}
 			if !known {
 				index, experiments = len(experiments), append(experiments, Experiment{Kind: Pair, Minor: true})
-				indexes[[2]*Request{a.First, b.First}], indexes[[2]*Request{b.First, a.First}] = index, index
+				indexes[[2]*Request{firstOf(a), firstOf(b)}], indexes[[2]*Request{firstOf(b), firstOf(a)}] = index, index
 			}
 			experiments[index].add(a, b)
 		}

@@ -19,6 +19,8 @@ type Footprint struct {
 	Refreshes bool
 	// Refreshed has the columns of those times, as table.column, and RefreshedKeys what Writes leaves out.
 	Refreshed, RefreshedKeys []string
+	// Updated has the sorted columns, as table.column, whose values have changed in more than a time.
+	Updated []string
 	// Grown has the tables that have gained rows and lost none.
 	Grown []string
 	// LastError describes the last SQL error, or is "".

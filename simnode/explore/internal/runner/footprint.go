@@ -104,8 +104,13 @@ func (b *footprintBuilder) build(rows record.Delta) record.Footprint {
 	}
 	maps.DeleteFunc(hasLost, func(_ string, lost bool) bool { return lost })
 	b.Grown = slices.Sorted(maps.Keys(hasLost))
+	for _, u := range rows.Updates() {
+		if u.Old.Null != u.New().Null || record.WithoutTimes(u.Old.Text) != record.WithoutTimes(u.New().Text) {
+			b.Updated = append(b.Updated, u.Name())
+		}
+	}
 	slices.Sort(b.Statements)
-	for _, list := range []*[]string{&b.Keys, &b.Reads, &b.Writes, &b.Refreshed} {
+	for _, list := range []*[]string{&b.Keys, &b.Reads, &b.Writes, &b.Refreshed, &b.Updated} {
 		slices.Sort(*list)
 		*list = slices.Clone(slices.Compact(*list))
 	}
