@@ -136,6 +136,9 @@ func (b *testbed) restartAfterRecording(rec *recording, migrated simulated) erro
 	if err != nil {
 		return err
 	}
+	if warning := first.TriggerWarning(); warning != "" { // one that writes raises no error
+		rec.notes.add("%s.", rec.hide(warning))
+	}
 	starts := []database{rec.start}
 	if migrated.cluster.Image != nil {
 		starts, b.profile.StartsSlowly = []database{migrated, rec.start}, false

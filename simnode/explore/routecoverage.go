@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/recorder"
+	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -52,6 +53,34 @@ func compareCoverage(baseline, present *report.Report, hide func(string) string)
 		}
 	}
 	return lost, uncalled
+}
+
+// failedReset returns the route's reason that is a failed reset between runs, or "".
+func failedReset(route report.Route) string {
+	for _, reason := range route.NotExplored {
+		if strings.Contains(reason, runner.ErrReset.Error()) {
+			return reason
+		}
+	}
+	return ""
+}
+
+// newFailedResets returns a line for each route that a baseline has explored, and whose reset now fails. Rows that
+// can't be reset also fail the later routes of their job, so the routes vary between sweeps. A baseline with a
+// failed reset therefore accepts one in any route.
+func newFailedResets(baseline, present *report.Report, hide func(string) string) (lines []string) {
+	for _, earlier := range baseline.Routes {
+		if failedReset(earlier) != "" {
+			return nil
+		}
+		earlier.Route = hide(earlier.Route)
+		for _, route := range successorsOf(earlier, baseline, present) {
+			if reason := failedReset(route); reason != "" && earlier.Explored > 0 {
+				lines = appendNew(lines, earlier.Route+": "+reason)
+			}
+		}
+	}
+	return lines
 }
 
 // successorsOf returns the route with an earlier one's name, or else the new routes that it may have become.

@@ -23,3 +23,16 @@ func TestAReportWithoutAVerdictIsNoBaseline(t *testing.T) {
 		require.ErrorContains(t, err, "no verdict")
 	}
 }
+
+func TestOnlyANewFailureOfTheResetIsLostCoverage(t *testing.T) {
+	const reason = "resetting the database under the service: ERROR"
+	failingAt := func(indexes ...int) *report.Report {
+		r := &report.Report{Routes: []report.Route{{Route: "POST /a", Explored: 1}, {Route: "POST /b", Explored: 1}, {Route: "POST /c"}}}
+		for _, i := range indexes {
+			r.Routes[i].NotExplored = []string{reason}
+		}
+		return r
+	}
+	require.Equal(t, []string{"POST /a: " + reason}, newFailedResets(failingAt(), failingAt(0, 2), strings.Clone))
+	require.Empty(t, newFailedResets(failingAt(1), failingAt(0, 1), strings.Clone))
+}

@@ -31,6 +31,8 @@ type searcher struct {
 	// notes become those of the report.
 	notes    notes
 	leakTest leakTest
+	// stopErr is the error that has ended the search after a finding, or nil.
+	stopErr error
 	// keepsProcess ends the search with errNotRepeatable instead of restarting the service for each run.
 	keepsProcess bool
 }
@@ -104,6 +106,7 @@ func (s *searcher) search(clean *record.Run) error {
 		return err
 	}
 	if err != nil { // the findings hold all the same
+		s.stopErr = err
 		s.report.End = report.Incomplete
 		s.notes.add("The search has stopped early: %s.", subjects{err.Error()})
 	}

@@ -212,6 +212,12 @@ func (s *sweep) checkVerdict() error {
 		if lost = appendNew(lost, lines...); uncalled != nil {
 			s.addNote("The client no longer calls these routes of the baseline: %s.", strings.Join(uncalled, ", "))
 		}
+		resets := newFailedResets(baseline, r, rec.hide)
+		if !s.cfg.hasBaselineBefore(dedup.VersionOfFailedResets) {
+			lost = appendNew(lost, resets...)
+		} else if resets != nil {
+			s.addNote("The baseline has explored more, which is advisory under its version: %s.", listOf(resets, maxNotedRoutes))
+		}
 	}
 	switch {
 	case r.Finding != nil:

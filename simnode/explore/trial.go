@@ -159,6 +159,9 @@ func (t *trial) run(job testbed, p pass, parent *budget) error {
 		t.report.Points, t.report.PointsTried, t.report.Orders = s.report.Points, s.report.PointsTried, s.report.Orders
 	}
 	t.hasGaps = t.hasGaps || s.report.End == report.Incomplete
+	if errors.Is(s.stopErr, runner.ErrReset) { // a baseline may accept the findings before it
+		t.problems = appendNew(t.problems, t.describe(s.stopErr))
+	}
 	t.plans, t.sawCrash = nil, s.examiner.sawCrash
 	switch abort := (*runner.Abort)(nil); {
 	case s.bed.ctx.Err() != nil:

@@ -18,6 +18,7 @@ const (
 	VersionOfRefusals       = 4
 	VersionOfFaultDamage    = 5
 	VersionOfFieldPairs     = 5
+	VersionOfFailedResets   = 5
 )
 
 // damageMark separates the name of an effect from its tables and columns.

@@ -312,6 +312,9 @@ func (p *serviceProcess) reset(ctx context.Context, source ServiceSource, timeou
 	}
 	if err := snapshot.restore(ctx, p.admin, surplus, source.Simulated()); err != nil {
 		_, _ = p.admin.Exec(ctx, "rollback") // report the first error
+		if warning := snapshot.TriggerWarning(); warning != "" {
+			err = fmt.Errorf("%w. %s", err, warning)
+		}
 		return fmt.Errorf("%w: %w", ErrReset, err)
 	}
 	if err := friend.Of(p.sim).RestoreRowOrder(ctx, p.sim, snapshot.orders...); err != nil {

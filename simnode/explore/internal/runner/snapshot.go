@@ -35,6 +35,8 @@ type snapshotBase struct {
 	// contents has the rows of each table in the order of a scan.
 	contents map[string]hook.Contents
 	tables   map[string]tableInfo
+	// triggers has those that restore can't turn off, each as "name on table".
+	triggers []string
 }
 
 // sequenceValues has the state of each sequence, by its name as an SQL identifier.
@@ -55,6 +57,10 @@ func takeSnapshot(ctx context.Context, sim *simnode.Sim, conn *pgx.Conn, dump ho
 		s.base.contents[c.Table.Name] = c
 	}
 	if s.base.tables, err = readTables(ctx, conn); err != nil {
+		return nil, err
+	}
+	triggers, _ := conn.Query(ctx, replicaTriggersQuery) // CollectRows returns the error
+	if s.base.triggers, err = pgx.CollectRows(triggers, pgx.RowTo[string]); err != nil {
 		return nil, err
 	}
 	list, _ := conn.Query(ctx, `select c.oid::regclass::text from pg_class c join pg_namespace n on n.oid = c.relnamespace
@@ -90,6 +96,19 @@ func (s *Snapshot) Rows() record.Delta {
 	rows := maps.Clone(s.base.rows)
 	rows.Merge(s.changes, 1)
 	return rows
+}
+
+// replicaTriggersQuery finds the triggers that fire in the role replica, on INSERT (bit 4) or DELETE (bit 8).
+const replicaTriggersQuery = `select tgname::text || ' on ' || tgrelid::regclass::text from pg_trigger
+	where tgenabled in ('A', 'R') and tgtype::int & 12 <> 0 order by 1`
+
+// TriggerWarning names the triggers that fire while the Snapshot is restored, or is "".
+func (s *Snapshot) TriggerWarning() string {
+	if len(s.base.triggers) == 0 {
+		return ""
+	}
+	return "Triggers with ENABLE ALWAYS or ENABLE REPLICA also fire when rows are reset between runs. " +
+		"For Explore, use ALTER TABLE with a plain ENABLE TRIGGER, or DISABLE TRIGGER, for: " + strings.Join(s.base.triggers, ", ")
 }
 
 // NextValue returns the value that a sequence gives out next.
