@@ -105,14 +105,17 @@ func (a *announcer) announce(e dedup.Effect) {
 	}
 }
 
-// collectFindings groups the trials' findings by their causes, adds them to a report as new or accepted
-// ones, and marks their routes.
-func collectFindings(r *report.Report, trials []*trial, baseline *dedup.Baseline) {
-	var effects []dedup.Effect
+func effectsOf(trials []*trial) (effects []dedup.Effect) {
 	for _, t := range trials {
 		effects = append(effects, t.reported.effects...)
 	}
-	dedup.Group(r, effects, baseline)
+	return effects
+}
+
+// collectFindings groups the trials' findings by their causes, adds them to a report as new or accepted
+// ones, and marks their routes.
+func collectFindings(r *report.Report, trials []*trial, baseline *dedup.Baseline) {
+	dedup.Group(r, effectsOf(trials), baseline)
 	explain.Abridge(r)
 	for n, f := range r.Findings {
 		r.Finding = r.Findings[0]

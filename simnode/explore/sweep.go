@@ -201,6 +201,29 @@ func (s *sweep) conclude() {
 	}
 	s.collect()
 	s.noteRoutesWithoutWrite()
+	if unused := s.baseline.Unused(effectsOf(s.trials), s.isCompleteFor); len(unused) > 0 {
+		s.addNote("A complete search no longer finds these entries of the baseline. Write it again, so that they can't return: %s.", subjects(unused))
+	}
+}
+
+// isCompleteFor reports whether nothing is left to try in some routes, or in the whole API if routes is empty.
+func (s *sweep) isCompleteFor(routes []string) bool {
+	if s.report.End == report.Complete {
+		return true
+	}
+	if len(routes) == 0 || s.stopReason != "" || s.recording.incomplete {
+		return false
+	}
+	return !slices.ContainsFunc(routes, func(name string) bool { return !s.hasCompleted(s.recording.hide(name)) })
+}
+
+// hasCompleted takes the name that a route has in the report.
+func (s *sweep) hasCompleted(name string) bool {
+	isFinished := slices.ContainsFunc(s.report.Routes, func(route report.Route) bool { return route.Route == name && route.Remaining() == "" })
+	hasGaps := slices.ContainsFunc(s.trials, func(t *trial) bool {
+		return t.hasGaps && slices.ContainsFunc(t.routes(), func(route string) bool { return s.recording.hide(route) == name })
+	})
+	return isFinished && !hasGaps && !slices.Contains(s.cappedRoutes, name)
 }
 
 // checkVerdict returns an error if a sweep has no new finding, and hasn't looked where it should have.

@@ -84,6 +84,8 @@ type Baseline struct {
 	entries map[string][]entry
 	// v1 has the IDs of version 1, each split into its kind, its routes or its site, and its tables.
 	v1 [][]string
+	// routes has the routes of each ID, or nil if those aren't known. It leaves out report.Effect.OtherIDs.
+	routes map[string][]string
 	// hasAllPlaces is set if it has only reports. A list of IDs may lack their report.Effect.OtherIDs.
 	hasAllPlaces bool
 	// version is the result of VersionOf.
@@ -128,8 +130,10 @@ func VersionOf(ids []string, reports []*report.Report) int {
 // NewBaseline returns the baseline with some IDs, and with the findings of some reports.
 func NewBaseline(ids []string, reports []*report.Report, recording Recording) *Baseline {
 	b := &Baseline{entries: map[string][]entry{}, hasAllPlaces: len(ids) == 0, version: VersionOf(ids, reports), recording: recording}
+	b.routes = map[string][]string{}
 	for _, r := range reports {
 		for _, e := range r.Effects() {
+			b.routes[e.ID] = e.Routes
 			for _, id := range append([]string{e.ID}, e.OtherIDs...) {
 				b.add(id, e.Statements)
 			}
@@ -141,6 +145,7 @@ func NewBaseline(ids []string, reports []*report.Report, recording Recording) *B
 		}
 	}
 	for _, id := range ids {
+		b.routes[id] = nil
 		b.add(id, nil)
 	}
 	return b
@@ -150,12 +155,64 @@ func (b *Baseline) add(id string, statements []string) {
 	name, damage := splitID(b.recording.Hide(id)) // this version may hide more
 	switch VersionOf([]string{id}, nil) {
 	case 1:
-		b.v1 = append(b.v1, append(strings.SplitN(name, ": ", 3), "", ""))
+		b.v1 = append(b.v1, splitV1(name))
 	case 2:
 		b.entries[overwritingRoute.ReplaceAllString(name, "")] = []entry{{}}
 	default:
 		b.entries[name] = append(b.entries[name], entry{statements, damage})
 	}
+}
+
+func splitV1(id string) []string { return append(strings.SplitN(id, ": ", 3), "", "") }
+
+// Unused returns the sorted and quoted IDs that stand for none of some effects, or for damage that none has.
+// isComplete says whether the search of an ID's routes was complete. It gets nil for the whole search.
+func (b *Baseline) Unused(effects []Effect, isComplete func(routes []string) bool) (unused []string) {
+	found := b.damageByName(effects)
+	for id, routes := range b.routes {
+		acceptsNothing := id == report.KeyOrderID || strings.HasSuffix(id, " no finding")
+		if acceptsNothing || !isComplete(routes) {
+			continue
+		}
+		id = b.recording.Hide(id)
+		name, damage := splitID(id)
+		remaining, isFound := found[name]
+		switch VersionOf([]string{id}, nil) {
+		case 1:
+			parts := splitV1(name)
+			isFound = slices.ContainsFunc(effects, func(e Effect) bool {
+				e.Anomaly = cmp.Or(e.first, e.Anomaly)
+				return b.matchesV1(e, report.Kind(parts[0]), parts[1], parts[2])
+			})
+		case 2:
+			_, isFound = found[overwritingRoute.ReplaceAllString(name, "")]
+		}
+		if gone := without(damage, remaining); !isFound {
+			unused = append(unused, fmt.Sprintf("%q", id))
+		} else if len(gone) > 0 {
+			unused = append(unused, fmt.Sprintf("%q (its damage to %s)", id, strings.Join(gone, ", ")))
+		}
+	}
+	return union(unused, nil)
+}
+
+// damageByName returns the damage of some effects under each name that they have in version 2 or later.
+func (b *Baseline) damageByName(effects []Effect) map[string][]string {
+	found := map[string][]string{}
+	effects = slices.SortedFunc(slices.Values(effects), compareEffects)
+	for i, g := range groupsOf(effects) {
+		e := effects[i]
+		first := cmp.Or(e.first, e.Anomaly)
+		ids := first.olderIDs(first.blame.cause)
+		for version := VersionOfDamage; version <= report.RulesVersion(); version++ {
+			ids = append(ids, e.idIn(version), idIn(version, e.placeName(), nil), idIn(version, g.cause.key, e.sharedDamageIn(version)))
+		}
+		for _, id := range ids {
+			name, damage := splitID(b.recording.Hide(id))
+			found[name] = union(found[name], damage)
+		}
+	}
+	return found
 }
 
 // Accepts reports whether the baseline has an effect.

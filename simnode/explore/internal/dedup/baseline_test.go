@@ -162,3 +162,15 @@ func TestATitleNamesTheDamageThatTheBaselineLacks(t *testing.T) {
 		require.Equal(t, want, r.Findings[0].Effects[0].Title)
 	}
 }
+
+func TestTheUnusedEntriesOfABaseline(t *testing.T) {
+	effects := []Effect{orderOf("POST /a", "users"), orderOf("POST /b", "log.n"), faultOf("POST /a", "orders")}
+	b := NewBaseline([]string{
+		"v5 race: POST /a; damages users", "v5 race: POST /a: users", "v5 race: only in log; damages log.n", "v4 race: POST /a; damages users",
+		"v4 half done: POST /a", "v3 race: only in log", "v2 race: POST /a: users in POST /a", "half done: POST /a", "v4 no finding", report.KeyOrderID,
+		"half done: POST /c", "v4 half done: POST /b", "v5 half done: POST /a; damages items, orders",
+	}, nil, Recording{Hide: strings.Clone})
+	want := []string{`"half done: POST /c"`, `"v4 half done: POST /b"`, `"v5 half done: POST /a; damages items, orders" (its damage to items)`}
+	require.Equal(t, want, b.Unused(effects, func([]string) bool { return true }))
+	require.Empty(t, b.Unused(effects, func([]string) bool { return false }))
+}
