@@ -2,6 +2,7 @@ package tidy_test
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,6 +17,23 @@ func TestTroubleshootingQuotesTheClient(t *testing.T) {
 	require.NoError(t, err)
 	for _, finding := range tidy.Troubleshooting(files, string(page)) {
 		t.Error(finding)
+	}
+}
+
+// Errors say why a connection was cut or a node was skipped, and users search for those words.
+func TestTroubleshootingHasTheReasons(t *testing.T) {
+	page, err := os.ReadFile("../../../" + tidy.TroubleshootingPage)
+	require.NoError(t, err)
+	for _, reason := range []string{
+		"the node was declared down",
+		"another node was promoted",
+		"its server is silent, and the address leads to another one",
+		"the cluster was closed",
+		"is the same server as",
+	} {
+		if !strings.Contains(string(page), "`"+reason+"`") {
+			t.Errorf("%s lacks %q", tidy.TroubleshootingPage, reason)
+		}
 	}
 }
 
