@@ -11,11 +11,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var (
 	measure = flag.Bool("measure", false, "run TestMeasure, which takes about 15 minutes")
 	rounds  = flag.Int("rounds", 3, "how often TestMeasure plays each fault")
+	turns   = flag.Int("turns", 20, "how many turns each driver gets when TestMeasure compares the throughput")
 )
 
 // TestMeasure prints two tables in Markdown, and logs the errors behind them. It fails only if the
@@ -24,6 +26,7 @@ func TestMeasure(t *testing.T) {
 	if !*measure {
 		t.Skip("a measurement: run it with -measure")
 	}
+	require.Positive(t, *turns, "-turns")
 	var r report
 	faults := []string{noFault, "kill", "restart", "freeze", "partition"}
 	for _, c := range []clusterKind{
@@ -71,11 +74,8 @@ func (r *report) measureCluster(t *testing.T, c clusterKind) {
 	}
 }
 
-const (
-	// The drivers take turns, because the machine's speed varies.
-	turns    = 20
-	turnTime = 500 * time.Millisecond
-)
+// turnTime is the length of a turn. The drivers take turns, because the machine's speed varies.
+const turnTime = 500 * time.Millisecond
 
 func (r *report) measureThroughput(t *testing.T, b *testbed, cluster string) {
 	_, pgxAddrs := b.writerFirst(t, b.addrs)
@@ -87,7 +87,7 @@ func (r *report) measureThroughput(t *testing.T, b *testbed, cluster string) {
 		}
 		var sums [2]float64
 		var ratios []float64
-		for turn := range turns {
+		for turn := range *turns {
 			var rates [2]float64
 			for _, j := range []int{turn % 2, 1 - turn%2} {
 				rates[j] = pair[j].saturate(turnTime)
@@ -96,8 +96,9 @@ func (r *report) measureThroughput(t *testing.T, b *testbed, cluster string) {
 			ratios = append(ratios, rates[1]/rates[0])
 		}
 		slices.Sort(ratios)
+		n := len(ratios)
 		row := fmt.Sprintf("| %s | %s | %.0f | %.0f | %.2f | %.2f–%.2f |",
-			cluster, name, sums[0]/turns, sums[1]/turns, sums[1]/sums[0], ratios[turns/4], ratios[turns-1-turns/4])
+			cluster, name, sums[0]/float64(n), sums[1]/float64(n), sums[1]/sums[0], ratios[n/4], ratios[n-1-n/4])
 		for j, l := range pair {
 			s := b.audit(t, span{}, l)
 			judge(t, columns[j], s)
@@ -107,12 +108,15 @@ func (r *report) measureThroughput(t *testing.T, b *testbed, cluster string) {
 	}
 }
 
+// faultOffsets are the times from a burst to the fault, so that each round meets the requests at another
+// stage. The first is within a job, so that a single round has transactions in flight.
+var faultOffsets = [...]time.Duration{2 * jobTime / 3, 4 * jobTime / 3, 0}
+
 func (r *report) measureFault(t *testing.T, start func(*testing.T) *testbed, cluster, fault string) {
 	var sums [len(columns)]tally
 	for round := range *rounds {
 		t.Run(fmt.Sprint(round+1), func(t *testing.T) {
-			// The fault meets the requests of a burst at another stage in each round.
-			offset := 2 * jobTime * time.Duration(round) / time.Duration(*rounds)
+			offset := faultOffsets[round%len(faultOffsets)]
 			tallies := start(t).run(t, fault, offset, columns[:]...)
 			for i, c := range columns {
 				judge(t, c, tallies[c])
