@@ -103,7 +103,7 @@ func (b readBed) opened() (sockets int64) {
 	return sockets
 }
 
-// TestHedgeCutsTheTail prints the figures of docs/internals/measurements.md.
+// TestHedgeCutsTheTail prints the figures of docs/internals/adr/0021-hedges-and-tokens.md.
 func TestHedgeCutsTheTail(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Long)
 	t.Parallel()

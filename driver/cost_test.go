@@ -419,7 +419,7 @@ func instantPools(t testing.TB) (ours, theirs []poolOp) {
 	return poolOps(c), poolOps(p)
 }
 
-// BenchmarkPool is BenchmarkCost/canned for pgx's interface. It prints a table of
+// BenchmarkPool is BenchmarkCost/canned for pgx's interface. Its method is in
 // docs/internals/measurements.md:
 //
 //	go test ./driver -run '^$' -bench 'Pool$' -benchtime 200x -v
