@@ -262,6 +262,23 @@ func TestListenerAndThePoolsLimits(t *testing.T) {
 	})
 }
 
+// Slots limit only the work. The pool's own limit keeps min_idle from opening a connection beside a held one.
+func TestEndedListenerRestoresThePoolsLimit(t *testing.T) {
+	inListenerFixture(t, "one connection", oneSimNode, func(t *testing.T, f *listenerFixture) {
+		f.open(t, f.sim.DSN()+"&max_conns_per_node=1&min_idle=1")
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		l := drivertest.StartListener(ctx, t, f.db)
+		require.Equal(t, "connected", l.Next(t))
+		stop()
+		require.ErrorIs(t, l.Err(t), context.Canceled)
+
+		defer drivertest.Hold(t, f.db, f.sim.Node(1), 1)()
+		virtualtime.Sleep(5 * time.Second)
+		require.EqualValues(t, 1, drivertest.ClusterOf(t, f.db).Stats().Nodes[0].Conns)
+	})
+}
+
 func TestListenerStartsOnAFullNode(t *testing.T) {
 	inListenerFixture(t, "beside 16 held sessions", oneSimNode, func(t *testing.T, f *listenerFixture) {
 		defer drivertest.Hold(t, f.db, f.sim.Node(1), 16)()

@@ -185,6 +185,30 @@ func TestLostSession(t *testing.T) {
 	drivertest.CheckIdle(t, db)
 }
 
+// A session's lock outlasts the rollback of the attempt that has taken it.
+func TestRetryLeavesNoLockOfItsFailedAttempt(t *testing.T) {
+	drivertest.InVirtualTime(t, nil, func(t *testing.T, _ *simnode.Sim, db *sql.DB) {
+		_, err := db.Exec(`create sequence attempts;
+			create function conflict_once() returns void language plpgsql as $$ begin
+				if nextval('attempts') = 1 then raise serialization_failure; end if;
+			end $$`)
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		conn, err := db.Conn(ctx)
+		require.NoError(t, err)
+		defer conn.Close()
+
+		_, err = conn.ExecContext(ctx, "select pg_advisory_lock(1), conflict_once()")
+		require.NoError(t, err)
+		_, err = conn.ExecContext(ctx, "select pg_advisory_unlock(1)")
+		require.NoError(t, err)
+		var locks int
+		require.NoError(t, db.QueryRow("select count(*) from pg_locks where locktype = 'advisory'").Scan(&locks))
+		require.Zero(t, locks)
+	})
+}
+
 // conn.Exec("BEGIN") must not let the next write go elsewhere, nor be retried.
 func TestHandMadeTransaction(t *testing.T) {
 	drivertest.WithShared(t, func(t *testing.T) {

@@ -497,6 +497,42 @@ func TestConnKeepsItsSessionForItsKeyAndForLastvalBehindWrappers(t *testing.T) {
 	})
 }
 
+// Outside of a transaction, each key would move a handle that sees no checkout to its own node.
+func TestHandMadeTransactionStaysBehindWrappers(t *testing.T) {
+	onWrappedWriters(t, nil, func(t *testing.T, w writers) {
+		ctx := t.Context()
+		require.NoError(t, w.db.Ping())
+		conn := w.conn()
+		defer conn.Close()
+		_, err := conn.ExecContext(ctx, "begin")
+		require.NoError(t, err)
+		for key := range 6 {
+			w.node(driver.WithKey(ctx, strconv.Itoa(key)), conn, writeSQL)
+		}
+		_, err = conn.ExecContext(ctx, "rollback")
+		require.NoError(t, err)
+		assert.Equal(t, "0", w.node(ctx, conn, "select count(*) from log"))
+	})
+}
+
+// With one connection for each node, a handle without IsValid yields it after every call. Another
+// node might lack the handle's writes.
+func TestConnThatHasWrittenKeepsItsNodeAfterYield(t *testing.T) {
+	onWriters(t, nil, func(t *testing.T, w writers) {
+		config := drivertest.Config(t, drivertest.WithParams(w.sim.DSN(), "max_conns_per_node=1"))
+		config.DialFunc, config.Seed = w.sim.Dial, 1
+		w.db = sql.OpenDB(wrap(driver.NewConnector(config), forwardsAll&^forwardsValid))
+		defer w.db.Close()
+		require.NoError(t, w.db.Ping())
+		conn := w.conn()
+		defer conn.Close()
+		for range 6 {
+			writer := w.node(t.Context(), conn, writeSQL)
+			assert.Equal(t, writer, w.node(t.Context(), conn, "select "+nodeSQL))
+		}
+	})
+}
+
 // A setting outlasts its checkout if a wrapper hides the end of that.
 func TestRefusedWriteDoesNotOutlastItsUserBehindWrappers(t *testing.T) {
 	onWrappedWriters(t, []string{"engine=mesh", "read_from=any"}, func(t *testing.T, w writers) {

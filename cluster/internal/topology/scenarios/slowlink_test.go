@@ -563,6 +563,42 @@ func TestFreezeDuringUpload(t *testing.T) {
 	}
 }
 
+// TestEndedUploadExplainsNoSilence has the uploads that end without a success which the driver sees.
+func TestEndedUploadExplainsNoSilence(t *testing.T) {
+	t.Parallel()
+	data := make([]byte, 300_000) // takes over 9 s on the slowest link
+	for name, upload := range map[string]func(*testing.T, *cluster.Conn){
+		"refused, on a held connection": func(t *testing.T, conn *cluster.Conn) {
+			_, err := conn.Exec(t.Context(), "insert into blobs values (length($1::bytea) / 0)", data)
+			drivertest.RequireState(t, err, "22012")
+		},
+		"by pgx, on a released connection": func(t *testing.T, conn *cluster.Conn) {
+			_, err := conn.Conn().Exec(t.Context(), "insert into blobs values (1, $1)", data)
+			require.NoError(t, err)
+			conn.Release()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				sim, pool := openThrottled(t, func() *slowLink { return &slowLink{roundTrip: time.Millisecond} }, "session_reset=off")
+				var conns []*cluster.Conn
+				for range 3 { // a probe would end the upload of the connection that it takes
+					conn, err := pool.Acquire(cluster.WithNode(t.Context(), sim.Node(1).Addr()))
+					require.NoError(t, err)
+					defer conn.Release()
+					conns = append(conns, conn)
+				}
+				for _, conn := range conns {
+					upload(t, conn)
+				}
+				defer sim.Node(1).Freeze()()
+				time.Sleep(3 * time.Second)
+				require.Equal(t, health.Down, pool.Stats().Nodes[0].State)
+			})
+		})
+	}
+}
+
 // TestOneWriterFreezesDuringUpload: the only writer in use isn't replaced while it may be receiving the
 // upload. Other writes wait meanwhile, and aren't sent to it.
 func TestOneWriterFreezesDuringUpload(t *testing.T) {
