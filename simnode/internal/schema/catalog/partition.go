@@ -114,6 +114,19 @@ func (t *Table) AllParts(r Reader) []*Table {
 	return out
 }
 
+// IndexIsComplete reports whether every partition of the table has its part of an index.
+func (t *Table) IndexIsComplete(r Reader, index uint32) bool {
+	if t.Partition == nil {
+		return true
+	}
+	for _, part := range Tables(r, t.Partition.Parts) {
+		if !slices.ContainsFunc(part.Indexes, func(ix Index) bool { return ix.Parent == index && part.IndexIsComplete(r, ix.OID) }) {
+			return false
+		}
+	}
+	return true
+}
+
 // Lineage returns the table and, for a partition, the tables above it, the nearest first.
 func (t *Table) Lineage(r Reader) []*Table {
 	out := []*Table{t}

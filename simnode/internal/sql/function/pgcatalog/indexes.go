@@ -226,7 +226,7 @@ func (s *Source) indexes(to *rows) error {
 		to.add("indexrelid", r.OID, "indrelid", t.OID, "indnatts", int16(len(columns)), "indnkeyatts", int16(len(ix.Columns)),
 			"indisunique", ix.Unique, "indnullsnotdistinct", ix.NullsNotDistinct, "indisprimary", ix.Primary, "indimmediate", !ix.Deferrable,
 			"indisexclusion", ix.Operators != nil, "indisreplident", t.ReplicaIndex == r.OID, "indisclustered", t.ClusterOn == r.OID,
-			"indisvalid", !ix.Invalid && s.complete(t, r.OID), "indisready", !ix.Unready, "indislive", true,
+			"indisvalid", !ix.Invalid && t.IndexIsComplete(s.Reader, r.OID), "indisready", !ix.Unready, "indislive", true,
 			"indkey", types.NewVector(types.Int2, datums(append(keys, numbersOf(t, ix.Include)...))),
 			"indcollation", types.NewVector(types.OidOID, datums(collations)), "indclass", types.NewVector(types.OidOID, datums(classes)),
 			"indoption", types.NewVector(types.Int2, datums(options)), "indexprs", keepExprs(ix.Exprs), "indpred", textOr(ix.Where))

@@ -113,16 +113,3 @@ func (s *Source) parentConstraint(t *catalog.Table, ix *catalog.Index) uint32 {
 	}
 	return 0
 }
-
-// complete reports whether every partition of a table has its part of an index.
-func (s *Source) complete(t *catalog.Table, index uint32) bool {
-	if t.Partition == nil {
-		return true
-	}
-	for _, part := range catalog.Tables(s.Reader, t.Partition.Parts) {
-		if !slices.ContainsFunc(part.Indexes, func(ix catalog.Index) bool { return ix.Parent == index && s.complete(part, ix.OID) }) {
-			return false
-		}
-	}
-	return true
-}
