@@ -118,6 +118,22 @@ func TestInsertionOrderIsThatOfPostgreSQL(t *testing.T) {
 	checkOrders(t, conn, ordersOfPostgreSQL())
 }
 
+// TestOrdersThatDifferThroughAnIndex has the examples of docs/reference/sql.md.
+func TestOrdersThatDifferThroughAnIndex(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	const (
+		latest = "create table other(id int, at timestamptz default now()); create index on other(at); insert into other values (1), (2), (3);" +
+			"select id from other order by at desc limit 1"
+		search = "create table other(a int, b int, c int, primary key (a, b, c)); insert into other values (1, 2, 30), (1, 2, 10), (1, 2, 20);" +
+			"select c from other where a = 1 and b = 2"
+	)
+	postgres := connectTo(t, pgtest.Start(t, pgtest.Options{}).DSN())
+	checkOrders(t, postgres, []orderCase{{latest, "3"}, {search, "10 20 30"}})
+	onImage(t, simnode.Config{Nodes: 1}, func(t *testing.T, _ *simnode.Sim, conn *pgx.Conn) {
+		checkOrders(t, conn, []orderCase{{latest, "1"}, {search, "30 10 20"}})
+	})
+}
+
 func TestInsertionOrderSurvivesUpdates(t *testing.T) {
 	onImage(t, simnode.Config{Nodes: 1}, func(t *testing.T, _ *simnode.Sim, conn *pgx.Conn) {
 		checkOrders(t, conn, []orderCase{

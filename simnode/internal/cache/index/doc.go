@@ -6,5 +6,6 @@
 // a key for error details. It stores nothing and looks nothing up; package mvcc
 // keeps the trees. All of it is pure and safe for concurrent use.
 //
-// Open tuple.go first, then field.go (directions and collations) and key.go.
+// Open tuple.go first, then field.go (directions and collations) and key.go. size.go has
+// PostgreSQL's limit on the size of an entry.
 package index

@@ -163,7 +163,7 @@ func initialDatabase(t *testing.T, name string) uint32 {
 }
 
 func TestPartsEndByBytes(t *testing.T) {
-	for _, c := range []struct{ rows, size, parts int }{{4, 100 << 10, 0}, {22, 100 << 10, 4}, {1, 1 << 20, 1}, {3, 1 << 20, 3}} {
+	for _, c := range []struct{ rows, size, parts int }{{4, 100 << 10, 0}, {22, 100 << 10, 4}, {1, partBytes + 1, 1}, {3, partBytes + 1, 3}} {
 		f := newFixture(t)
 		tx, parts := f.begin(ReadCommitted), 0
 		for id := range c.rows {

@@ -17,7 +17,7 @@ import (
 // own writes and at the newest applied state: a holder is *UniqueViolation, with
 // everything that the call locked released again. Indexes named as arbiters (OIDs)
 // are looked at first, for ON CONFLICT. Other errors: 40001 (REPEATABLE READ, and the
-// key was freed after the snapshot), 40P01, 25006, context.Cause(ctx).
+// key was freed after the snapshot), 40P01, 25006, 54000, context.Cause(ctx).
 func (t *Txn) Insert(ctx context.Context, table *catalog.Table, row types.Row, arbiters ...uint32) (txlog.Key, error) {
 	return t.insertAt(ctx, table, row, t.store.order.next(), arbiters)
 }
@@ -28,6 +28,9 @@ func (t *Txn) insertAt(ctx context.Context, table *catalog.Table, row types.Row,
 	}
 	mark := t.Savepoint()
 	key, err := t.insert(ctx, table, row, ownState{row: row, ordinal: ordinal}, arbiters)
+	if err == nil {
+		err = t.checkEntrySizes(table, row)
+	}
 	if err == nil {
 		err = t.checkWrite(table, row)
 	}
@@ -81,6 +84,24 @@ func (t *Txn) insert(
 	}
 	state.growth = 1
 	return key, t.put(table, key, base, state)
+}
+
+// checkEntrySizes refuses a row that is too large for one of PostgreSQL's indexes. It follows the
+// search for duplicates, because a row that ON CONFLICT skips gets no entries. An optimistic
+// transaction has the limits of its WriteCheck instead.
+func (t *Txn) checkEntrySizes(table *catalog.Table, row types.Row) error {
+	if t.optimistic != nil || table.OID == catalog.RelationsOID {
+		return nil
+	}
+	for i := range table.Indexes {
+		ix := &table.Indexes[i]
+		err := index.CheckSize(table, ix, row)
+		// After CREATE INDEX ON ONLY, the row's partition may lack the index.
+		if err != nil && (ix.Part != 0 || table.IndexIsComplete(t, ix.OID)) {
+			return err
+		}
+	}
+	return nil
 }
 
 // claim locks a unique key and gives the base at which it is free, or says who holds it.
@@ -146,6 +167,9 @@ func (t *Txn) update(ctx context.Context, table *catalog.Table, key txlog.Key, s
 	}
 	if err == nil {
 		err = t.put(table, newKey, never, state)
+	}
+	if err == nil {
+		err = t.checkEntrySizes(table, state.row)
 	}
 	if err == nil {
 		err = t.checkWrite(table, state.row)

@@ -1,0 +1,180 @@
+package index
+
+import (
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/value/citext"
+	"github.com/anywriter/anywriter/simnode/internal/value/jsonb"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// The sizes of PostgreSQL with pages of 8 kB. See "Database Physical Storage" in its manual.
+const (
+	maxBTreeEntryBytes = 2704
+	maxEntryBytes      = 8191 // of any index
+	entryHeaderBytes   = 8
+	entryAlignment     = 8
+
+	maxShortValueBytes    = 126 // such a value has a header of one byte
+	valueHeaderBytes      = 4
+	compressedHeaderBytes = 8
+)
+
+// CheckSize returns 54000 if PostgreSQL certainly refuses a row's entry in a B-tree as too large. Any
+// other error is that of the index's expressions. The table must be computed (catalog.Table).
+func CheckSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
+	isBTree := ix.Method == "" || ix.Method == "btree"
+	if !isBTree || !mayBeLarge(ix, row) {
+		return nil
+	}
+	if ix.Where != "" {
+		if kept, err := table.Computed().Holds(ix, row); err != nil || !kept {
+			return err
+		}
+	}
+	values, err := Values(table, ix, row)
+	if err != nil {
+		return err
+	}
+	for _, c := range ix.Include {
+		values = append(values, row[c])
+	}
+	if !slices.ContainsFunc(values, isLong) {
+		return nil
+	}
+	e := entry{values, Columns(table, ix)}
+	for _, c := range ix.Include {
+		e.types = append(e.types, table.Columns[c].Type)
+	}
+	if e.size(plainSize) <= maxBTreeEntryBytes || e.size(leastSize) <= maxBTreeEntryBytes {
+		return nil
+	}
+	return errTooLarge(table, ix, e.size(leastDefaultSize))
+}
+
+func errTooLarge(table *catalog.Table, ix *catalog.Index, sizeBytes int) error {
+	if sizeBytes > maxEntryBytes {
+		return sqlerr.New("54000", "index row requires %d bytes, maximum size is %d", sizeBytes, maxEntryBytes)
+	}
+	err := sqlerr.New("54000", "index row size %d exceeds btree version 4 maximum %d for index \"%s\"", sizeBytes, maxBTreeEntryBytes, ix.Name).
+		WithHint("Index a hash of the value, such as md5(value), or limit its length.")
+	err.Schema, err.Table, err.Constraint = table.Schema, table.Name, ix.Name
+	return err
+}
+
+// mayBeLarge spares the usual entry all allocations.
+func mayBeLarge(ix *catalog.Index, row types.Row) bool {
+	long := func(c int) bool { return c < 0 || isLong(row[c]) }
+	return slices.ContainsFunc(ix.Columns, long) || slices.ContainsFunc(ix.Include, long)
+}
+
+// isLong is false for a value that fits even if all 32 columns of an index have its like.
+func isLong(d types.Datum) bool {
+	const harmlessBytes = 80
+	switch d := d.(type) {
+	case string:
+		return len(d) > harmlessBytes
+	case citext.Text:
+		return len(d) > harmlessBytes
+	case []byte:
+		return len(d) > harmlessBytes
+	case *types.Array, *jsonb.Value:
+		return true
+	}
+	return false
+}
+
+// entry has the keys and the included columns of a row in an index.
+type entry struct {
+	values []types.Datum
+	types  []types.OID
+}
+
+// size adds up the entry without the padding between its values. sizeOf measures a value of variable length.
+func (e entry) size(sizeOf func(types.Datum) int) int {
+	total := entryHeaderBytes
+	for i, d := range e.values {
+		switch info, _ := types.Lookup(e.types[i]); {
+		case d == nil:
+		case info.Length > 0 && e.types[i] != types.Name: // an index stores a name without its padding
+			total += int(info.Length)
+		default:
+			total += sizeOf(d)
+		}
+	}
+	return (total + entryAlignment - 1) / entryAlignment * entryAlignment
+}
+
+// plainSize returns the uncompressed size of a value's strings, with one header.
+func plainSize(d types.Datum) (sizeBytes int) {
+	for _, s := range appendStrings(nil, d) {
+		sizeBytes += len(s)
+	}
+	switch {
+	case sizeBytes > maxShortValueBytes:
+		return valueHeaderBytes + sizeBytes
+	case sizeBytes > 1:
+		return 1 + sizeBytes
+	default:
+		return sizeBytes // a domain over "char" has no header
+	}
+}
+
+// leastDefaultSize is leastSize on a server that uses pglz, as it does by default.
+func leastDefaultSize(d types.Datum) int {
+	s, ok := asString(d)
+	if !ok {
+		return leastSizeContaining(appendStrings(nil, d), maxEntryBytes)
+	}
+	// PostgreSQL keeps the result of pglz only if it saves a quarter.
+	if size, ok := pglz.leastSize([]byte(s), min(len(s)-len(s)/4, maxEntryBytes)); ok {
+		return min(plainSize(d), compressedHeaderBytes+size)
+	}
+	return plainSize(d)
+}
+
+// leastSize returns a lower bound of a value's size, or any size above maxBTreeEntryBytes if the value
+// can't fit. It allows for both methods, since the catalog doesn't record a column's.
+func leastSize(d types.Datum) int {
+	least := leastDefaultSize(d)
+	if s, ok := asString(d); ok {
+		if size, ok := lz4.leastSize([]byte(s), maxBTreeEntryBytes); ok {
+			return min(least, compressedHeaderBytes+size)
+		}
+	}
+	return least
+}
+
+// asString returns the bytes of a text or a bytea.
+func asString(d types.Datum) (s string, ok bool) {
+	switch d := d.(type) {
+	case string:
+		return d, true
+	case citext.Text:
+		return string(d), true
+	case []byte:
+		return string(d), true
+	}
+	return "", false
+}
+
+// appendStrings appends the strings that PostgreSQL's form of a value is known to contain.
+func appendStrings(parts []string, d types.Datum) []string {
+	if s, ok := asString(d); ok {
+		return append(parts, s)
+	}
+	switch d := d.(type) {
+	case *types.Array:
+		for _, item := range d.Items {
+			parts = appendStrings(parts, item)
+		}
+	case *jsonb.Value:
+		parts = append(append(parts, d.Str), d.Keys...)
+		for _, item := range d.Items {
+			parts = appendStrings(parts, item)
+		}
+	}
+	return parts
+}
