@@ -1,6 +1,7 @@
 package differential_test
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"os"
@@ -90,84 +91,244 @@ const (
 	excuseCount
 )
 
-const (
-	comparisonLimits  = "reference/guarantees.md#limits-of-the-comparison-with-pgx"
-	comparisonDetails = "internals/routing.md#the-comparison-with-pgx"
-	oneWriterLimits   = "guides/choosing-nodes.md#work-that-stays-on-one-writer"
-	agreementLimits   = "guides/choosing-nodes.md#when-the-writes-move"
-	returnLimits      = "guides/choosing-nodes.md#a-writer-that-returns"
-)
-
 // excuses is the table of all excuses.
 var excuses = [excuseCount]struct {
 	situation string
-	// limit is the page below docs, and the anchor of the section that states the limit.
-	limit string
 	// uses is how often the first seeds of its test have used the excuse, as a search with -v logs it. One
 	// use is one round of operations, one phase of load, one seed of callers, one app or one service.
 	uses, seeds int
+	// page is a file below docs. limit is its sentence or table row that states the limit, with links as plain text.
+	page, limit string
 }{
-	forbiddenNode:      {"pgx has used a standby or an old primary", "guides/choosing-nodes.md#what-forbids-a-node", 15, 500},
-	failingLogins:      {"logins fail, and only pgx has a connection", comparisonLimits, 3, 500},
-	slowLogin:          {"logins are slow, and only pgx has a connection", comparisonLimits, 1, 500},
-	loginBetweenTrials: {"a slow login at a node that is down ends between two trials", comparisonDetails, 0, 500},
-	untestedConn:       {"a write or a transaction gets a connection that was just closed", comparisonDetails, 4, 500},
-	otherPartOfBurst:   {"the two pools complete different parts of a burst", comparisonDetails, 0, 500},
-	writesHoldHandles:  {"writes that wait for a writer hold all handles", comparisonLimits, 0, 500},
-	handlesFillServer:  {"idle handles without IsValid hold all connections of a full server", comparisonLimits, 0, 500},
-	writeOnMovedPooler: {"a pooler whose target has moved sends a write to a standby", comparisonLimits, 0, 500},
-	readOnMovedPooler:  {"a pooler whose target has moved sends a read to a standby", "guides/choosing-nodes.md#where-reads-go", 3, 500},
-	loginBackoff:       {"the driver pauses after SQLSTATE 53400", comparisonDetails, 5, 500},
-	slowIdentity:       {"a new or waking pool waits for a slow node's identity", comparisonDetails, 1, 500},
-	replacedPoolers:    {"a probe must show that a replaced cluster's poolers have no servers", comparisonDetails, 1, 500},
+	forbiddenNode: {
+		"pgx has used a standby or an old primary", 15, 500, "guides/choosing-nodes.md",
+		"A forbidden node doesn't get the work, even if no other node is left.",
+	},
+	failingLogins: {
+		"logins fail, and only pgx has a connection", 3, 500, "reference/guarantees.md",
+		"Logins fail or are slow, and the pool has no open connection where pgx's pool would have one.",
+	},
+	slowLogin: {
+		"logins are slow, and only pgx has a connection", 1, 500, "reference/guarantees.md",
+		"Logins fail or are slow, and the pool has no open connection where pgx's pool would have one.",
+	},
+	loginBetweenTrials: {
+		"a slow login at a node that is down ends between two trials", 0, 500, "internals/routing.md",
+		"a node that is down, if a login there takes over 0.1 s and ten round trips: only the next trial finds the new connection",
+	},
+	untestedConn: {
+		"a write or a transaction gets a connection that was just closed", 4, 500, "guides/transactions.md",
+		"Such work can also fail on a connection that the server has just closed, because a connection that was used within the last second gets no ping.",
+	},
+	otherPartOfBurst: {
+		"the two pools complete different parts of a burst", 0, 500, "internals/routing.md",
+		"If a server admits only a part of a burst, the two pools may complete different parts.",
+	},
+	writesHoldHandles: {
+		"writes that wait for a writer hold all handles", 0, 500, "reference/guarantees.md",
+		"A write then waits and keeps its handle, where pgx fails with 25006. With `SetMaxOpenConns`, such writes can delay reads.",
+	},
+	handlesFillServer: {
+		"idle handles without IsValid hold all connections of a full server", 0, 500, "reference/guarantees.md",
+		"The server is full, and idle handles hold its connections behind a wrapper without `IsValid`.",
+	},
+	writeOnMovedPooler: {
+		"a pooler whose target has moved sends a write to a standby", 0, 500, "reference/guarantees.md",
+		"A pooler's target has moved, and the pooler still has sessions on a standby. A write can then fail with 25006.",
+	},
+	readOnMovedPooler: {
+		"a pooler whose target has moved sends a read to a standby", 3, 500, "guides/choosing-nodes.md",
+		"So may a pooler whose target has moved to a standby, until the next probe or while it has sessions on both servers.",
+	},
+	loginBackoff: {
+		"the driver pauses after SQLSTATE 53400", 5, 500, "internals/routing.md",
+		"SQLSTATE 53400 | up to 0.5 s each time",
+	},
+	slowIdentity: {
+		"a new or waking pool waits for a slow node's identity", 1, 500, "internals/routing.md",
+		"the identity of a slow node at startup, or when an unused pool wakes | up to 0.75 s",
+	},
+	replacedPoolers: {
+		"a probe must show that a replaced cluster's poolers have no servers", 1, 500, "internals/routing.md",
+		"poolers of a cluster that was replaced | one more probe interval",
+	},
 
-	waitForSlot:          {"work waits for one of the 16 slots", "guides/pools.md#sizing-pools", 47, 40},
-	idleHandlesKeepSlots: {"idle handles without IsValid keep their connections", comparisonDetails, 0, 40},
-	noExpiryYet:          {"no expiry has shown the lifetime yet", "internals/adr/0001-virtual-sessions.md#age", 11, 40},
-	noHandleLasts:        {"no handle lasts long enough to show the lifetime", "guides/pools.md#the-age-of-connections", 4, 40},
-	handleKeepsConn:      {"a handle that sees no checkout keeps its connection", "internals/adr/0001-virtual-sessions.md#age", 4, 40},
-	wrapperSetupTime:     {"the time of a wrapper's settings doesn't count as age", "internals/adr/0001-virtual-sessions.md#age", 2, 40},
-	handleReplacesPool:   {"a new handle that sees no checkout replaces the pool", "internals/adr/0001-virtual-sessions.md#age", 0, 40},
-	heldHandlesLookIdle:  {"held handles without ResetSession take the idle places", "internals/adr/0001-virtual-sessions.md#age", 0, 40},
+	waitForSlot: {
+		"work waits for one of the 16 slots", 47, 40, "guides/pools.md",
+		"Work needs a free slot on a node to get one of its connections. Each node starts with 16 slots, however small its server is.",
+	},
+	idleHandlesKeepSlots: {
+		"idle handles without IsValid keep their connections", 0, 40, "internals/routing.md",
+		"An idle handle may then keep its connection, and always does if it has session state.",
+	},
+	noExpiryYet: {
+		"no expiry has shown the lifetime yet", 11, 40, "guides/pools.md",
+		"A shorter lifetime applies only after the driver has seen a handle expire.",
+	},
+	noHandleLasts: {
+		"no handle lasts long enough to show the lifetime", 4, 40, "guides/pools.md",
+		"Keep `SetMaxIdleConns` above 0. Otherwise each connection is replaced every 2 s, whatever the lifetime is.",
+	},
+	handleKeepsConn: {
+		"a handle that sees no checkout keeps its connection", 4, 40, "guides/wrappers.md",
+		"A handle keeps its server connection, which can then outlive `SetConnMaxLifetime` by the handle's own lifetime.",
+	},
+	wrapperSetupTime: {
+		"the time of a wrapper's settings doesn't count as age", 2, 40, "internals/adr/0001-virtual-sessions.md",
+		"So is one that was opened for a wrapper's settings, at most 0.1 s before the last of them has ended.",
+	},
+	handleReplacesPool: {
+		"a new handle that sees no checkout replaces the pool", 0, 40, "internals/adr/0001-virtual-sessions.md",
+		"No checkout is seen, so each new handle may replace the older connections.",
+	},
+	heldHandlesLookIdle: {
+		"held handles without ResetSession take the idle places", 0, 40, "internals/adr/0001-virtual-sessions.md",
+		"If such handles are held and seem to fill the idle places, all others are turned away and prove nothing.",
+	},
 
-	fenceExamination: {"a call waits until the fence table has been examined", comparisonDetails, 0, 500},
-	proxyChecks:      {"a call waits for the checks of a pooler or a proxy", comparisonDetails, 0, 500},
-	burstTakesTurns:  {"a burst takes turns on few connections, because no more are admitted", comparisonDetails, 0, 500},
-	poolerRotation:   {"the driver closes a pooler's session every 2 s, and logs in again", "internals/routing.md#refused-and-slow-logins", 0, 500},
-	newConnChecks:    {"operations wait for a handle, and each needs the checks of a new connection", comparisonDetails, 0, 500},
-	poolWakes:        {"the last handle has expired, and the next call waits as a first call does", "internals/routing.md#unused-pools", 0, 500},
-	shortLifetime:    {"connections last for less than 40 round trips, so logins and checks set the pace", "guides/deploying.md#distant-nodes-and-slow-links", 0, 500},
-	surplusWasClosed: {"the connections beyond 16 have closed during a pause", "guides/pools.md#sizing-pools", 0, 500},
-	nearNodesShare:   {"nodes at similar distances share the work", "guides/choosing-nodes.md#near-nodes-first", 0, 500},
+	fenceExamination: {
+		"a call waits until the fence table has been examined", 0, 500, "guides/deploying.md",
+		"On one PostgreSQL server that is one round trip more than with pgx, and about twelve more with `commit_fence=table`.",
+	},
+	proxyChecks: {
+		"a call waits for the checks of a pooler or a proxy", 0, 500, "guides/deploying.md",
+		"Behind a pooler or a proxy, the checks of a new or changed server take up to six further round trips.",
+	},
+	burstTakesTurns: {
+		"a burst takes turns on few connections, because no more are admitted", 0, 500, "internals/routing.md",
+		"If a server admits no further connection, a burst takes turns on the open ones.",
+	},
+	poolerRotation: {
+		"the driver closes a pooler's session every 2 s, and logs in again", 0, 500, "internals/routing.md",
+		"In session mode, if programs need more sessions than the pooler has, the driver closes a connection now and then so that the programs take turns.",
+	},
+	newConnChecks: {
+		"operations wait for a handle, and each needs the checks of a new connection", 0, 500, "internals/routing.md",
+		"each new connection: the driver asks which server it leads to | 1, or 2 behind a pooler",
+	},
+	poolWakes: {
+		"the last handle has expired, and the next call waits as a first call does", 0, 500, "internals/routing.md",
+		"The next operation waits until the nodes have reported their identity and role again.",
+	},
+	shortLifetime: {
+		"connections last for less than 40 round trips, so logins and checks set the pace", 0, 500, "guides/deploying.md",
+		"If connections last for less than 40 round trips, logins and the driver's checks slow the calls down.",
+	},
+	surplusWasClosed: {
+		"the connections beyond 16 have closed during a pause", 0, 500, "guides/pools.md",
+		"A connection beyond the first 16 closes after 30 s without use, and its slot goes with it.",
+	},
+	nearNodesShare: {
+		"nodes at similar distances share the work", 0, 500, "guides/choosing-nodes.md",
+		"Nodes at similar distances share the work although one is nearer.",
+	},
 
-	callOnUntestedConn: {"a caller gets a connection that was just closed", comparisonDetails, 39, 300},
-	lossReportedLate:   {"a handle that sees no checkout reports a loss to its next caller", "internals/sessions.md#wrappers", 24, 300},
-	handleForWaiter:    {"database/sql opens a handle without the waiting caller's context", "guides/wrappers.md#settings", 1, 300},
-	settingWasReset:    {"a setting that a wrapper makes before a call ends with its checkout", "guides/wrappers.md#writing-a-wrapper", 7, 300},
+	callOnUntestedConn: {
+		"a caller gets a connection that was just closed", 39, 300, "guides/transactions.md",
+		"Such work can also fail on a connection that the server has just closed, because a connection that was used within the last second gets no ping.",
+	},
+	lossReportedLate: {
+		"a handle that sees no checkout reports a loss to its next caller", 24, 300, "guides/wrappers.md",
+		"After a handle has lost its connection, its next caller may get the error, even on a new `sql.Conn`.",
+	},
+	handleForWaiter: {
+		"database/sql opens a handle without the waiting caller's context", 1, 300, "guides/wrappers.md",
+		"`Connect` then doesn't get that caller's context, and `ResetSession` isn't called.",
+	},
+	settingWasReset: {
+		"a setting that a wrapper makes before a call ends with its checkout", 7, 300, "guides/wrappers.md",
+		"Never skip the `SET` because you ran it earlier: the driver resets the setting after the checkout, possibly to the value of an earlier tenant.",
+	},
 
-	sessionOnLeavingNode:    {"a node leaves during work that can't be repeated", "reference/guarantees.md#writes", 129, 1000},
-	writeOnUntestedConn:     {"an autocommit write gets a connection that was just closed", comparisonDetails, 3, 1000},
-	handleReportsLoss:       {"a handle that sees no checkout has lost its connection to the leaving node", "internals/sessions.md#wrappers", 23, 1000},
-	commitOnFailedNode:      {"a write conflicts with an undecided commit of a node that is down", "internals/routing.md#gathering", 5, 1000},
-	firstUnrepeatedConflict: {"a write with a large result conflicts before the writes have gathered", oneWriterLimits, 40, 1000},
-	locksOnFailingNode:      {"a transaction has left a failing lock node, and then needs a lock", oneWriterLimits, 0, 1000},
-	usedConnStays:           {"a used sql.Conn stays on its node where the lock node is a preference", oneWriterLimits, 131, 1000},
-	connOnFormerWriter:      {"a used sql.Conn stays on the former writer", "reference/guarantees.md#sessions", 5, 1000},
-	connMovesToWriter:       {"a sql.Conn without state moves to the lock node or the one writer", "reference/guarantees.md#sessions", 45, 1000},
-	readingConnMoves:        {"a sql.Conn that has only read replaces its dead connection", "reference/guarantees.md#sessions", 0, 1000},
-	readLeavesLockNode:      {"a read on multimaster takes any node while the lock node is down", "guides/deploying.md#reads-on-other-nodes", 2, 1000},
-	wrappedConnMoves:        {"a sql.Conn without state moves behind a wrapper without IsValid", "internals/sessions.md#wrappers", 17, 1000},
-	handleKeepsState:        {"session state ties a handle that sees no checkout to its node", "internals/sessions.md#wrappers", 23, 1000},
-	listenerReconnects:      {"a notification is sent while the listener reconnects", "guides/migrating.md#listen", 27, 1000},
-	notifiedFormerWriter:    {"a notification goes to the former lock node", "guides/migrating.md#listen", 0, 1000},
-	triggerOnOtherNode:      {"a trigger notifies on another node, and the listener has warned", "guides/migrating.md#listen", 15, 1000},
+	sessionOnLeavingNode: {
+		"a node leaves during work that can't be repeated", 129, 1000, "guides/transactions.md",
+		"Work that the driver can't repeat fails if its node does: a plain transaction after its first statement, a used `sql.Conn`, a read after its first row, and a write whose outcome is unknown.",
+	},
+	writeOnUntestedConn: {
+		"an autocommit write gets a connection that was just closed", 3, 1000, "guides/transactions.md",
+		"Such work can also fail on a connection that the server has just closed, because a connection that was used within the last second gets no ping.",
+	},
+	handleReportsLoss: {
+		"a handle that sees no checkout has lost its connection to the leaving node", 23, 1000, "guides/wrappers.md",
+		"After a handle has lost its connection, its next caller may get the error, even on a new `sql.Conn`.",
+	},
+	commitOnFailedNode: {
+		"a write conflicts with an undecided commit of a node that is down", 5, 1000, "internals/routing.md",
+		"A handover doesn't wait for writes that name their node, for writes with a key that are allowed elsewhere, or for a node that is down.",
+	},
+	firstUnrepeatedConflict: {
+		"a write with a large result conflicts before the writes have gathered", 40, 1000, "internals/routing.md",
+		"The first one that meets a conflict fails, and so may those that run beside it.",
+	},
+	locksOnFailingNode: {
+		"a transaction has left a failing lock node, and then needs a lock", 0, 1000, "internals/routing.md",
+		"A transaction that has left it fails with 40001 at its first lock.",
+	},
+	usedConnStays: {
+		"a used sql.Conn stays on its node where the lock node is a preference", 131, 1000, "guides/transactions.md",
+		"On the multi-writer simulator and with `engine=synchronous`, a `sql.Conn` that reads and then begins a transaction stays on the node of its read.",
+	},
+	connOnFormerWriter: {
+		"a used sql.Conn stays on the former writer", 5, 1000, "internals/sessions.md",
+		"Otherwise a `sql.Conn` that has written stays, also on a mesh's former writer.",
+	},
+	connMovesToWriter: {
+		"a sql.Conn without state moves to the lock node or the one writer", 45, 1000, "reference/guarantees.md",
+		"The exception is a `sql.Conn` that has neither session state nor an open transaction.",
+	},
+	readingConnMoves: {
+		"a sql.Conn that has only read replaces its dead connection", 0, 1000, "internals/sessions.md",
+		"has only read | if its idle connection has died",
+	},
+	readLeavesLockNode: {
+		"a read on multimaster takes any node while the lock node is down", 2, 1000, "guides/deploying.md",
+		"By default a read leaves the lock node only while that node is down or not yet known, or is full and has released no connection for a second.",
+	},
+	wrappedConnMoves: {
+		"a sql.Conn without state moves behind a wrapper without IsValid", 17, 1000, "guides/wrappers.md",
+		"A `sql.Conn` gets another server connection between two statements.",
+	},
+	handleKeepsState: {
+		"session state ties a handle that sees no checkout to its node", 23, 1000, "guides/wrappers.md",
+		"After a setting or a session lock, a handle stays on its node even if writes have moved to another.",
+	},
+	listenerReconnects: {
+		"a notification is sent while the listener reconnects", 27, 1000, "guides/migrating.md",
+		"notifications are lost while there is no connection",
+	},
+	notifiedFormerWriter: {
+		"a notification goes to the former lock node", 0, 1000, "guides/migrating.md",
+		"Programs don't notice a new lock node at the same moment, so a notification can still go to the former one.",
+	},
+	triggerOnOtherNode: {
+		"a trigger notifies on another node, and the listener has warned", 15, 1000, "guides/migrating.md",
+		"It hears `NOTIFY` and `pg_notify`, but misses a trigger that notifies on another node, and warns of that.",
+	},
 
-	partialPartition:       {"only some instances lose the writer, for longer than failover_delay", agreementLimits, 46, 500},
-	unidentifiedWriter:     {"the writer refuses a new instance, which lists another writer before it or has no delay", agreementLimits, 7, 500},
-	unidentifiedHostBlocks: {"a host refuses a new instance, which lists it before the writer", agreementLimits, 3, 500},
-	missedOutage:           {"an instance that hasn't given the writer up uses it before the others go back", returnLimits, 79, 500},
-	sleptThroughReturn:     {"a pool has slept through the writer's return, and wakes while it is silent again", agreementLimits, 2, 500},
-	unrecognisedCopies:     {"only one of the copies has answered a new instance", agreementLimits, 22, 500},
+	partialPartition: {
+		"only some instances lose the writer, for longer than failover_delay", 46, 500, "guides/choosing-nodes.md",
+		"A partition that hits only some of them for longer than the delay splits the writes.",
+	},
+	unidentifiedWriter: {
+		"the writer refuses a new instance, which lists another writer before it or has no delay", 7, 500, "guides/choosing-nodes.md",
+		"If it is listed later, they go ahead after the delay, although it may be the one writer of the other instances.",
+	},
+	unidentifiedHostBlocks: {
+		"a host refuses a new instance, which lists it before the writer", 3, 500, "guides/choosing-nodes.md",
+		"If that host is listed before the writer that the instance would take, the writes wait or fail for as long as that lasts.",
+	},
+	missedOutage: {
+		"an instance that hasn't given the writer up uses it before the others go back", 79, 500, "guides/choosing-nodes.md",
+		"An instance that starts during this wait doesn't know of the outage, and needs 30 s to measure a large lag. It writes to the returned node meanwhile.",
+	},
+	sleptThroughReturn: {
+		"a pool has slept through the writer's return, and wakes while it is silent again", 2, 500, "guides/choosing-nodes.md",
+		"If that host is slow just when the pool wakes, the first writes go to the next one.",
+	},
+	unrecognisedCopies: {
+		"only one of the copies has answered a new instance", 22, 500, "guides/choosing-nodes.md",
+		"A new instance recognises copies only after two of them have answered.",
+	},
 }
 
 // sample is how often the first seeds of a test have used each excuse.
@@ -259,7 +420,7 @@ func (u *excuseUses) aboveCeiling(measured sample, seeds int) (lines []string) {
 	for e := range excuseCount {
 		if u[e] > measured.ceiling(e, seeds) {
 			lines = append(lines, fmt.Sprintf("%d seeds have used an excuse %d times, and at most %d are allowed: %v (docs/%s)",
-				seeds, u[e], measured.ceiling(e, seeds), e, excuses[e].limit))
+				seeds, u[e], measured.ceiling(e, seeds), e, excuses[e].page))
 		}
 	}
 	return lines
@@ -283,15 +444,38 @@ func (u *excuseUses) check(t *testing.T, measured sample, seeds int) {
 }
 
 func TestEachExcuseHasALimitInTheManual(t *testing.T) {
-	heading, punctuation := regexp.MustCompile(`(?m)^#+ (.*)$`), regexp.MustCompile(`[^\w -]`)
+	heading, link := regexp.MustCompile(`(?m)^#+ .*$`), regexp.MustCompile(`\[([^\]]*)\]\([^)]*\)`)
+	for e, row := range excuses {
+		require.NotEmpty(t, row.limit, "excuse %d", e)
+		page, err := os.ReadFile(filepath.Join("../../../docs", row.page))
+		require.NoError(t, err, row.situation)
+		text := link.ReplaceAllString(heading.ReplaceAllString(string(page), ""), "$1")
+		if !strings.Contains(text, row.limit) {
+			t.Errorf("docs/%s doesn't say %q, which is the limit for: %s", row.page, row.limit, row.situation)
+		}
+	}
+}
+
+// usesPerSeed adds up the measured rates of all tests.
+func (e excuse) usesPerSeed() float64 {
+	rate := float64(excuses[e].uses) / float64(excuses[e].seeds)
+	for _, s := range []sample{distantFaultsSample, distantLoadSample, distantCallersSample} {
+		rate += float64(s.uses[e]) / float64(s.seeds)
+	}
+	return rate
+}
+
+// A limit that generated programs meet often is one that users meet.
+func TestTenMostUsedExcusesAreStatedInAGuide(t *testing.T) {
+	var byUse []excuse
 	for e := range excuseCount {
-		page, anchor, _ := strings.Cut(excuses[e].limit, "#")
-		text, err := os.ReadFile(filepath.Join("../../../docs", page))
-		require.NoError(t, err, "excuse %d: %v", int(e), e)
-		found := slices.ContainsFunc(heading.FindAllStringSubmatch(string(text), -1), func(match []string) bool {
-			return strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(match[1]), ""), " ", "-") == anchor
-		})
-		require.True(t, found, "docs/%s doesn't exist, but is the limit for: %v", excuses[e].limit, e)
+		byUse = append(byUse, e)
+	}
+	slices.SortStableFunc(byUse, func(a, b excuse) int { return cmp.Compare(b.usesPerSeed(), a.usesPerSeed()) })
+	for _, e := range byUse[:10] {
+		if !strings.HasPrefix(excuses[e].page, "guides/") {
+			t.Errorf("docs/%s is no guide, but has the limit for: %v", excuses[e].page, e)
+		}
 	}
 }
 
