@@ -163,10 +163,8 @@ func (o *appOracle) excusesMove(from, to *event) bool {
 	}
 	hasWritten := slices.ContainsFunc(upToMove, func(e *event) bool { return e.verb.writes() })
 	writer, known := o.firstWriter(from.began, to.ended)
-	lostNode := from.node == o.app.leavingNode && from.began.Before(o.history.leftAt) && to.ended.After(o.history.leftAt)
 	followsWriter := o.app.cluster.hasLockNode() || o.app.cluster.hasOneWriter() && !hasWritten
 	return o.allow(connMovesToWriter, followsWriter && (!known || to.node == writer)) ||
-		o.allow(readingConnMoves, !hasWritten && lostNode) ||
 		o.allow(wrappedConnMoves, o.app.program.lacksValidator())
 }
 
@@ -179,10 +177,8 @@ func (o *appOracle) excusesMissedNotification(e *event, outOfReach bool) bool {
 	reconnects := o.app.leavingNode != 0 && slices.ContainsFunc(o.history.listens[1:], func(listen arrival) bool {
 		return sent.began.Before(listen.at.Add(deliveryTime)) && listen.at.Sub(sent.ended) < reconnectTime
 	})
-	_, writerKnown := o.firstWriter(e.job.began(), sent.ended)
 	warned := strings.Contains(o.history.log.String(), "the listener gets only")
 	return o.allow(triggerOnOtherNode, outOfReach && warned && e.verb == doNotifyByTrigger && o.app.cluster == asSynchronous) ||
 		o.allow(listenerReconnects, reconnects && !sent.ended.Add(deliveryTime).Before(o.history.leftAt)) ||
-		o.allow(notifiedFormerWriter, outOfReach && !writerKnown) ||
 		outOfReach && o.allow(handleKeepsState, o.mayHaveHandleWithState(e, e.node))
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -177,8 +176,6 @@ type environment struct {
 	running sync.WaitGroup
 	// refusedAsFull counts the logins that the servers and poolers have refused because of maxClients.
 	refusedAsFull atomic.Int64
-	// outages says when the driver has had each address as down.
-	outages outageLog
 
 	mu        sync.Mutex
 	servers   []*fakeServer
@@ -221,7 +218,7 @@ func newEnvironment(t *testing.T, s setup) *environment {
 	e := &environment{
 		t: t, setup: s, ctx: ctx, changed: make(chan struct{}), statements: map[string]*fakeStatement{},
 		rows: map[int64]int64{}, commits: map[int64]int{}, servedBy: map[int64]source{}, ranOn: map[int64]sessionFacts{},
-		fenceRows: map[int64]bool{}, outages: outageLog{ends: map[string]time.Time{}},
+		fenceRows: map[int64]bool{},
 	}
 	for i := range s.servers {
 		standby := i > 0 && s.engine == "" && s.replication == ""
@@ -501,19 +498,6 @@ func (s *fakeSession) source() source {
 	}
 }
 
-// loginOutlastsTrial reports whether the primary has an address that has been down for the driver since
-// start, and at which a login from then takes longer than a trial waits.
-func (e *environment) loginOutlastsTrial(start time.Time) bool {
-	const loginRoundTrips = 2 + newConnRoundTrips
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return slices.ContainsFunc(e.addresses, func(a *address) bool {
-		login := max(a.loginTime, e.suspendedUntil.Sub(start)) + loginRoundTrips*a.distance
-		isSlow := login > trialWait+trialRoundTrips*a.distance
-		return isSlow && e.resolve(a.target) == e.primary && e.outages.wasDownSince(a.host, start)
-	})
-}
-
 // primaryLoginTime returns how long a new connection to the primary may take now, and
 // whether there is a way to open one.
 func (e *environment) primaryLoginTime() (longest time.Duration, possible bool) {
@@ -531,43 +515,4 @@ func (e *environment) primaryLoginTime() (longest time.Duration, possible bool) 
 func (e *environment) sessionOf(id int64) (s sessionFacts) {
 	e.locked(func() { s = e.ranOn[id] })
 	return s
-}
-
-// outageLog is a slog.Handler that notes when the driver has a node as down. An event listener would keep
-// an unused pool from resting.
-type outageLog struct {
-	mu sync.Mutex
-	// ends has the end of each host's last outage, or the zero time while that lasts.
-	ends map[string]time.Time
-}
-
-func (*outageLog) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelInfo }
-func (l *outageLog) WithAttrs([]slog.Attr) slog.Handler             { return l }
-func (l *outageLog) WithGroup(string) slog.Handler                  { return l }
-
-func (l *outageLog) Handle(_ context.Context, r slog.Record) error {
-	if r.Message != "anywriter: node state" {
-		return nil
-	}
-	attrs := map[string]string{}
-	for attr := range r.Attrs {
-		attrs[attr.Key] = attr.Value.String()
-	}
-	host, _, _ := strings.Cut(attrs["node"], ":")
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch end, known := l.ends[host]; {
-	case attrs["state"] == "Down":
-		l.ends[host] = time.Time{}
-	case known && end.IsZero():
-		l.ends[host] = r.Time
-	}
-	return nil
-}
-
-func (l *outageLog) wasDownSince(host string, start time.Time) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	end, known := l.ends[host]
-	return known && (end.IsZero() || !end.Before(start))
 }

@@ -24,7 +24,6 @@ const (
 	forbiddenNode excuse = iota
 	failingLogins
 	slowLogin
-	loginBetweenTrials
 	untestedConn
 	otherPartOfBurst
 	writesHoldHandles
@@ -42,7 +41,6 @@ const (
 	noHandleLasts
 	handleKeepsConn
 	wrapperSetupTime
-	handleReplacesPool
 	heldHandlesLookIdle
 
 	// The excuses that only the tests at a distance need.
@@ -72,12 +70,10 @@ const (
 	usedConnStays
 	connOnFormerWriter
 	connMovesToWriter
-	readingConnMoves
 	readLeavesLockNode
 	wrappedConnMoves
 	handleKeepsState
 	listenerReconnects
-	notifiedFormerWriter
 	triggerOnOtherNode
 
 	// The excuses of TestInstancesAgree.
@@ -111,10 +107,6 @@ var excuses = [excuseCount]struct {
 	slowLogin: {
 		"logins are slow, and only pgx has a connection", 1, 500, "reference/guarantees.md",
 		"Logins fail or are slow, and the pool has no open connection where pgx's pool would have one.",
-	},
-	loginBetweenTrials: {
-		"a slow login at a node that is down ends between two trials", 0, 500, "internals/routing.md",
-		"a node that is down, if a login there takes over 0.1 s and ten round trips: only the next trial finds the new connection",
 	},
 	untestedConn: {
 		"a write or a transaction gets a connection that was just closed", 4, 500, "guides/transactions.md",
@@ -176,10 +168,6 @@ var excuses = [excuseCount]struct {
 	wrapperSetupTime: {
 		"the time of a wrapper's settings doesn't count as age", 2, 40, "internals/adr/0001-virtual-sessions.md",
 		"So is one that was opened for a wrapper's settings, at most 0.1 s before the last of them has ended.",
-	},
-	handleReplacesPool: {
-		"a new handle that sees no checkout replaces the pool", 0, 40, "internals/adr/0001-virtual-sessions.md",
-		"No checkout is seen, so each new handle may replace the older connections.",
 	},
 	heldHandlesLookIdle: {
 		"held handles without ResetSession take the idle places", 0, 40, "internals/adr/0001-virtual-sessions.md",
@@ -276,10 +264,6 @@ var excuses = [excuseCount]struct {
 		"a sql.Conn without state moves to the lock node or the one writer", 45, 1000, "reference/guarantees.md",
 		"The exception is a `sql.Conn` that has neither session state nor an open transaction.",
 	},
-	readingConnMoves: {
-		"a sql.Conn that has only read replaces its dead connection", 0, 1000, "internals/sessions.md",
-		"has only read | if its idle connection has died",
-	},
 	readLeavesLockNode: {
 		"a read on multimaster takes any node while the lock node is down", 2, 1000, "guides/deploying.md",
 		"By default a read leaves the lock node only while that node is down or not yet known, or is full and has released no connection for a second.",
@@ -295,10 +279,6 @@ var excuses = [excuseCount]struct {
 	listenerReconnects: {
 		"a notification is sent while the listener reconnects", 27, 1000, "guides/migrating.md",
 		"notifications are lost while there is no connection",
-	},
-	notifiedFormerWriter: {
-		"a notification goes to the former lock node", 0, 1000, "guides/migrating.md",
-		"Programs don't notice a new lock node at the same moment, so a notification can still go to the former one.",
 	},
 	triggerOnOtherNode: {
 		"a trigger notifies on another node, and the listener has warned", 15, 1000, "guides/migrating.md",
@@ -340,7 +320,7 @@ type sample struct {
 // The tests at a distance use the same excuses at other rates than the table's.
 var (
 	distantFaultsSample = sample{200, excuseUses{
-		forbiddenNode: 6, failingLogins: 4, slowLogin: 1, loginBetweenTrials: 1, untestedConn: 1, otherPartOfBurst: 1, handlesFillServer: 1,
+		forbiddenNode: 6, failingLogins: 4, slowLogin: 1, untestedConn: 1, otherPartOfBurst: 1, handlesFillServer: 1,
 		loginBackoff: 4, slowIdentity: 3, fenceExamination: 30, proxyChecks: 26, burstTakesTurns: 7, newConnChecks: 1,
 	}}
 	distantLoadSample = sample{300, excuseUses{

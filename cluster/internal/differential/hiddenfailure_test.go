@@ -8,8 +8,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // The tests in this file give the oracles results that an excuse covers, and then plant a second failure.
@@ -83,25 +81,4 @@ func TestHeldHandlesExcuseLoginsOnlyIfTheyFillTheIdlePlaces(t *testing.T) {
 		logins := loginsBesideHeld(program, []phase{{goroutines: 1, length: time.Second, held: c.held}})
 		require.Equal(t, c.excused, withinBound(new(excuseSet), 1, 0, logins), "%+v", c)
 	}
-}
-
-func TestOnlyASlowLoginAtANodeThatIsDownWaitsForATrial(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
-		s := scenario{setup: setup{servers: 1, targets: []target{thePrimary}, front: noPooler, dialer: plainDialer}}
-		env := newEnvironment(t, s.setup)
-		env.apply(func(e *environment) { e.addresses[0].refusal = closedPort })
-		driver, err := openDriverClient(t, env, s)
-		require.NoError(t, err)
-		// excusedAfter changes the address, and lets the driver find out.
-		excusedAfter := func(how refusal, loginTime time.Duration) bool {
-			env.apply(func(e *environment) { e.addresses[0].refusal, e.addresses[0].loginTime = how, loginTime })
-			_, err := operation{kind: opRead}.run(within(t, 3*time.Second), driver)
-			require.Equal(t, how == "", err == nil, "%v", err)
-			virtualtime.Sleep(3 * time.Second)
-			return env.loginOutlastsTrial(time.Now())
-		}
-		require.False(t, excusedAfter(closedPort, trialWait), "the login is fast")
-		require.True(t, excusedAfter(closedPort, 2*trialWait))
-		require.False(t, excusedAfter("", 2*trialWait), "the node is up")
-	})
 }

@@ -337,9 +337,8 @@ func (c *loadComparison) checkLogins(needed *excuseSet, referee, own usage) {
 		generations += int(time.Since(c.start) / lifetime)
 	}
 	allowed := 2*referee.logins + ownConns*generations
-	newPools := allowance[int]{handleReplacesPool, c.scenario.program.wrapper == hidesBoth, defaultPoolSize * referee.laterLoginPeriods(unprovenAge)}
 	besideHeld := loginsBesideHeld(c.scenario.program, c.scenario.phases[:len(c.slots)])
-	if !withinBound(needed, own.logins, allowed, newPools, besideHeld) {
+	if !withinBound(needed, own.logins, allowed, besideHeld) {
 		c.fail("the driver logs in more than twice as often as pgx", "%d logins, and pgx %d; %d are allowed without an excuse", own.logins, referee.logins, allowed)
 	}
 }
@@ -371,20 +370,6 @@ func (u usage) peak(from, to time.Time) (peak int) {
 		}
 	}
 	return peak
-}
-
-// laterLoginPeriods returns how many periods of a length it takes to cover all logins, beyond the first period.
-func (u usage) laterLoginPeriods(length time.Duration) (periods int) {
-	var began time.Time
-	for i, count := range u.counts {
-		switch {
-		case i == 0:
-			began = count.at
-		case count.sessions > u.counts[i-1].sessions && count.at.Sub(began) > length:
-			began, periods = count.at, periods+1
-		}
-	}
-	return periods
 }
 
 func (u usage) describe(began time.Time, calls []loadCall) string {

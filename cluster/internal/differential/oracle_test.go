@@ -20,11 +20,6 @@ const (
 	// probe interval, and the round trips of a probe, a login and the operation.
 	allowedDelay = probeInterval + 50*roundTripTime
 
-	// A node that is down is tried once in each trialInterval. A trial waits trialWait for its login,
-	// and trialRoundTrips.
-	trialInterval, trialWait = probeInterval * 4 / 5, 100 * time.Millisecond
-	trialRoundTrips          = 10
-
 	// opTimeout is the deadline of every operation. pgx never needs that long here.
 	opTimeout = time.Minute
 
@@ -185,7 +180,6 @@ func (c *comparison) runOps(kinds []opKind) *violation {
 	defer time.AfterFunc(time.Until(start.Add(r.allowedTime()+waitLimit)), cancel).Stop()
 	driver.Wait()
 
-	r.loginOutlastsTrial = c.driverEnv.loginOutlastsTrial(start)
 	c.refereeEnv.locked(func() { r.pingedForbidden = c.refereeEnv.pingedForbidden })
 	c.log[len(c.log)-1] += fmt.Sprintf("  [pgx: %s; anywriter: %s]", summarize(r.referee), summarize(r.driver))
 	c.remember(r)

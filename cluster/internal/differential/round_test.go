@@ -18,8 +18,6 @@ type round struct {
 	farthest time.Duration
 	// loginTime is how long the driver may need for a connection that pgx already has.
 	loginTime time.Duration
-	// loginOutlastsTrial is the result of environment.loginOutlastsTrial.
-	loginOutlastsTrial bool
 	// deliberateWaits has the results of comparison.deliberateWaits and comparison.distanceWaits.
 	deliberateWaits []allowance[time.Duration]
 	// lockedOut is set if the driver may have no connection, and can't open one in time.
@@ -56,8 +54,7 @@ func (r *round) refereeTime() (longest time.Duration) {
 // delays returns what may be added to promisedTime.
 func (r *round) delays() []allowance[time.Duration] {
 	login := allowance[time.Duration]{slowLogin, r.loginTime > r.refereeTime(), r.loginTime - r.refereeTime()}
-	nextTrial := allowance[time.Duration]{loginBetweenTrials, r.loginTime > 0 && r.loginOutlastsTrial, trialInterval}
-	return append([]allowance[time.Duration]{login, nextTrial}, r.deliberateWaits...)
+	return append([]allowance[time.Duration]{login}, r.deliberateWaits...)
 }
 
 // allowedTime is promisedTime with all delays.

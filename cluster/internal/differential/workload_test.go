@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"log/slog"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -245,7 +244,6 @@ func openDriverClient(t *testing.T, env *environment, s scenario) (client, error
 		return nil, err
 	}
 	config.DialFunc, config.BeforeConnect, config.Seed = env.dial, env.beforeConnect, s.seed
-	config.Logger = slog.New(&env.outages)
 	c, closeClient, err := openConfig(t, config, s.databaseSQL, s.program)
 	if err == nil {
 		t.Cleanup(closeClient)
