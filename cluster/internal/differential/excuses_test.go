@@ -36,7 +36,6 @@ const (
 
 	// The excuses of TestDifferentialLoad.
 	waitForSlot
-	idleHandlesKeepSlots
 	noExpiryYet
 	noHandleLasts
 	handleKeepsConn
@@ -148,10 +147,6 @@ var excuses = [excuseCount]struct {
 	waitForSlot: {
 		"work waits for one of the 16 slots", 47, 40, "guides/pools.md",
 		"Work needs a free slot on a node to get one of its connections. Each node starts with 16 slots, however small its server is.",
-	},
-	idleHandlesKeepSlots: {
-		"idle handles without IsValid keep their connections", 0, 40, "internals/routing.md",
-		"An idle handle may then keep its connection, and always does if it has session state.",
 	},
 	noExpiryYet: {
 		"no expiry has shown the lifetime yet", 11, 40, "guides/pools.md",

@@ -220,7 +220,7 @@ func (c *loadComparison) runPhase(t *testing.T, p phase) {
 	var needed excuseSet
 	c.checkCalls(&needed, got)
 	c.checkDuration(&needed, p, want, got)
-	c.checkSessions(&needed, began, referee, own)
+	c.checkSessions(began, referee, own)
 	c.checkLogins(&needed, referee, own)
 	c.needed = append(c.needed, needed)
 }
@@ -313,14 +313,13 @@ func (c *loadComparison) checkDuration(needed *excuseSet, p phase, want, got []l
 }
 
 // checkSessions compares the numbers of sessions since began, at each login and each second.
-func (c *loadComparison) checkSessions(needed *excuseSet, began time.Time, referee, own usage) {
-	keptSlots := allowance[int]{idleHandlesKeepSlots, c.scenario.program.lacksValidator(), defaultPoolSize / 2}
+func (c *loadComparison) checkSessions(began time.Time, referee, own usage) {
 	for at := began; !at.After(time.Now()); at = at.Add(time.Second) {
 		end := at.Add(time.Second)
 		sessions := own.peak(at, end)
 		recent, earlier := referee.peak(at.Add(-shrinkTime), end), referee.peak(at.Add(-settleTime), end)
 		switch {
-		case !withinBound(needed, sessions, c.mostConns(at)+1, keptSlots):
+		case sessions > c.mostConns(at)+1:
 			c.fail("short statements have enlarged the pool", "%d sessions at %v", sessions, at.Sub(c.start))
 		case sessions > earlier+ownConns:
 			c.fail("the driver has more sessions than pgx", "%d at %v; pgx has had at most %d for %v", sessions, at.Sub(c.start), earlier, settleTime)
