@@ -203,7 +203,7 @@ func (e *examination) whole(r status.Report) []Finding {
 			"If the program writes, bring a writer back or add it to the list. "+standbysRemedy+promotion))
 	case slices.ContainsFunc(r.Nodes, func(n status.Node) bool { return n.Askable() }):
 		out = append(out, problem("No node takes writes.",
-			"Bring a writer back or add it to the list. For reads alone, set read_from=any. "+standbysRemedy+promotion))
+			"Bring a writer back or add it to the list. "+standbysRemedy+"To let only reads go on without a writer, set read_from=any. "+promotion))
 	default:
 		out = append(out, problem("No node can be used.", "Solve the problems above."))
 	}
