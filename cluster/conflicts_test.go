@@ -3,7 +3,9 @@ package cluster_test
 import (
 	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -604,6 +606,29 @@ func TestStaleVersionWithChangingArgument(t *testing.T) {
 		require.ErrorAs(t, err, &gaveUp)
 		require.Equal(t, []any{cluster.StopRaised, 25}, []any{gaveUp.Stop, gaveUp.Attempts})
 		require.Less(t, time.Since(began), 4*time.Second)
+	})
+}
+
+// streamedText is a Valuer that yields its text only once.
+type streamedText struct{ io.Reader }
+
+func (s streamedText) Value() (sqldriver.Value, error) {
+	text, err := io.ReadAll(s)
+	return string(text), err
+}
+
+func TestRaisedConflictLeavesAValuerToTheEncoder(t *testing.T) {
+	inArena(t, 1, false, func(t *testing.T, a *arena) {
+		a.installSave()
+		var received []string
+		require.NoError(t, driver.RunTx(t.Context(), a.programs[0].db, nil, func(ctx context.Context, tx *sql.Tx) error {
+			var text string
+			require.NoError(t, tx.QueryRowContext(ctx, "select $1::text", streamedText{strings.NewReader("body")}).Scan(&text))
+			version := len(received) - 1 // stale in the first run
+			received = append(received, text)
+			return errorOnly(tx.ExecContext(ctx, "select save(1, $1)", version))
+		}))
+		require.Equal(t, []string{"body", "body"}, received)
 	})
 }
 

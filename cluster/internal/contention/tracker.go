@@ -58,8 +58,9 @@ type openTx struct {
 	nested bool            // nested is set if the transaction runs inside another one of a Retry.
 	ctx    context.Context // ctx bounds the transaction's waits, and may be nil.
 
-	statements int    // statements is the number of statements so far.
-	input      uint64 // input is their hash, computed only if there is a previousRaise.
+	statements  int    // statements is the number of statements so far.
+	input       uint64 // input is their hash, computed only if there is a previousRaise.
+	hashPending bool   // hashPending is set while input lacks the current statement.
 }
 
 // BeginTx records the start of a transaction. ctx bounds its waits. key may be empty, and
@@ -121,11 +122,19 @@ func (t *Tracker) StartStatement(m *Manager, stmt Statement) {
 		return
 	}
 	t.tx.statements++
-	if t.previousRaise != nil {
-		t.tx.input = t.stmt.hash(m.hashSeed, t.tx.input)
-		if t.tx.input == t.previousRaise.input {
-			t.tx.work.sameInput.Store(true)
-		}
+	t.tx.hashPending = t.previousRaise != nil
+}
+
+// hashStatement adds the current statement to the transaction's input. It must run after the
+// arguments were encoded, because it calls Valuers, which may yield their value only once.
+func (t *Tracker) hashStatement() {
+	if !t.tx.hashPending {
+		return
+	}
+	t.tx.hashPending = false
+	t.tx.input = t.stmt.hash(t.manager.hashSeed, t.tx.input)
+	if t.tx.input == t.previousRaise.input {
+		t.tx.work.sameInput.Store(true)
 	}
 }
 
@@ -258,6 +267,7 @@ func (t *Tracker) recordRaise(ctx context.Context, node *topology.Node, err *pgc
 		work = m.config.WorkOf(ctx)
 		t.previousRaise = cmp.Or(t.previousRaise, work.lastRaise())
 	}
+	t.hashStatement()
 	// A transaction's statements aren't hashed before its first raised conflict, so its input
 	// is then known only if the failing statement is the first.
 	input, isFirst := t.tx.input, t.inStatement && t.tx.statements <= 1
@@ -385,6 +395,7 @@ func (t *Tracker) waitForLimiters(ctx context.Context) error {
 // EndStatement records that the statement's call returns. That ends an autocommit operation,
 // unless its rows are still open; it then ends with EndRows.
 func (t *Tracker) EndStatement(rowsOpen bool) {
+	t.hashStatement()
 	t.stmt.Args, t.stmt.Batch, t.inStatement = nil, nil, false
 	if t.tx.open {
 		return
