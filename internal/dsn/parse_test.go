@@ -211,6 +211,16 @@ func TestParseEnvironmentServiceAndPassfile(t *testing.T) {
 		c.Settings.TargetSessionAttrs = "primary"
 		assert.ErrorContains(t, c.Settings.Validate(), "set ReadFrom")
 	})
+	t.Run("PGLOADBALANCEHOSTS concerns only a DB for standbys", func(t *testing.T) {
+		for _, value := range []string{HostsInOrder, "true"} {
+			t.Setenv("PGLOADBALANCEHOSTS", value)
+			for _, keys := range []string{"", "read_from=prefer_replicas", "target_session_attrs=prefer-standby"} {
+				c, err := Parse("host=a " + keys)
+				require.NoError(t, err)
+				assert.Empty(t, c.Settings.LoadBalanceHosts, keys)
+			}
+		}
+	})
 }
 
 // target_session_attrs is translated, and pgx's own check of each new connection

@@ -63,8 +63,12 @@ func (b *builder) takeRole(e *entry) error {
 // applyRole completes the settings that choose among standbys.
 func (b *builder) applyRole(s *Settings) error {
 	s.TargetSessionAttrs = b.given[targetKey]
-	s.LoadBalanceHosts = cmp.Or(b.given[loadBalanceKey], os.Getenv("PGLOADBALANCEHOSTS"))
-	if s.OnlyStandbys() && b.given["read_from"] == ReadFromWriters {
+	s.LoadBalanceHosts = b.given[loadBalanceKey]
+	if !s.OnlyStandbys() {
+		return nil // a variable that is set for psql must not move all spread reads to one standby
+	}
+	s.LoadBalanceHosts = cmp.Or(s.LoadBalanceHosts, os.Getenv("PGLOADBALANCEHOSTS"))
+	if b.given["read_from"] == ReadFromWriters {
 		return errStandbysAndWriters
 	}
 	return nil
