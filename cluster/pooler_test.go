@@ -25,20 +25,28 @@ type pooler struct {
 	listener net.Listener
 	free     chan *pgconn.HijackedConn
 	running  sync.WaitGroup
+	loginPID uint32
 
 	mu      sync.Mutex
 	clients []net.Conn
 	named   []string // names of prepared statements that clients made or used
 }
 
+// These are process IDs for a pooler's logins. With one that could be Pgpool-II's, the driver looks
+// for a pooler before it names a statement, so no mode shows a name.
+const (
+	plausiblePID = 1
+	inventedPID  = 1 << 30
+)
+
 // startPooler starts a pooler with three sessions of the shared server, and
 // returns a DSN of it.
-func startPooler(t *testing.T) (*pooler, string) {
+func startPooler(t *testing.T, loginPID uint32) (*pooler, string) {
 	t.Helper()
 	dsn := drivertest.SharedDSN(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	p := &pooler{listener: l, free: make(chan *pgconn.HijackedConn, 3)}
+	p := &pooler{listener: l, free: make(chan *pgconn.HijackedConn, 3), loginPID: loginPID}
 	for range cap(p.free) {
 		conn, err := pgconn.Connect(t.Context(), dsn)
 		require.NoError(t, err)
@@ -90,7 +98,7 @@ func (p *pooler) serve(client *pgproto3.Backend) {
 	for name, value := range map[string]string{"server_version": "15.0", "client_encoding": "UTF8", "standard_conforming_strings": "on"} {
 		client.Send(&pgproto3.ParameterStatus{Name: name, Value: value})
 	}
-	client.Send(&pgproto3.BackendKeyData{ProcessID: 1, SecretKey: []byte{0, 0, 0, 1}})
+	client.Send(&pgproto3.BackendKeyData{ProcessID: p.loginPID, SecretKey: []byte{0, 0, 0, 1}})
 	client.Send(&pgproto3.ReadyForQuery{TxStatus: 'I'})
 	if client.Flush() != nil {
 		return
@@ -190,14 +198,14 @@ func TestTransactionPooler(t *testing.T) {
 	longtest.NeedsRealTime(t) // its proxy listens on TCP
 	for _, mode := range []string{"exec", "simple_protocol", "cache_describe"} {
 		t.Run(mode, func(t *testing.T) {
-			p, dsn := startPooler(t)
+			p, dsn := startPooler(t, inventedPID)
 			db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, "default_query_exec_mode="+mode, "statement_cache_capacity=0", "session_reset=off"))
 			poolerWork(t, db)
 			require.Empty(t, p.names(), "no named statement was made or used")
 		})
 	}
 	t.Run("with the commit fence", func(t *testing.T) {
-		p, dsn := startPooler(t)
+		p, dsn := startPooler(t, inventedPID)
 		params := append(drivertest.InstallFence(t, drivertest.SharedDSN(t), "fences.pooled"), "default_query_exec_mode=exec", "statement_cache_capacity=0", "session_reset=off")
 		db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, params...))
 		rows := func() int64 {
@@ -210,9 +218,9 @@ func TestTransactionPooler(t *testing.T) {
 		require.Empty(t, p.names())
 		require.EqualValues(t, 15, rows()-before, "one row for each write")
 	})
-	// In the default mode there are some, if the driver doesn't look for a pooler: the count is able to find them.
-	p, dsn := startPooler(t)
-	_, _ = drivertest.OpenDSN(t, drivertest.WithParams(dsn, "engine=dsql")).Exec("select $1::int", 1) // works if it meets the same session twice
+	// In the default mode there are some: the count is able to find them.
+	p, dsn := startPooler(t, inventedPID)
+	_, _ = drivertest.OpenDSN(t, dsn).Exec("select $1::int", 1) // works if it meets the same session twice
 	require.NotEmpty(t, p.names())
 }
 
@@ -221,10 +229,12 @@ func TestTransactionPooler(t *testing.T) {
 // is missing that a flush before had prepared.
 func TestDefaultsBehindTransactionPooler(t *testing.T) {
 	longtest.NeedsRealTime(t) // its proxy listens on TCP
-	_, dsn := startPooler(t)
-	poolerWork(t, drivertest.OpenDSN(t, dsn))
+	for _, pid := range []uint32{plausiblePID, inventedPID} {
+		_, dsn := startPooler(t, pid)
+		poolerWork(t, drivertest.OpenDSN(t, dsn))
+	}
 
-	p, dsn := startPooler(t)
+	p, dsn := startPooler(t, plausiblePID)
 	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, "engine=dsql", "session_reset=off"))
 	for i := range 20 {
 		for _, text := range []string{"select $1::int", "select $1::int + 0", "select -(-$1::int)"} {
