@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -84,6 +85,50 @@ func TestABaselineAcceptsAFaultOnlyIfItDamagesNothingNew(t *testing.T) {
 			}
 			require.NotEmpty(t, findings, r.String())
 			require.Contains(t, r.Finding.Title, "(damage that the baseline doesn't accept: "+test.newDamage+")")
+		})
+	}
+}
+
+func TestNoAcceptedFindingHidesARemovedTransaction(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	// The writes are safe to repeat, so that no retry shows them as half done.
+	const debit, credit = "update users set points = 90", "update wallets set credit = 10"
+	for accepted, test := range map[string]struct {
+		// firstStep begins each route. With otherRoutes, the accepted ID has no route.
+		firstStep         string
+		otherRoutes, runs int
+		change            func(*explore.Config)
+	}{
+		"crash: after a lost connection": {"undo exit", 1, 40, func(*explore.Config) {}},
+		"hang: POST /transfer":           {"undo hang", 0, 12, func(cfg *explore.Config) { cfg.Timeout = time.Second }},
+		"half done: only in notes":       {insertNote, 7, 50, func(cfg *explore.Config) { cfg.AllOrNothing = true }},
+		"invariant: POST /transfer": {setUsed, 0, 20, func(cfg *explore.Config) {
+			cfg.Invariant = func(ctx context.Context, url string) error {
+				return execSQL(ctx, url, "select 1 / (used = (credit > 0) and points + credit = 100)::int from users, wallets")
+			}
+		}},
+	} {
+		t.Run(accepted, func(t *testing.T) {
+			t.Parallel()
+			config := func(transfer ...string) explore.Config {
+				routes := []route{{pattern: "POST /transfer", steps: slices.Concat(stepList{test.firstStep}, transfer)}}
+				for _, name := range "abcdefg"[:test.otherRoutes] {
+					rename := fmt.Sprintf("update users set name = '%c'", name)
+					routes = append(routes, route{pattern: "POST /" + string(name), steps: stepList{test.firstStep, rename}})
+				}
+				cfg := withSQL(api(routes...), "insert into wallets values (2)")
+				cfg.Budget.Runs = test.runs
+				return with(cfg, test.change)
+			}
+			before, _ := sweep(t, config("begin", debit, credit, "commit"))
+			require.Contains(t, fmt.Sprint(before.IDs()), "v5 "+accepted)
+			cfg := config(debit, credit)
+			cfg.BaselineReports = []*report.Report{before}
+			r, findings := sweep(t, cfg)
+			require.Len(t, findings, 1, r.String())
+			require.Equal(t, []string{"POST /transfer"}, r.Finding.Routes())
+			require.Contains(t, r.Finding.Title, "(damage that the baseline doesn't accept: commit#")
 		})
 	}
 }

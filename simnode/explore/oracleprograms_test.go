@@ -47,6 +47,8 @@ insert into sessions values ('0f8b2c6d41a97e35');`
 //	begin        begins a transaction, unless one is open
 //	say TEXT     makes the text the result
 //	call PATH    calls the stub, and reads the ID of its response
+//	hang         waits for the end of the program
+//	exit         ends the service
 type stepList []string
 
 var errRefused = errors.New("refused")
@@ -58,6 +60,7 @@ type interpreter struct {
 	conn  *pgxpool.Conn
 	name  string
 	value string
+	exit  func() error
 }
 
 func (in *interpreter) run(ctx context.Context, s stepList) (_ string, err error) {
@@ -91,6 +94,10 @@ func (in *interpreter) run(ctx context.Context, s stepList) (_ string, err error
 			in.value = rest
 		case "call":
 			err = in.call(rest)
+		case "hang":
+			<-ctx.Done()
+		case "exit":
+			err = in.exit()
 		default:
 			_, err = in.query(ctx, step)
 		}
@@ -226,9 +233,10 @@ func serve(ctx context.Context, c explore.Copy, routes []route) error {
 		}
 	}()
 	mux := http.NewServeMux()
+	server := http.Server{Handler: mux}
 	for _, r := range routes {
 		mux.HandleFunc(r.pattern, func(w http.ResponseWriter, request *http.Request) {
-			in := &interpreter{Copy: c, pool: pool, name: request.FormValue("name")}
+			in := &interpreter{Copy: c, pool: pool, name: request.FormValue("name"), exit: server.Close}
 			select {
 			case in.conn = <-open:
 			default:
@@ -252,7 +260,6 @@ func serve(ctx context.Context, c explore.Copy, routes []route) error {
 	if err != nil {
 		return err
 	}
-	server := http.Server{Handler: mux}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	return server.Serve(listener)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -59,10 +60,10 @@ func (e Effect) damageIn(version int) []string {
 	return e.allDamage()
 }
 
-// sharedDamageIn returns the damage for the ID of a shared cause. What a driver sends again, and what is half
-// done beside a log, is each route's own work, which that ID accepts in new routes too.
+// sharedDamageIn returns the damage for the ID of a shared cause. What a driver sends again, what is half done
+// beside a log, and what a crash interrupts, is each route's own work, which that ID accepts in new routes too.
 func (e Effect) sharedDamageIn(version int) []string {
-	if e.kind == report.WrittenTwice || e.kind == report.HalfDone {
+	if e.kind == report.WrittenTwice || e.kind == report.HalfDone || e.kind == report.Crash {
 		return nil
 	}
 	return e.damageIn(version)
@@ -229,7 +230,8 @@ func (b *Baseline) accepts(e Effect, c cause) bool {
 	}
 	for version := VersionOfDamage; version <= report.RulesVersion(); version++ {
 		hasOwnID := has(e.idIn(version)) && (!needsPlace || has(idIn(version, e.placeName(), nil)))
-		if hasOwnID || c.isShared && has(idIn(version, c.key, e.sharedDamageIn(version))) {
+		hasSharedID := c.isShared && has(idIn(version, c.key, e.sharedDamageIn(version)))
+		if hasOwnID || hasSharedID && !b.lacksCommitOf(e, version) {
 			return true
 		}
 	}
@@ -238,6 +240,13 @@ func (b *Baseline) accepts(e Effect, c cause) bool {
 	}
 	return slices.ContainsFunc(e.olderIDs(c), has) ||
 		slices.ContainsFunc(b.v1, func(id []string) bool { return b.matchesV1(e, report.Kind(id[0]), id[1], id[2]) })
+}
+
+// lacksCommitOf reports whether the baseline has an effect's own ID, but with fewer commits. The route has then
+// lost a transaction, which no cause outside the handlers explains.
+func (b *Baseline) lacksCommitOf(e Effect, version int) bool {
+	hasName, newDamage := b.lookUp(e.idIn(version), e)
+	return hasName && slices.ContainsFunc(newDamage, oracle.IsCommit)
 }
 
 // olderIDs returns the IDs of versions 2 and 3 that stand for an anomaly with a cause. They have no damage.

@@ -57,8 +57,8 @@ func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(sl
 // parentOf returns the table of a partition, and any other table itself.
 func (o *Oracle) parentOf(table string) string { return cmp.Or(o.Masks.Parents[table], table) }
 
-// withFaultDamage gives its Damage to an anomaly of recorded requests that is no race. A crash, a hang, an outage
-// and a broken invariant have none: they name neither rows nor a transaction.
+// withFaultDamage gives its Damage to an anomaly of recorded requests that is no race. An outage and a failure by
+// concurrency have none, because the rows of their runs are still compared.
 func (o *Oracle) withFaultDamage(run *record.Run, v Verdict) Verdict {
 	isRace := v.Reference != nil && run.IsInterleaved()
 	if v.Kind == "" || isRace || run.Copies[0].Route == "" {
@@ -72,6 +72,9 @@ func (o *Oracle) withFaultDamage(run *record.Run, v Verdict) Verdict {
 	case clean == nil:
 	case len(run.Copies) == 1 && (v.Kind == report.HalfDone || isBadRetry):
 		v.Damage = o.damageOfParts(clean, []int{1}, o.logsOf(clean))
+	case len(run.Copies) == 1 && mayHideHalfDoneWork(run, v.Kind):
+		parts := o.damageOfParts(clean, []int{1}, o.logsOf(clean))
+		v.Damage = slices.DeleteFunc(parts, func(name string) bool { return !IsCommit(name) })
 	case v.Kind == report.HalfDone:
 		v.Damage = o.damageOfParts(run, run.CopiesWith(record.Failed), o.logsOf(clean))
 	case v.Reference != nil:
@@ -79,6 +82,18 @@ func (o *Oracle) withFaultDamage(run *record.Run, v Verdict) Verdict {
 	}
 	return v
 }
+
+// mayHideHalfDoneWork reports whether an anomaly looks the same whatever part of its writes a request has kept.
+// No retry shows that part after a crash or a hang, and an invariant fails with one text.
+func mayHideHalfDoneWork(run *record.Run, kind report.Kind) bool {
+	return !run.Plan.ClosesIdle && slices.Contains([]report.Kind{report.Crash, report.Hang, report.Invariant}, kind)
+}
+
+// commitPrefix begins the damage that stands for a request's second or later commit.
+const commitPrefix = "commit#"
+
+// IsCommit reports whether a name in Verdict.Damage is that of a commit, and not of a table or a column.
+func IsCommit(name string) bool { return strings.HasPrefix(name, commitPrefix) }
 
 func tablesOfTransaction(run *record.Run, transaction int) (tables []string) {
 	for _, st := range run.Where(func(st *record.Statement) bool { return st.Transaction == transaction }) {
@@ -114,7 +129,7 @@ func (o *Oracle) damageOfParts(run *record.Run, copies []int, logs []string) (na
 		}
 	}
 	for n := 2; n <= parts; n++ {
-		names = append(names, fmt.Sprint("commit#", n))
+		names = append(names, fmt.Sprint(commitPrefix, n))
 	}
 	return sortedSet(names)
 }
