@@ -55,7 +55,7 @@ func (f *Follower) awaitSurplus() {
 		f.mu.Lock()
 		needed := min(f.set.Len(), t.settings.MaxConnsPerNode)
 		f.mu.Unlock()
-		if t.idle.level() == resting && t.all()[0].pool.openConns() > needed {
+		if t.idle.level() == resting && t.all()[0].pool.Open() > needed {
 			return
 		}
 		select {
@@ -243,7 +243,7 @@ func (n *Node) survivedRest() bool {
 		return false // only a probe tells the present lag
 	}
 	s := n.state()
-	return n.pool.openConns() > 0 && s.Available() && s.Prohibition() == nodestate.Allowed
+	return n.pool.Open() > 0 && s.Available() && s.Prohibition() == nodestate.Allowed
 }
 
 // restartProbes forgets the health of the nodes and begins another first round of probes.

@@ -297,7 +297,7 @@ func (n *Node) loginPending() bool {
 		return true
 	case s.Available():
 		return false
-	case n.pool.sockets.Len() > n.pool.openConns():
+	case n.pool.sockets.Len() > n.pool.Open():
 		return true
 	default:
 		unchecked := !s.Identified || !s.RoleKnown && !s.Mismatch.Found()
@@ -366,7 +366,7 @@ func (n *Node) lease(ctx context.Context, l *Lease, r connRequest) error {
 
 // hasConnToWaitFor reports whether the pool has a connection other than that of a parked lease,
 // which may never be released, or even be found dead.
-func (n *Node) hasConnToWaitFor() bool { return int64(n.pool.openConns()) > n.parked.Load() }
+func (n *Node) hasConnToWaitFor() bool { return int64(n.pool.Open()) > n.parked.Load() }
 
 // hasLiveConn reports whether the pool has a connection that is in use, or idle and not known to be dead.
 func (n *Node) hasLiveConn() bool {

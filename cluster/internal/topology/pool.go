@@ -123,11 +123,6 @@ func (p *connPool) abort() {
 	p.sockets.AbortAllWithReason("the cluster was closed")
 }
 
-// openConns returns how many connections the pool has, idle or in use.
-func (p *connPool) openConns() int {
-	return p.Open()
-}
-
 // lastLease returns when an operation last got one of the open connections, by the topology's clock, or 0.
 func (p *connPool) lastLease() (at int64) {
 	for _, c := range p.Values() {
@@ -345,11 +340,14 @@ func (p *connPool) awaitsReset(r connRequest) bool {
 // overloadedLoginTime is how long the login at an overloaded server may take before it counts as hanging.
 const overloadedLoginTime = 2 * time.Second
 
+// servingTime is how long after its last response or lease a pool counts as serving operations.
+const servingTime = 2 * time.Second
+
 // onlyOverloaded reports whether slow logins call for patience: the node's sessions respond, and no other node
 // could take the work. A second login would only add to the load.
 func (p *connPool) onlyOverloaded() bool {
 	n := p.node
-	return time.Since(n.sessionReadAt()) < overloadedLoginTime && p.limiter.OldestDial() < overloadedLoginTime && n.isOnlyChoice()
+	return time.Since(n.sessionReadAt()) < servingTime && p.limiter.OldestDial() < overloadedLoginTime && n.isOnlyChoice()
 }
 
 // openTime is the pool's OpenTime.
@@ -369,7 +367,7 @@ func (p *connPool) openTime() time.Duration {
 // to arrive, or each would begin the dropped login anew.
 func (p *connPool) dropUnwantedLogins() {
 	t := p.node.topology
-	if t.clock.Since(p.lastLease()) < overloadedLoginTime && p.dropPending.CompareAndSwap(false, true) {
+	if t.clock.Since(p.lastLease()) < servingTime && p.dropPending.CompareAndSwap(false, true) {
 		p.dropTimer.Reset(poolWait)
 	}
 }
@@ -419,7 +417,7 @@ func (p *connPool) awaitSession(ctx context.Context, conn *pool.Conn[*Conn]) (bo
 			refusal = err
 		}
 		if err == nil || isDenial(err) {
-			refusal = p.recordLogin(ctx, seq, err, p.openConns() > 1)
+			refusal = p.recordLogin(ctx, seq, err, p.Open() > 1)
 		}
 		if err != nil {
 			c.Destroy()
@@ -552,7 +550,7 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 	if err == nil && n.behindPooler() {
 		return c, nil // the pooler may still refuse it; see awaitSession
 	}
-	hasConns := p.openConns() > 0
+	hasConns := p.Open() > 0
 	if err != nil && isDenial(err) { // a full server may get room, but waiting doesn't end a denial
 		hasConns = n.hasConnToWaitFor()
 	}
@@ -562,7 +560,7 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 // justDiverted reports whether a new connection has led to another cluster than the open ones within
 // the last probe interval.
 func (p *connPool) justDiverted(s *nodestate.State) bool {
-	connected := p.openConns() > 0 || p.node.prober.connected.Load()
+	connected := p.Open() > 0 || p.node.prober.connected.Load()
 	return connected && s.Diverted.Found() && time.Since(s.DivertedAt) < p.node.topology.settings.ProbeInterval
 }
 

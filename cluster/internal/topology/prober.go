@@ -209,7 +209,7 @@ const checkInterval = time.Second - health.DefaultProbeInterval
 // updateFacts fills in the facts that don't result from a step.
 func (p *prober) updateFacts(ctx context.Context, f *nodestate.ProbeFacts, s *nodestate.State) {
 	n := p.node
-	f.HasSpare, f.PoolHasConns = p.conn != nil, n.pool.openConns() > 0
+	f.HasSpare, f.PoolHasConns = p.conn != nil, n.pool.Open() > 0
 	switch {
 	case f.Login != logins.NoLogin, f.Attempt == nodestate.Answered, f.Attempt == nodestate.Failed:
 	case f.HasSpare:
@@ -323,7 +323,7 @@ func (p *prober) verifyServer(ctx context.Context, c *serverConn) error {
 	}
 	sameCluster := s.Identified && !c.identity.Foreign(s.Identity)
 	moved := sameCluster && !s.HasServer(c.identity) && !n.behindPooler()
-	if !moved || !s.IsPrimary() || n.pool.openConns() == 0 {
+	if !moved || !s.IsPrimary() || n.pool.Open() == 0 {
 		return nil
 	}
 	_, err := n.verifyServer(ctx, c.pg, false)
@@ -409,7 +409,7 @@ func (p *prober) login(ctx context.Context) error {
 		ended(p.conn != nil)
 		n.pool.limiter.Record(logins.ProberLoginEnded{Connected: p.conn != nil})
 	}()
-	if n.pool.openConns() > 0 {
+	if n.pool.Open() > 0 {
 		p.neededAt = time.Now()
 		t.tasks.start(func() { p.keepProbingPool(done) }) // ends with the login and one probe
 	}

@@ -734,7 +734,7 @@ func (s *search) wait(ctx context.Context) (int, error) {
 // only such as have failed it and have no connection to wait for.
 func (s *search) startTrials(ctx context.Context) (stop func()) {
 	var stops []func()
-	if !s.anyAvailable(func(n *Node) bool { return !s.failed.Has(n.index) || n.pool.openConns() > 0 }) {
+	if !s.anyAvailable(func(n *Node) bool { return !s.failed.Has(n.index) || n.pool.Open() > 0 }) {
 		for i, n := range s.view.nodes {
 			if s.wants(n) && s.view.states[i].NeedsTrial() {
 				stops = append(stops, n.awaitTrials(ctx, s.calledAt))

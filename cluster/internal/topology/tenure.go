@@ -66,7 +66,7 @@ func (t *Topology) tenureInDoubt() bool {
 
 // sessionReadAt returns when a session of the pool last received data, or zero if there is no session.
 func (n *Node) sessionReadAt() time.Time {
-	if n.pool.openConns() == 0 {
+	if n.pool.Open() == 0 {
 		return time.Time{}
 	}
 	return n.pulse.Base().Add(n.pool.sockets.LastRead())

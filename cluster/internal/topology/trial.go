@@ -166,7 +166,7 @@ func (n *Node) trial(hookCtx context.Context, mayDial bool) {
 		} else if isUnreachable(err) && s.Available() { // The prober doesn't know yet.
 			n.perform(nodestate.Effects{ProbeNow: true})
 		}
-		if !connectedAt.Before(began) || err != nil && n.pool.openConns() == 0 {
+		if !connectedAt.Before(began) || err != nil && n.pool.Open() == 0 {
 			return // the address has just been dialed
 		}
 	}
@@ -196,7 +196,7 @@ func (n *Node) probeOnPool(ctx context.Context, r connRequest) (connectedAt time
 			return n.topology.clock.Time(c.openedAt), err
 		}
 		if isDenial(err) { // a pooler may refuse a client at its first query
-			_ = n.pool.recordLogin(ctx, seq, errors.Unwrap(err), n.pool.openConns() > 0)
+			_ = n.pool.recordLogin(ctx, seq, errors.Unwrap(err), n.pool.Open() > 0)
 		}
 		if c.openedAt >= r.beganAt || ctx.Err() != nil || health.KindOf(err) == health.EventProbeTimeout {
 			return n.topology.clock.Time(c.openedAt), err

@@ -78,8 +78,8 @@ func (p *Pool[T]) dispatchLocked(now int64) {
 	if p.closed.Load() {
 		p.destroyIdleLocked()
 	}
-	if p.borrower != nil {
-		p.serveBorrowerLocked(now)
+	if p.loanWaiter != nil {
+		p.serveLoanWaiterLocked(now)
 	}
 	for p.waiters.Len() > 0 {
 		c := p.claimNewestLocked(now)

@@ -28,8 +28,8 @@ type LoanRequest[T any] struct {
 	Due time.Duration
 }
 
-// borrower is a call of Borrow that waits.
-type borrower[T any] struct {
+// loanWaiter is a call of Borrow that waits.
+type loanWaiter[T any] struct {
 	LoanRequest[T]
 	granted chan *Loan[T]
 }
@@ -37,12 +37,12 @@ type borrower[T any] struct {
 // Borrow lends the most recently used idle connection, or else the next one that is released, ahead of
 // any waiter. It returns nil if there is none in time. Calls must not overlap.
 func (p *Pool[T]) Borrow(ctx context.Context, r LoanRequest[T]) *Loan[T] {
-	b := &borrower[T]{LoanRequest: r, granted: make(chan *Loan[T], 1)}
+	b := &loanWaiter[T]{LoanRequest: r, granted: make(chan *Loan[T], 1)}
 	p.mu.Lock()
-	p.borrower = b
+	p.loanWaiter = b
 	p.queued.Add(1) // See request.
 	p.dispatchLocked(p.config.Now())
-	waits := p.borrower != nil && r.Wait > 0
+	waits := p.loanWaiter != nil && r.Wait > 0
 	p.mu.Unlock()
 	if waits {
 		select {
@@ -53,37 +53,37 @@ func (p *Pool[T]) Borrow(ctx context.Context, r LoanRequest[T]) *Loan[T] {
 		}
 	}
 	p.mu.Lock()
-	if p.borrower != nil {
-		p.answerBorrowerLocked(nil)
+	if p.loanWaiter != nil {
+		p.answerLoanWaiterLocked(nil)
 	}
 	p.mu.Unlock()
 	return <-b.granted
 }
 
-// serveBorrowerLocked ends the borrower's wait if a connection fits, or none is left.
-func (p *Pool[T]) serveBorrowerLocked(now int64) {
+// serveLoanWaiterLocked ends the loanWaiter's wait if a connection fits, or none is left.
+func (p *Pool[T]) serveLoanWaiterLocked(now int64) {
 	for _, c := range slices.Backward(p.idleConnsLocked()) {
 		switch claimed := c.conn.claim(c.since); {
 		case !claimed:
 		case c.conn.expired(now):
 			p.destroyLocked(c.conn)
-		case !p.borrower.Fits(c.conn.Value):
+		case !p.loanWaiter.Fits(c.conn.Value):
 			c.conn.idleSince.Store(c.since)
 		default:
-			loan := &Loan[T]{Value: c.conn.Value, pool: p, idleConn: c, dueAt: now + int64(p.borrower.Due)}
+			loan := &Loan[T]{Value: c.conn.Value, pool: p, idleConn: c, dueAt: now + int64(p.loanWaiter.Due)}
 			p.loans = append(p.loans, loan)
-			p.answerBorrowerLocked(loan)
+			p.answerLoanWaiterLocked(loan)
 			return
 		}
 	}
 	if len(p.conns) == 0 {
-		p.answerBorrowerLocked(nil)
+		p.answerLoanWaiterLocked(nil)
 	}
 }
 
-func (p *Pool[T]) answerBorrowerLocked(loan *Loan[T]) {
-	p.borrower.granted <- loan
-	p.borrower = nil
+func (p *Pool[T]) answerLoanWaiterLocked(loan *Loan[T]) {
+	p.loanWaiter.granted <- loan
+	p.loanWaiter = nil
 	p.queued.Add(-1)
 }
 

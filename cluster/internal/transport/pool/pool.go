@@ -92,7 +92,7 @@ type Pool[T any] struct {
 	constructing  int        // constructing counts the connections being opened.
 	unclaimed     []*pending // unclaimed has the pending connections whose caller has left.
 	loans         []*Loan[T]
-	borrower      *borrower[T] // borrower is nil unless Borrow waits.
+	loanWaiter    *loanWaiter[T] // loanWaiter is nil unless Borrow waits.
 	counts        counts
 	warmupPending bool      // warmupPending is set until WarmupDelay has passed.
 	waiters       list.List // waiters holds *waiter[T], oldest first.
@@ -158,8 +158,8 @@ func (p *Pool[T]) Destroy(c *Conn[T]) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.destroyLocked(c)
-	if p.borrower != nil { // the node may have failed
-		p.answerBorrowerLocked(nil)
+	if p.loanWaiter != nil { // the node may have failed
+		p.answerLoanWaiterLocked(nil)
 	}
 }
 
