@@ -20,19 +20,24 @@ import (
 // openSplitters opens a DB on three stand-ins. fail is their Splitter.Fail, with the node's address.
 func openSplitters(t *testing.T, fail func(node, sql string) string, params ...string) *sql.DB {
 	t.Helper()
+	db := drivertest.OpenWith(t, drivertest.WithParams(splittersDSN, params...), func(c *driver.Config) { c.DialFunc = dialSplitters(t, fail) })
+	require.NoError(t, db.Ping())
+	virtualtime.Sleep(time.Second) // all nodes answer a probe
+	return db
+}
+
+const splittersDSN = "postgres://u@a:1,b:1,c:1/db?sslmode=disable"
+
+// dialSplitters returns the dial function for the servers of splittersDSN.
+func dialSplitters(t *testing.T, fail func(node, sql string) string) func(context.Context, string, string) (net.Conn, error) {
 	servers := map[string]*drivertest.Splitter{}
 	for _, node := range []string{"a:1", "b:1", "c:1"} {
 		servers[node] = &drivertest.Splitter{KeepsWhole: true, Fail: func(sql string, _ int) string { return fail(node, sql) }}
 		t.Cleanup(servers[node].Running.Wait)
 	}
-	db := drivertest.OpenWith(t, drivertest.WithParams("postgres://u@a:1,b:1,c:1/db?sslmode=disable", params...), func(c *driver.Config) {
-		c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			return servers[addr].Dial(ctx, network, addr)
-		}
-	})
-	require.NoError(t, db.Ping())
-	virtualtime.Sleep(time.Second) // all nodes answer a probe
-	return db
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		return servers[addr].Dial(ctx, network, addr)
+	}
 }
 
 func TestReadOnlyRoleFailsOnlyItsWrite(t *testing.T) {
