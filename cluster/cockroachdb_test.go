@@ -47,6 +47,17 @@ func TestLostUpsertInRunTxIsRetried(t *testing.T) {
 	})
 }
 
+// XXA00 says that a transaction was committed, although its schema change has failed.
+func TestErrorOfCommittedWorkIsNeverBare(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		codes := map[string]string{addColumn: "XXA00"}
+		db := openSplitters(t, func(_, sql string) string { return codes[sql] }, "engine=cockroachdb", "errors=unwrapped")
+		_, err := db.Exec(addColumn)
+		drivertest.RequireState(t, err, "XXA00")
+		require.Equal(t, driver.Committed, driver.OutcomeOf(err))
+	})
+}
+
 func TestUseLastsForItsCheckout(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		server, warnings := &drivertest.Splitter{}, make(chan string, 10)

@@ -79,6 +79,25 @@ func TestNewColumnCanBeUsedAtOnce(t *testing.T) {
 	})
 }
 
+// Behind a wrapper that hides the checkouts, a handle keeps its connection from one call to the next.
+func TestNewColumnCanBeUsedBehindAWrapper(t *testing.T) {
+	for _, wrapper := range drivertest.Wrappers() {
+		virtualtime.Test(t, func(t *testing.T) {
+			config := drivertest.Config(t, drivertest.WithParams(splittersDSN, "engine=yugabyte"))
+			config.DialFunc = dialSplitters(t, new(laggingCatalog).fail)
+			connector := driver.NewConnector(config)
+			migrator := sql.OpenDB(connector)
+			t.Cleanup(func() { require.NoError(t, migrator.Close()) })
+			db := wrapper.OpenDB(t, connector.Connect)
+			for range 3 { // the driver learns what the wrapper hides
+				require.NoError(t, errorOnly(db.ExecContext(driver.WithNode(t.Context(), "b:1"), "select 2")))
+			}
+			require.NoError(t, errorOnly(migrator.ExecContext(driver.WithNode(t.Context(), "a:1"), addColumn)))
+			require.NoError(t, errorOnly(db.Exec(useColumn)), wrapper.Name)
+		})
+	}
+}
+
 func TestWhichSchemaChangesAttractWork(t *testing.T) {
 	const temp = "create temp table s (a int)"
 	for _, c := range []struct {

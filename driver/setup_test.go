@@ -458,6 +458,25 @@ func TestWrapperMakesSessionsReadOnly(t *testing.T) {
 	})
 }
 
+// A session that the wrapper has made read-only can't show its server's role. The old primary goes on
+// working, so only a probe can find the promotion.
+func TestPromotionIsSeenBesideReadOnlySessions(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	primary := pgtest.Start(t, pgtest.Options{})
+	standby := primary.Standby(t)
+	drivertest.WithRealServers(t, func(t *testing.T, outside func(func() error)) {
+		connector, _ := newConnector(t, drivertest.Listed([]*pgtest.Server{primary, standby}))
+		db := openWithSetup(t, connector, byExec("set default_transaction_read_only = on"))
+		pool := drivertest.ClusterOf(t, db)
+		require.NoError(t, db.Ping())
+		require.NoError(t, db.QueryRowContext(driver.WithNode(t.Context(), standby.Addr()), "select 1").Scan(new(int)))
+		virtualtime.Sleep(time.Second)
+		outside(standby.Promote)
+		virtualtime.Sleep(time.Second)
+		require.Equal(t, cluster.RoleWriter, pool.Stats().Nodes[1].Role)
+	})
+}
+
 // Each DB finds its own table, although the pooler has fewer sessions than there are clients.
 func TestWrapperSettingsHoldBehindBouncer(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)

@@ -41,6 +41,8 @@ func TestLaggingWriter(t *testing.T) {
 		reconnectDelays map[int]time.Duration
 		order           writerOrder
 		limitsLag       bool
+		// servers is 3 by default.
+		servers int
 		// newAt is when the new instance starts. unused is when the sleeping one makes no call.
 		newAt  time.Duration
 		unused period
@@ -101,6 +103,12 @@ func TestLaggingWriter(t *testing.T) {
 			limitsLag: true, newAt: 21 * s,
 			writers: map[period]int{{0, 30 * s}: 0},
 		},
+		"a node in reserve freezes with max_lag, before the writer has read its last changes": {
+			incidents: []incident{sharedIncident(1, "freezes", period{6 * s, 20 * s})}, lags: map[int]lagScript{0: frozenUntil(26 * s)},
+			servers: 2, limitsLag: true, newAt: 21 * s,
+			unused:  period{20 * s, 27 * s}, // a pool that sleeps between calls takes the freeze for lag
+			writers: map[period]int{{0, 30 * s}: 0},
+		},
 		"all nodes fall 40 s behind": {
 			lags: map[int]lagScript{0: growingTo(40 * s), 1: growingTo(40 * s), 2: growingTo(40 * s)}, newAt: 20 * s,
 			writers: map[period]int{{0, 60 * s}: 0},
@@ -111,7 +119,7 @@ func TestLaggingWriter(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			servers := []int{0, 1, 2}
+			servers := []int{0, 1, 2}[:cmp.Or(c.servers, 3)]
 			mesh := &service{
 				seed: 1, replication: pglogicalMesh, byIdentity: servers, byUptime: servers, incidents: c.incidents, lags: c.lags,
 				order: cmp.Or(c.order, identityOrder), failoverDelay: defaultFailoverDelay, limitsLag: c.limitsLag, reconnectDelays: c.reconnectDelays,

@@ -371,6 +371,20 @@ func TestFailoverDelay(t *testing.T) {
 	})
 }
 
+// The ping is the only call, so it gets the session that has just worked.
+func TestPingOnASilentWriterGoesOnToItsSuccessor(t *testing.T) {
+	eachWorld(t, map[string]time.Duration{
+		asMesh:                         failoverDelay,
+		asMesh + " failover_delay=10s": 10 * time.Second,
+	}, func(w *world, keys string, want time.Duration) {
+		w.openWarm("host=a,b,c" + keys)
+		defer w.stall(1)()
+		began := time.Now()
+		require.NoError(w, w.db.PingContext(within(w.T, time.Minute)))
+		require.WithinRange(w, time.Now(), began.Add(want), began.Add(want+detectionTime))
+	})
+}
+
 // A write that is sent to a frozen server has an unknown outcome. One that waits has none.
 func TestSilentWriterGetsNoNewWrite(t *testing.T) {
 	inWorld(t, func(w *world) {

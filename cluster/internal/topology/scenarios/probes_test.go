@@ -73,6 +73,7 @@ func TestProbesShareASessionWithTheProgram(t *testing.T) {
 	t.Parallel()
 	primary := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, primary, "create role tenant")
+	drivertest.Control(t, primary, "create function forget() returns void language plpgsql as $$ begin execute 'deallocate all'; end $$")
 	drivertest.Control(t, primary, "revoke execute on function pg_is_in_recovery() from public")
 	servers := []*pgtest.Server{primary, primary.Standby(t)}
 	virtualtime.Test(t, func(t *testing.T) {
@@ -89,13 +90,15 @@ func TestProbesShareASessionWithTheProgram(t *testing.T) {
 		}
 		before := session()
 		require.Contains(t, before, "tenant 77s")
-		for range 2 {
-			pass(10 * time.Second)
+		pass(10 * time.Second)
+		for _, deallocation := range []string{"deallocate all", "select forget()"} { // the driver can't recognise the second
+			_, err := db.Exec(deallocation)
+			require.NoError(t, err)
+			pass(20 * time.Second) // even the rare queries are prepared again
 			require.Equal(t, before, session())
 			require.Equal(t, health.Up, drivertest.ClusterOf(t, db).Stats().Nodes[0].State)
-			_, err := db.Exec("deallocate all")
-			require.NoError(t, err)
 		}
+		require.Equal(t, 1, strings.Count(primary.Log(), `prepared statement "anywriter_probe_`), "only one probe misses its statement")
 		require.NotContains(t, primary.Log(), "permission denied")
 	})
 }

@@ -221,6 +221,26 @@ func TestSpreadWorkPrefersIdleConnections(t *testing.T) {
 	})
 }
 
+// The node is as near as the other one, and only its statements are slow.
+func TestIdleConnectionAttractsNoWorkToASlowNode(t *testing.T) {
+	const handles, samples = 4, 10
+	withMeteredDB(t, simnode.Config{Nodes: 2}, handles, nil, func(t *testing.T, db *meteredDB) {
+		for range samples {
+			for i, took := range []time.Duration{200 * time.Millisecond, time.Millisecond} {
+				_, err := db.ExecContext(driver.WithNode(t.Context(), db.sim.Node(i+1).Addr()), sleepSQL(took))
+				require.NoError(t, err)
+			}
+		}
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		for range handles {
+			calls.Go(func() { db.run(1, time.Nanosecond, sleepSQL(10*time.Millisecond)) }) // ends with one statement
+			pass(time.Millisecond)
+		}
+		require.Equal(t, handles, drivertest.ClusterOf(t, db.DB).Stats().Nodes[1].InFlight)
+	})
+}
+
 func TestLateProbeKeepsItsSession(t *testing.T) {
 	withMeteredDB(t, oneServer, 1, nil, func(t *testing.T, db *meteredDB) {
 		var before, after int
@@ -369,6 +389,20 @@ func TestLoginsAreDroppedWhileCallsKeepGivingUp(t *testing.T) {
 			pass(30 * time.Millisecond)
 		}
 		require.EqualValues(t, 1, db.droppedLogins.Load())
+	})
+}
+
+func TestLoginsAreDroppedInEachOverload(t *testing.T) {
+	withMeteredDB(t, oneServer, 2, nil, func(t *testing.T, db *meteredDB) {
+		for overloads := 1; overloads <= 3; overloads++ {
+			release := drivertest.Hold(t, db.DB, db.sim.Node(1), 1)
+			db.loginNanos.Store(int64(time.Second))
+			_, err := db.ExecContext(within(t, 50*time.Millisecond), "select 1")
+			release()
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			pass(1500 * time.Millisecond)
+			require.EqualValues(t, overloads, db.droppedLogins.Load())
+		}
 	})
 }
 

@@ -183,6 +183,19 @@ func TestStandbys(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, db.QueryRowContext(ctx, "select id from ledger").Scan(new(int)), "a token leads past the standby")
 	})
+	runWithoutStalls(t, "a token whose position only the writer knows", func(t *testing.T) {
+		db := openPlain(t, "anywriter", listOf(onlyStandbys, first))
+		var token driver.Token
+		require.NoError(t, token.UnmarshalText([]byte("v1.0.0.0.u")))
+		conn, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		defer conn.Close()
+		_, err = conn.ExecContext(t.Context(), "select pg_advisory_lock(1)")
+		require.NoError(t, err)
+		err = conn.QueryRowContext(driver.WithCausality(t.Context(), &token), "select count(*) from ledger").Scan(new(int))
+		require.ErrorContains(t, err, "only a writer knows the position")
+		require.Equal(t, 1, drivertest.ClusterOf(t, db).Stats().Nodes[0].Conns, "a second session can't tell it either")
+	})
 	runWithoutStalls(t, "listener", func(t *testing.T) {
 		db := openPlain(t, "anywriter", listOf(onlyStandbys, primary, first))
 		require.ErrorIs(t, drivertest.StartListener(t.Context(), t, db).Err(t), cluster.ErrCannotListen)
