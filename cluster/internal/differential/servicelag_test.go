@@ -106,7 +106,6 @@ func TestLaggingWriter(t *testing.T) {
 		"a node in reserve freezes with max_lag, before the writer has read its last changes": {
 			incidents: []incident{sharedIncident(1, "freezes", period{6 * s, 20 * s})}, lags: map[int]lagScript{0: frozenUntil(26 * s)},
 			servers: 2, limitsLag: true, newAt: 21 * s,
-			unused:  period{20 * s, 27 * s}, // a pool that sleeps between calls takes the freeze for lag
 			writers: map[period]int{{0, 30 * s}: 0},
 		},
 		"all nodes fall 40 s behind": {

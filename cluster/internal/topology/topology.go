@@ -461,7 +461,7 @@ func (t *Topology) recordProgress(n *Node, r lag.Report) lag.Report {
 	history, nodes := t.lags.of(n), []*Node{n}
 	r = r.Merge(history.Last())
 	now, gap := time.Now(), t.progressInterval()
-	if n.state().Health.State == health.Down {
+	if s := n.state(); s.Health.State == health.Down || s.WasAbsentAfter(history.ReportedAt()) { // a sleep resets the health
 		history.Returned(now)
 	}
 	if history.Add(r, now, gap) {

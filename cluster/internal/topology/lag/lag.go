@@ -126,6 +126,9 @@ func (s *Server) Add(r Report, now time.Time, gap time.Duration) (afterGap bool)
 // Returned says that the server has been down since its last report. Call it before Add.
 func (s *Server) Returned(now time.Time) { s.uptime.recordOutage(s.reportedAt, now) }
 
+// ReportedAt returns the time of the latest report, or the zero value.
+func (s *Server) ReportedAt() time.Time { return s.reportedAt }
+
 // Last returns the latest report, or the zero value.
 func (s *Server) Last() Report { return s.last }
 

@@ -172,6 +172,9 @@ func (s *State) Unanswered() bool { return s.contact.failed }
 // Absent reports whether the node has lost its place, and hasn't answered since.
 func (s *State) Absent() bool { return s.Tenure == Lost || s.Tenure == Rechecked }
 
+// WasAbsentAfter reports whether the server is known to have been absent after a time.
+func (s *State) WasAbsentAfter(at time.Time) bool { return s.contact.absentAt.After(at) }
+
 func (s *State) everIdentified() bool { return !s.IdentifiedAt.IsZero() }
 
 // responds reports whether the node's server answers this program now, if only with refusals.
