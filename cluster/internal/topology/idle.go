@@ -296,6 +296,9 @@ func (l *Lease) Park() {
 	if !l.parked {
 		l.parked = true
 		l.Node.parked.Add(1)
+		if ever := &l.Node.topology.idle.everParked; !ever.Load() {
+			ever.Store(true)
+		}
 	}
 }
 
@@ -424,6 +427,8 @@ type idleState struct {
 	listeners atomic.Int64
 	// unparks counts how often a parked lease has been used again.
 	unparks atomic.Uint64
+	// everParked is set once a lease has been parked. Unlike their count, it doesn't change with each call.
+	everParked atomic.Bool
 }
 
 // sleepPeriod is one rest or sleep, or a rest with the sleep that follows it.

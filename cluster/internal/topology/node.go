@@ -223,8 +223,7 @@ func (n *Node) hasRoom() bool {
 	t := n.topology
 	limit := min(n.slots(), cmp.Or(t.follower.neededConns(), math.MaxInt))
 	cannotPeek := func(c *Conn) bool { return c.socket == nil || c.socket.CannotPeek() }
-	parksSessions := n.parked.Load() > 0 || t.idle.unparks.Load() > 0 // also during a call, or the spare would come and go
-	if parksSessions && slices.ContainsFunc(n.pool.Values(), cannotPeek) {
+	if t.idle.everParked.Load() && slices.ContainsFunc(n.pool.Values(), cannotPeek) {
 		limit++ // only another session's end can warn of a parked one's; see Conn.suspect
 	}
 	return n.pool.Stat().Total < limit && !n.pool.PoolerContended(t.clock.Nanos())
