@@ -377,6 +377,12 @@ func (r *callerRun) checkOutcomes(s *callerState) string {
 	return ""
 }
 
+// passesEndedHandles reports whether database/sql may give a waiting caller a handle whose settings are outdated.
+// It tries three handles, and only IsValid could have ended them earlier.
+func (s callerScenario) passesEndedHandles() bool {
+	return s.program.wrapper == hidesValidator && s.tenancy == beforeCalls && s.program.maxOpen != 0
+}
+
 // checkCompletion checks that each error of a caller has a cause of its own, or an excuse.
 func (r *callerRun) checkCompletion(s *callerState) string {
 	earlier := map[symptom]bool{}
@@ -400,6 +406,8 @@ func (r *callerRun) checkCompletion(s *callerState) string {
 			r.needed[callOnUntestedConn] = true
 		case r.scenario.program.wrapper == hidesBoth && (c.mayFindLoss || gotLostConn):
 			r.needed[lossReportedLate] = true
+		case i == 0 && c.err == sqldriver.ErrBadConn && r.scenario.passesEndedHandles(): // only ResetSession returns it bare
+			r.needed[endedHandlesForWaiter] = true
 		default:
 			return "a call fails for an earlier caller's loss"
 		}

@@ -57,6 +57,7 @@ const (
 	callOnUntestedConn
 	lossReportedLate
 	handleForWaiter
+	endedHandlesForWaiter
 	settingWasReset
 
 	// The excuses of TestDifferentialApps.
@@ -217,6 +218,10 @@ var excuses = [excuseCount]struct {
 	handleForWaiter: {
 		"database/sql opens a handle without the waiting caller's context", 1, 300, "guides/wrappers.md",
 		"`Connect` then doesn't get that caller's context, and `ResetSession` isn't called.",
+	},
+	endedHandlesForWaiter: {
+		"a waiting caller gets three ended handles in a row", 0, 300, "guides/wrappers.md",
+		"If the wrapper changes its settings before a statement, a call that waits at `SetMaxOpenConns` can fail with `driver: bad connection`.",
 	},
 	settingWasReset: {
 		"a setting that a wrapper makes before a call ends with its checkout", 7, 300, "guides/wrappers.md",
