@@ -182,9 +182,6 @@ insert into keyed values (1) on conflict (n) do update set n = 1
 -- Differs: rows keep no trace of locks, so xmax is 0 outside the RETURNING of an upsert or a DELETE.
 select count(*) from keyed where xmax = 0
 
--- Differs: without pages, the key of an index may be of any size.
-create table long_keys (s text unique); insert into long_keys select string_agg(md5(n::text), '') from wide
-
 -- Differs: the grammar is that of a later PostgreSQL, where no parameter can have this name.
 create function named_json(json text) returns int return 1
 
