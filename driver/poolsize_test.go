@@ -329,6 +329,7 @@ func TestPoolShrinksAfterABurst(t *testing.T) {
 				require.Equal(t, c.want, db.sockets.open.Load())
 				logins := db.sockets.total.Load()
 				lightUse(time.Minute)
+				require.Equal(t, c.want, db.sockets.open.Load())
 				time.Sleep(10 * time.Minute)
 				require.Equal(t, logins, db.sockets.total.Load())
 			})

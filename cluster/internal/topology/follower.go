@@ -214,11 +214,11 @@ func (f *Follower) closeSurplus() {
 }
 
 // surplusPerPool returns how many connections each pool may close, so that all pools together keep enough for
-// the handles. That leaves one on each node, even if all handles use another.
+// the handles, beside min_idle. That leaves one on each node, even if all handles use another.
 func (f *Follower) surplusPerPool() int {
 	surplus, pools := 1-f.neededConns(), 0
 	for _, n := range f.topology.all() {
-		if open := n.pool.Open(); open > 1 {
+		if open := n.pool.Open() - f.topology.minIdle(); open > 1 {
 			surplus += open - 1
 			pools++
 		}
