@@ -48,6 +48,9 @@ type Node struct {
 	// UploadBytes returns the size of the largest request that the node hasn't answered yet. Probes
 	// may queue behind it on a slow link; see Outlook.UploadBytes.
 	UploadBytes func() int64
+	// LastDownload returns when the node last sent a part of a large response, or the zero time. The
+	// responses of all nodes may queue behind it on a slow link; see Outlook.OtherAnswered.
+	LastDownload func() time.Time
 	// PostponeCut reports whether the node must keep its sockets for now although it is judged Frozen.
 	// It stays Suspect meanwhile, with Report.SilentSince set, unless it refuses dials.
 	PostponeCut func() bool
@@ -111,6 +114,9 @@ func (n Node) withDefaults() Node {
 	}
 	if n.PostponeCut == nil {
 		n.PostponeCut = func() bool { return false }
+	}
+	if n.LastDownload == nil {
+		n.LastDownload = func() time.Time { return time.Time{} }
 	}
 	if n.UploadBytes == nil {
 		n.UploadBytes = func() int64 { return 0 }

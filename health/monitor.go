@@ -302,7 +302,7 @@ func (m *Monitor) handle(msg message, now time.Time) {
 
 // handleEvent handles an event from Observe or the result of a probe.
 func (m *Monitor) handleEvent(n *monitoredNode, msg message, now time.Time) {
-	ev, peers := msg.Event, m.outlook(n, now, now)
+	ev, peers := msg.Event, m.outlook(n)
 	ev.Alive = n.Pulse.Last().After(msg.since)
 	ev.Intact = n.Intact != nil && n.Intact()
 	ev.Short, ev.Alone = 2*peers.OthersServing < peers.Nodes, peers.OthersServing == 0
@@ -505,9 +505,10 @@ func (m *Monitor) judge(n *monitoredNode, now time.Time) {
 	case n.machine.State == Unknown && silenceWithStalls < downProbeTimeout:
 		return
 	}
-	outlook := m.outlook(n, since, now)
+	outlook := m.outlook(n)
 	outlook.Liveness = m.liveness(n, silence, now)
-	if probeAge >= SuspectFloor { // It visits each socket.
+	if probeAge >= SuspectFloor { // These visit each socket.
+		outlook.OtherAnswered = m.otherAnswered(n, since, now)
 		outlook.UploadBytes = n.UploadBytes()
 	}
 	judgement := Judge(silence, n.detector, outlook)
@@ -557,13 +558,10 @@ func (m *Monitor) overdue(n *monitoredNode, probeAge time.Duration, now time.Tim
 	return min(probeAge, now.Sub(m.clock.epoch)) >= limit || min(probeAge, m.clock.uptime-n.probe.startUptime) >= 2*limit
 }
 
-// outlook returns the Outlook, without Liveness and UploadBytes, for a node that is silent after since.
-func (m *Monitor) outlook(n *monitoredNode, since, now time.Time) Outlook {
+// outlook returns the parts of a node's Outlook that don't depend on its silence.
+func (m *Monitor) outlook(n *monitoredNode) Outlook {
 	o := Outlook{Refuses: n.machine.failures.refusals > 0}
 	for peer := range m.all() {
-		if peer != n && peer.Pulse.Last().After(since) {
-			o.OtherAnswered = o.OtherAnswered || !sharesDelay(peer.probeDelay(now), peer.detector.shortest(), now.Sub(since))
-		}
 		if peer.Outside() {
 			continue
 		}
@@ -573,6 +571,22 @@ func (m *Monitor) outlook(n *monitoredNode, since, now time.Time) Outlook {
 		}
 	}
 	return o
+}
+
+// otherAnswered is Outlook.OtherAnswered for a node that is silent after since.
+func (m *Monitor) otherAnswered(n *monitoredNode, since, now time.Time) bool {
+	var heard, probed, downloaded bool
+	for peer := range m.all() {
+		if peer == n || !peer.Pulse.Last().After(since) {
+			continue
+		}
+		downloaded = downloaded || peer.LastDownload().After(since)
+		if !sharesDelay(peer.probeDelay(now), peer.detector.shortest(), now.Sub(since)) {
+			heard = true
+			probed = probed || peer.timedProbeSentAt.After(since)
+		}
+	}
+	return probed || heard && !downloaded
 }
 
 // calibrate times a check of a healthy node whose last login was slow. This distinguishes

@@ -26,6 +26,8 @@ type monitoredNode struct {
 	probe    probeAttempt
 	schedule probeSchedule
 	checks   livenessChecker
+	// timedProbeSentAt is when the last probe was sent that has timed a round trip.
+	timedProbeSentAt time.Time
 	// report holds the counters, the last error and the breaker state; snapshot adds the rest.
 	report Report
 	// nextRampReport is when OnChange next reports the weight of a Recovering node.
@@ -110,6 +112,7 @@ func (n *monitoredNode) finishProbe(msg message, now time.Time) Kind {
 	if untimed {
 		return EventProbeOK
 	}
+	n.timedProbeSentAt = now.Add(-msg.RoundTrip)
 	if n.machine.State != Down { // The delay of a node that was frozen is not typical of it.
 		n.detector = n.detector.Observe(msg.RoundTrip)
 	}

@@ -37,7 +37,8 @@ type Outlook struct {
 	OthersServing int
 	// OtherAnswered is true if another node sent data after the silence began, which
 	// shows that the client's network works. A node whose own probes are delayed too doesn't
-	// count: its data may be what fills the client's link.
+	// count: its data may be what fills the client's link. After a part of a download, only the
+	// response to a probe counts that was sent during the silence.
 	OtherAnswered bool
 	// Refuses is true if the silent node has refused a dial since its last successful probe.
 	Refuses bool

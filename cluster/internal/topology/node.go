@@ -565,7 +565,8 @@ func (n *Node) monitored() health.Node {
 		OnProbe: n.recordRoundTrip, OnLate: n.recordRoundTrip, Held: n.prober.held.LastWait,
 		Outside: func() bool { return !n.state().Counts() || n.state().Mismatch.Found() },
 		Intact:  n.intact, PostponeCut: n.keepsSessions, Pulse: n.pulse, Breaker: n.breaker, Unused: n.unused,
-		LastResponse: n.prober.lastResponse, QuietUntil: n.prober.quietEnd, UploadBytes: n.pool.sockets.UploadBytes,
+		LastResponse: n.prober.lastResponse, QuietUntil: n.prober.quietEnd,
+		UploadBytes: n.pool.sockets.UploadBytes, LastDownload: n.pool.sockets.LastDownload,
 	}
 }
 

@@ -154,7 +154,7 @@ func (p *prober) lastResponse() time.Time {
 }
 
 // runSteps carries out the steps that nodestate.NextProbe chooses, and returns the probe's result.
-// It records in ended whether the probe has needed a login, and why.
+// It records in ended how the probe has come to that result.
 func (p *prober) runSteps(ctx context.Context, ended *nodestate.ProbeEnded) (err error) {
 	var f nodestate.ProbeFacts
 	for ended.OnOpenConn = true; ; {
@@ -193,6 +193,7 @@ func (p *prober) runSteps(ctx context.Context, ended *nodestate.ProbeEnded) (err
 			p.checkedAt = time.Now()
 			return health.ErrUntimed
 		case nodestate.Pass:
+			ended.ByDownload = f.Attempt == nodestate.Heard && time.Since(p.node.pool.sockets.LastDownload()) < p.borrower.quietAfter()
 			return health.ErrUntimed
 		case nodestate.Skip:
 			return errProbeSkipped

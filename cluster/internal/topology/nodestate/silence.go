@@ -21,6 +21,8 @@ type silence struct {
 	sparedSince time.Time
 	// passed is set once a probe has succeeded since then. The server may still be unidentified.
 	passed bool
+	// byDownload is ProbeEnded.ByDownload of the last probe that has succeeded.
+	byDownload bool
 	// server is the server that has last been identified, also if the name has several.
 	server string
 	// endedAt is when the last probe ended that timed out or took longer than stallThreshold.
@@ -79,7 +81,8 @@ func (s *State) Spared() bool { return !s.silence.sparedSince.IsZero() && !s.sil
 func (s *State) Replaces(spared *State) bool {
 	since, recoveredAt := spared.silence.sparedSince, s.silence.endedAt
 	steady := recoveredAt.Before(since) || s.answeredProbeAt.Sub(recoveredAt) >= health.Ceiling
-	return spared.Spared() && s.Health.State.Serving() && s.answeredProbeAt.After(since) && steady
+	answered := s.answeredProbeAt.After(since) && !s.silence.byDownload
+	return spared.Spared() && s.Health.State.Serving() && answered && steady
 }
 
 // Replaced says that another node can take the work of a spared node.

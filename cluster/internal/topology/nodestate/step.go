@@ -289,6 +289,9 @@ type ProbeEnded struct {
 	TimedOut, OnOpenConn bool
 	// BesideSilentConns is set if it needed a login because none of the pool's sessions responded.
 	BesideSilentConns bool
+	// ByDownload is set if a download has stood in for the probe. Unlike a round trip, that doesn't
+	// show that other responses can pass the link.
+	ByDownload bool
 }
 
 func (e ProbeEnded) apply(s *State, now time.Time) Effects {
@@ -297,7 +300,8 @@ func (e ProbeEnded) apply(s *State, now time.Time) Effects {
 	}
 	hadResponded := s.Overruled || !s.answeredProbeAt.IsZero()
 	if e.Err == nil {
-		s.answeredProbeAt, s.Unresponsive, s.silence.passed = e.SentAt, false, true
+		s.answeredProbeAt, s.Unresponsive = e.SentAt, false
+		s.silence.passed, s.silence.byDownload = true, e.ByDownload
 		return s.leaveFrozenServer()
 	}
 	s.contact.recordFailedProbe(e, now)

@@ -434,10 +434,12 @@ func openThrottled(t *testing.T, linkOf func() *slowLink, params ...string) (*si
 	return sim, pool
 }
 
+const insertBlob = "insert into blobs values (1, $1)"
+
 // transfers are the ways to move many bytes.
 var transfers = map[string]func(ctx context.Context, pool *cluster.Pool, sizeBytes int) error{
 	"insert": func(ctx context.Context, pool *cluster.Pool, sizeBytes int) error {
-		_, err := pool.Exec(ctx, "insert into blobs values (1, $1)", make([]byte, sizeBytes))
+		_, err := pool.Exec(ctx, insertBlob, make([]byte, sizeBytes))
 		return err
 	},
 	"copy": func(ctx context.Context, pool *cluster.Pool, sizeBytes int) error {
@@ -510,6 +512,69 @@ func TestTransferDelaysProbes(t *testing.T) {
 	}
 }
 
+// downloadBytesPerSecond is the rate of openPair's link.
+const downloadBytesPerSecond = 250_000
+
+// openPair opens a pool on two writers. It returns a context for each, and a function that freezes the first.
+func openPair(t *testing.T, roundTrip time.Duration, windowBytes int) (pool *cluster.Pool, on [2]context.Context, freeze func() simnode.Undo) {
+	sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
+	link := slowLink{roundTrip: roundTrip, bitsPerSecond: 8 * downloadBytesPerSecond, windowBytes: windowBytes}
+	config := drivertest.Config(t, sim.DSN())
+	config.Nodes, config.DialFunc = config.Nodes[:len(on)], link.before(t, sim.Dial)
+	pool, err := cluster.Open(t.Context(), config)
+	require.NoError(t, err)
+	t.Cleanup(pool.Close)
+	for i := range on {
+		on[i] = cluster.WithNode(t.Context(), sim.Node(i+1).Addr())
+	}
+	return pool, on, sim.Node(1).Freeze
+}
+
+// TestDownloadOnTheOnlySession: a download fills the link to all nodes, and leaves the prober of its own
+// node no session on which the delay would show. A transaction on another node survives that.
+func TestDownloadOnTheOnlySession(t *testing.T) {
+	t.Parallel()
+	for _, roundTrip := range []time.Duration{2 * time.Millisecond, 50 * time.Millisecond} {
+		for _, seconds := range []int{1, 5} {
+			t.Run(fmt.Sprint(seconds, " s at ", roundTrip), func(t *testing.T) {
+				virtualtime.Test(t, func(t *testing.T) {
+					pool, on, _ := openPair(t, roundTrip, 0)
+					require.NoError(t, pgx.BeginFunc(on[0], pool, func(tx pgx.Tx) error {
+						_, err := tx.Exec(on[0], "create table t (id int primary key)")
+						require.NoError(t, err)
+						time.Sleep(5 * time.Second)
+						return transfers["download"](on[1], pool, seconds*downloadBytesPerSecond)
+					}))
+				})
+			})
+		}
+	}
+}
+
+// TestFreezeBesideADownload: a download that leaves room on the link delays the cut of another node only
+// until its own node has a spare session.
+func TestFreezeBesideADownload(t *testing.T) {
+	t.Parallel()
+	virtualtime.Test(t, func(t *testing.T) {
+		pool, on, freeze := openPair(t, 2*time.Millisecond, linkPacketBytes)
+		var download sync.WaitGroup
+		defer download.Wait()
+		require.Error(t, pgx.BeginFunc(on[0], pool, func(tx pgx.Tx) error {
+			_, err := tx.Exec(on[0], "create table t (id int primary key)")
+			require.NoError(t, err)
+			time.Sleep(5 * time.Second)
+			download.Go(func() { // ends with the response
+				assert.NoError(t, transfers["download"](on[1], pool, 6*downloadBytesPerSecond))
+			})
+			defer freeze()()
+			began := time.Now()
+			_, err = tx.Exec(within(t, time.Minute), "insert into t values (1)")
+			require.Less(t, time.Since(began), 2500*time.Millisecond)
+			return err
+		}))
+	})
+}
+
 // TestFreezeDuringUpload: the node gets no new work, and is cut off when the upload can no longer
 // explain its silence. An upload that was answered explains nothing.
 func TestFreezeDuringUpload(t *testing.T) {
@@ -531,15 +596,22 @@ func TestFreezeDuringUpload(t *testing.T) {
 					onNode := cluster.WithNode(t.Context(), node.Addr())
 					require.NoError(t, transfers["insert"](onNode, pool, 150_000))
 					time.Sleep(5 * time.Second) // the detector forgets the probes that the upload has delayed
-					if c.sizeBytes > 0 {
-						require.NoError(t, transfers["insert"](onNode, pool, 1)) // the next statement needs no ping
+					var conn *cluster.Conn
+					if c.sizeBytes > 0 { // a ping or a probe at the moment of the freeze would keep the upload from being sent
+						var err error
+						conn, err = pool.Acquire(onNode)
+						require.NoError(t, err)
+						defer conn.Release()
+						_, err = conn.Exec(onNode, insertBlob, []byte{0})
+						require.NoError(t, err)
 					}
 					began := time.Now()
 					defer node.Freeze()()
 					var upload sync.WaitGroup
 					upload.Go(func() { // ends when the node is cut off
 						if c.sizeBytes > 0 {
-							assert.ErrorAs(t, transfers["insert"](onNode, pool, c.sizeBytes), new(*cluster.OutcomeUnknownError))
+							_, err := conn.Exec(onNode, insertBlob, make([]byte, c.sizeBytes))
+							assert.ErrorAs(t, err, new(*cluster.OutcomeUnknownError))
 							assert.Less(t, time.Since(began), c.cutWithin+500*time.Millisecond)
 						}
 					})
@@ -573,7 +645,7 @@ func TestEndedUploadExplainsNoSilence(t *testing.T) {
 			drivertest.RequireState(t, err, "22012")
 		},
 		"by pgx, on a released connection": func(t *testing.T, conn *cluster.Conn) {
-			_, err := conn.Conn().Exec(t.Context(), "insert into blobs values (1, $1)", data)
+			_, err := conn.Conn().Exec(t.Context(), insertBlob, data)
 			require.NoError(t, err)
 			conn.Release()
 		},

@@ -54,7 +54,8 @@ type Conn struct {
 	aborted     atomic.Bool
 	abortReason atomic.Pointer[string] // abortReason may be nil after an abort. The first reason is kept.
 
-	request request
+	request  request
+	response response
 
 	movableMu sync.Mutex
 	movable   Movable
@@ -89,8 +90,9 @@ func (c *Conn) Read(b []byte) (int, error) {
 	}
 	n, err := c.direct.Read(c.Conn, b)
 	if n > 0 {
-		c.lastRead.Store(int64(c.beat.Touch()))
-		c.request.readSinceWrite.Store(true)
+		at := c.beat.Touch()
+		c.lastRead.Store(int64(at))
+		c.response.count(n, c.request.readSinceWrite.Swap(true), at)
 	}
 	switch {
 	case err == nil:

@@ -209,6 +209,20 @@ func (s *Set) LastRead() (last time.Duration) {
 	return last
 }
 
+// LastDownload returns when an open connection last received a part of a large response, or the zero time.
+func (s *Set) LastDownload() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var last int64
+	for c := range s.open {
+		last = max(last, c.response.downloadAt.Load())
+	}
+	if last == 0 {
+		return time.Time{}
+	}
+	return s.pulse.Base().Add(time.Duration(last))
+}
+
 // AwaitsResponse reports whether an established connection has written since it last read.
 func (s *Set) AwaitsResponse() bool {
 	s.mu.Lock()
