@@ -62,8 +62,9 @@ func (s *State) acceptsLogins() bool {
 }
 
 // reservesPosition reports whether the node keeps its ListPosition although it can't get work yet. A far
-// host answers its first probe after the near ones, which must not take its writes meanwhile.
-func (s *State) reservesPosition() bool { return s.ListPosition > 0 && isAwaited(s) && !isFit(s) }
+// host answers its first probe after the near ones, which must not take its writes meanwhile. That also
+// holds if a trial is answered before the probe.
+func (s *State) reservesPosition() bool { return s.ListPosition > 0 && isAwaited(s) }
 
 // HomePriority returns the node's claim to contended work, which goes to the node with the highest
 // value. hash is that of the node's name. It decides among the nodes without a ListPosition, and

@@ -48,6 +48,14 @@ func TestRankAsListed(t *testing.T) {
 	require.Equal(t, "a", usable(listedCluster(t, "W W W", Policy{}, 3, 2, 1), Request{Scope: LockNode}), "without the key")
 }
 
+func TestFirstHostKeepsItsPlaceIfATrialOvertakesItsProbe(t *testing.T) {
+	c := listedCluster(t, "W W ?", Policy{OrdersAsListed: true}, 3, 2, 1)
+	c.apply(2, identified(t, "x", "2/run"), Probed{Claim: primary(2)}, TrialPassed{})
+	for _, scope := range []Scope{PreferLockNode, LockNode} {
+		require.Equal(t, "[c]", usable(c, Request{Scope: scope}), "scope %v", scope)
+	}
+}
+
 func TestHomePriority(t *testing.T) {
 	priority := func(position int, hash uint64) uint64 {
 		var s State
