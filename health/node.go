@@ -133,6 +133,9 @@ func (n *monitoredNode) scheduleProbe(now time.Time, interval time.Duration, see
 	switch {
 	case n.machine.State.Serving():
 		delay = interval - time.Duration(s.jitter.Int64N(int64(interval)/5+1))
+		if heardAt := n.Pulse.Last(); heardAt.After(n.probe.start) { // An untimed probe may have ended much later.
+			delay -= max(now.Sub(heardAt), 0)
+		}
 	case n.machine.State == Down && s.failed > 0:
 		limit := maxDownInterval
 		if n.machine.Reason == ReasonHangsUp {

@@ -575,6 +575,30 @@ func TestFreezeBesideADownload(t *testing.T) {
 	})
 }
 
+// TestFreezeOfTheBusyOnlySession: responses that stand in for a probe don't postpone the next one,
+// whenever they end.
+func TestFreezeOfTheBusyOnlySession(t *testing.T) {
+	t.Parallel()
+	for work := time.Duration(0); work < 800*time.Millisecond; work += 100 * time.Millisecond {
+		t.Run(work.String(), func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				pool, on, freeze := openPair(t, time.Millisecond, 0)
+				time.Sleep(5 * time.Second)
+				conn, err := pool.Acquire(on[0])
+				require.NoError(t, err)
+				defer conn.Release()
+				for began := time.Now(); time.Since(began) <= work; {
+					_, err := conn.Exec(on[0], "select pg_sleep(0.02)")
+					require.NoError(t, err)
+				}
+				defer freeze()()
+				time.Sleep(700 * time.Millisecond)
+				require.Equal(t, health.Down, pool.Stats().Nodes[0].State)
+			})
+		})
+	}
+}
+
 // TestFreezeDuringUpload: the node gets no new work, and is cut off when the upload can no longer
 // explain its silence. An upload that was answered explains nothing.
 func TestFreezeDuringUpload(t *testing.T) {
