@@ -79,11 +79,11 @@ func (s *Session) waitForTurn(ctx context.Context, o *operation) error {
 // requeueIfContended exchanges a connection that was just acquired for a place in the queue,
 // if the operation became contended while it waited for that connection.
 func (s *Session) requeueIfContended(ctx context.Context, o *operation) error {
-	if !s.contention.BecameContended() || s.use.Used() {
+	if s.use.Used() || !s.contention.BecameContended() {
 		return nil
 	}
 	s.server.release(s.use.Dirty)
-	if err := turnError(s.contention.Resume(ctx)); err != nil {
+	if err := turnError(s.contention.AwaitPermits(ctx)); err != nil {
 		s.tx.markLost(err)
 		return err
 	}

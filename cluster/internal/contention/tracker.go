@@ -211,15 +211,19 @@ func (t *Tracker) withTxContext(ctx context.Context) (context.Context, func()) {
 }
 
 // BecameContended reports whether the operation has become contended since Acquire, while it
-// waited for its first connection. The caller then releases the connection and calls Resume.
-// Only the first call after Acquire can return true.
+// waited for its first connection. It then has a ticket, and the caller releases the connection and
+// calls AwaitPermits. Only the first call after Acquire can return true.
 func (t *Tracker) BecameContended() bool {
 	if !t.mayBecomeContended {
 		return false
 	}
 	t.mayBecomeContended = false
 	registry := t.manager.registry
-	return t.ticket == nil && t.generation != registry.Generation() && registry.IsContended(&t.op)
+	if t.ticket != nil || t.generation == registry.Generation() || !registry.IsContended(&t.op) {
+		return false
+	}
+	t.ticket = registry.NewTicket(&t.op, t.lastRecord()) // other callers may have taken the last one
+	return t.ticket != nil
 }
 
 // RecordConflict records that the attempt has failed with the conflict err on a node.
@@ -355,9 +359,13 @@ func (t *Tracker) Suspend() { t.ticket.Release() }
 // its routing key, because the holders of the permits may be waiting for the locks of the
 // enclosing transaction. The errors are those of Acquire.
 func (t *Tracker) Resume(ctx context.Context) error {
-	m := t.manager
 	t.ticket.Release()
-	t.ticket = m.registry.NewTicket(&t.op, t.lastRecord())
+	t.ticket = t.manager.registry.NewTicket(&t.op, t.lastRecord())
+	return t.AwaitPermits(ctx)
+}
+
+// AwaitPermits is Resume with the ticket that the operation already has, if any.
+func (t *Tracker) AwaitPermits(ctx context.Context) error {
 	if t.ticket != nil && !t.nested(ctx) {
 		if err := t.waitForLimiters(ctx); err != nil {
 			return err
@@ -366,7 +374,7 @@ func (t *Tracker) Resume(ctx context.Context) error {
 	}
 	// The retry was free because a limiter would pace it. If none does, the budget pays after all.
 	unpaced := t.conflict != nil && t.conflict.Free && !t.conflict.unconfirmed && t.ticket.Disabled()
-	if unpaced && !m.config.Budget.Withdraw(time.Now()) {
+	if unpaced && !t.manager.config.Budget.Withdraw(time.Now()) {
 		t.ticket.Cancel() // Release would count a success
 		return &BudgetError{t.conflict.Err}
 	}
