@@ -88,12 +88,14 @@ func (l *cutLedger) hitTypes() (hits [3][256]int) {
 	return hits
 }
 
-// missed lists the types of messages that came past and were never hit.
+// missed lists the types of messages that came past and were never hit. It leaves out the response to a
+// routine probe, which comes only if a block lasts long enough. No work sends an empty query.
 func (l *cutLedger) missed() (names []string) {
 	hits := l.hitTypes()
 	for _, dir := range []faultproxy.Direction{faultproxy.ToServer, faultproxy.ToClient} {
 		for typ, n := range l.messages[dir] {
-			if n > 0 && hits[dir][typ] == 0 {
+			answersProbe := dir == faultproxy.ToClient && typ == 'I'
+			if n > 0 && hits[dir][typ] == 0 && !answersProbe {
 				names = append(names, fmt.Sprintf("%s %v", faultproxy.TypeName(dir, byte(typ)), dir))
 			}
 		}
