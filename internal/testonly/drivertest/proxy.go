@@ -42,7 +42,7 @@ func (s *ConnSet) Has(conn int64) bool {
 }
 
 // probeTexts are in a prober's statements, on PostgreSQL and on the simulator.
-var probeTexts = []string{"pg_control_system", "pg_is_in_recovery", "pg_control_checkpoint", "show simnode.role"}
+var probeTexts = []string{"pg_control_system", "pg_is_in_recovery", "pg_control_checkpoint", "show simnode.role", "-- ping"}
 
 const (
 	// examineText is in the first statement with which a prober examines a fence table.
