@@ -42,7 +42,7 @@ func (s *ConnSet) Has(conn int64) bool {
 }
 
 // probeTexts are in a prober's statements, on PostgreSQL and on the simulator.
-var probeTexts = []string{"pg_control_system", "pg_is_in_recovery", "pg_control_checkpoint", "show simnode.role", "-- ping"}
+var probeTexts = []string{"pg_control_system", "pg_is_in_recovery", "pg_control_checkpoint", "show simnode.role"}
 
 const (
 	// examineText is in the first statement with which a prober examines a fence table.
@@ -64,7 +64,7 @@ func WatchProbers(proxy *faultproxy.Proxy, into *ConnSet) {
 			}
 			has := func(text string) bool { return bytes.Contains(m.Body(), []byte(text)) }
 			switch {
-			case slices.ContainsFunc(probeTexts, has):
+			case slices.ContainsFunc(probeTexts, has), m.Type == 'Q' && has("-- ping"): // a program's ping is parsed
 				into.Add(m.Conn)
 			case has(examineText):
 				examining.Add(m.Conn)
