@@ -245,10 +245,12 @@ func (s *Server) feedLag(feed string, peers []Peer) (best Lag) {
 		}
 		age, ageUnknown := p.oldestMissing(slot.Confirmed, at)
 		l := Lag{Known: true, Age: age, Stopped: !slot.Active, Uncertain: ageUnknown && !slot.Active}
-		if s.last.inMesh() && p.last.inMesh() {
+		if s.last.inMesh() && (p.last.inMesh() || p.startedLater) {
 			l = p.readerLag(feed)
 		}
-		l = l.combine(p.Inherited)
+		if p.Inherited.Known && !s.replicatesBothWays(peers) {
+			l = l.combine(p.Inherited)
+		}
 		if !best.Known || l.Age < best.Age || l.Age == best.Age && best.Stopped {
 			best = l
 		}

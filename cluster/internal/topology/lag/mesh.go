@@ -90,6 +90,20 @@ func (p Peer) readerLag(slot string) Lag {
 	return p.memberLag(slot)
 }
 
+// replicatesBothWays reports whether one of the server's providers reads its log too. None of its providers
+// is a one-way subscriber then, although one that joins the mesh has that role for another probe.
+func (s *Server) replicatesBothWays(peers []Peer) bool {
+	return slices.ContainsFunc(peers, func(p Peer) bool { return s.reads(p.Server) && p.reads(s) })
+}
+
+// reads reports whether the server subscribes to a slot of a provider.
+func (s *Server) reads(provider *Server) bool {
+	return slices.ContainsFunc(s.last.UpstreamSlots, func(feed string) bool {
+		_, has := provider.last.Slots[feed]
+		return has
+	})
+}
+
 // ownLag returns Backlog.Own. RunID is the start time, so all programs compare two servers alike.
 func (s *Server) ownLag(peers []Peer) Lag {
 	peers = slices.Clone(peers)

@@ -107,3 +107,21 @@ func TestDowntimeOfAProviderIsNoLag(t *testing.T) {
 		require.Equal(t, c.restartedAt, provider.Backlog(nil, probeGap).RestartedAt, name)
 	}
 }
+
+// A server that joins is a subscriber or a provider at first, and its role follows its reports by a probe.
+func TestJoiningServerGivesAMemberNoLag(t *testing.T) {
+	report := readerReport(10, 10)
+	report.UpstreamSlots = []string{"in", "new"}
+	joining := func(feeds ...string) *Server {
+		return steady(Report{RunID: "later", Position: 10, UpstreamSlots: feeds, Slots: map[string]Slot{"new": {}}})
+	}
+	for name, peer := range map[string]Peer{
+		"it has subscribed first": {Server: joining("copy"), Inherited: Lag{Known: true, Uncertain: true}},
+		"it has yet to subscribe": {Server: joining()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			peers := []Peer{{Server: steady(providerReport(10, 10, true))}, peer}
+			require.Equal(t, Lag{Known: true}, steady(report).Backlog(peers, probeGap).Own)
+		})
+	}
+}
