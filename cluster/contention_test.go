@@ -805,3 +805,161 @@ func TestDeadlockOfSessionLocksIsReported(t *testing.T) {
 	require.Contains(t, errs, nil)
 	require.ErrorContains(t, errors.Join(errs[:]...), "40P01")
 }
+
+// The types of these IDs have a Value method, and no exported field.
+type (
+	flatID  struct{ n int64 }
+	sliceID struct{ n []int64 }
+	mapID   struct{ n map[string]int64 }
+	// lockedID counts the calls of its method.
+	lockedID struct {
+		mu       sync.Mutex
+		n, calls int64
+	}
+)
+
+func (id flatID) Value() (sqldriver.Value, error)  { return id.n, nil }
+func (id sliceID) Value() (sqldriver.Value, error) { return id.n[0], nil }
+func (id mapID) Value() (sqldriver.Value, error)   { return id.n["id"], nil }
+
+func (id *lockedID) Value() (sqldriver.Value, error) {
+	id.mu.Lock()
+	defer id.mu.Unlock()
+	id.calls++
+	return id.n, nil
+}
+
+func idTypes() map[string]func(n int64) any {
+	return map[string]func(int64) any{
+		"integer": func(n int64) any { return n },
+		"struct":  func(n int64) any { return flatID{n} },
+		"pointer": func(n int64) any { return &flatID{n} },
+		"slice":   func(n int64) any { return sliceID{[]int64{n}} },
+		"map":     func(n int64) any { return mapID{map[string]int64{"id": n}} },
+		"mutex":   func(n int64) any { return &lockedID{n: n} },
+	}
+}
+
+// slowIncrement reads a row, works for 5 ms, and writes the row.
+func slowIncrement(tx *sql.Tx, id any) error {
+	var n int
+	if err := tx.QueryRow("select n from t where id = $1", id).Scan(&n); err != nil {
+		return err
+	}
+	virtualtime.Sleep(5 * time.Millisecond)
+	return errorOnly(tx.Exec("update t set n = $1 where id = $2", n+1, id))
+}
+
+func slowIncrementInRunTx(ctx context.Context, db *sql.DB, maxAttempts int, id any) error {
+	opts := &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}, MaxAttempts: maxAttempts}
+	return driver.RunTx(ctx, db, opts, func(_ context.Context, tx *sql.Tx) error { return slowIncrement(tx, id) })
+}
+
+func slowIncrementInALoop(ctx context.Context, db *sql.DB, id any) error {
+	for {
+		tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
+		if err != nil {
+			return err
+		}
+		if err = slowIncrement(tx, id); err == nil {
+			err = tx.Commit()
+		}
+		_ = tx.Rollback() // it may have ended
+		if !driver.IsRetryable(err) {
+			return err
+		}
+	}
+}
+
+// longestBesideHotRows returns the longest call on rows of their own, while six callers meet at hot rows.
+func (a *arena) longestBesideHotRows(hotRows int64, change func(row int64) error) (longest time.Duration) {
+	const hotCallers, otherCallers = 6, 4
+	var running sync.WaitGroup
+	var mu sync.Mutex // guards longest
+	start := time.Now()
+	for g := range int64(hotCallers + otherCallers) {
+		running.Go(func() { // ends with its time
+			row := 1 + g%hotRows
+			if g >= hotCallers {
+				row = 100 + g
+				virtualtime.Sleep(200 * time.Millisecond) // the hot rows are known by then
+				assert.NoError(a, change(row))            // it may have to log in
+			}
+			for time.Since(start) < 500*time.Millisecond {
+				began := time.Now()
+				assert.NoError(a, change(row))
+				mu.Lock()
+				if g >= hotCallers {
+					longest = max(longest, time.Since(began))
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	running.Wait()
+	return longest
+}
+
+func TestHotRowQueuesNoOtherRowWhateverTheTypeOfItsID(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	const unqueued = 15 * time.Millisecond // 5 ms of work, and a commit's round trips among the nodes
+	for name, id := range idTypes() {
+		for _, c := range []struct {
+			ownLoop bool
+			hotRows int64
+			mode    string
+		}{
+			{true, 1, "cache_statement"}, {true, 2, "cache_statement"}, {false, 1, "exec"}, {false, 2, "cache_statement"}, {true, 1, "simple_protocol"},
+		} {
+			t.Run(fmt.Sprintf("%s/%+v", name, c), func(t *testing.T) {
+				inArena(t, 1, false, func(t *testing.T, a *arena) {
+					longest := a.longestBesideHotRows(c.hotRows, func(row int64) error {
+						if c.ownLoop {
+							return slowIncrementInALoop(t.Context(), a.programs[0].db, id(row))
+						}
+						return slowIncrementInRunTx(t.Context(), a.programs[0].db, 0, id(row))
+					})
+					require.Positive(t, a.conflicts())
+					require.Less(t, longest, unqueued)
+				}, "max_writers=1", "default_query_exec_mode="+c.mode)
+			})
+		}
+	}
+}
+
+func TestQueueCallsNoValuer(t *testing.T) {
+	calls := func(params ...string) int64 {
+		id := &lockedID{n: 1}
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			const frequentConflicts = 10
+			a.failUpdates(frequentConflicts, 1)
+			require.NoError(t, slowIncrementInRunTx(driver.WithNode(t.Context(), a.sim.Node(1).Addr()), a.programs[0].db, 0, id))
+		}, params...)
+		return id.calls
+	}
+	require.Equal(t, calls("conflict_affinity=off"), calls())
+}
+
+// A document that can't be read differs from call to call, and another argument names the row.
+func TestHotRowGetsThroughBesideAnUnreadArgument(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	const update = "update t set n = n + 1 where id = $1 and n <> $2"
+	for name, run := range map[string]func(context.Context, *cluster.Pool, any) error{
+		"statement": func(ctx context.Context, pool *cluster.Pool, document any) error {
+			return errorOnly(pool.Exec(ctx, update, 1, document))
+		},
+		"batch": func(ctx context.Context, pool *cluster.Pool, document any) error {
+			var b pgx.Batch
+			b.Queue(update, 1, document)
+			return pool.SendBatch(ctx, &b).Close()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				a.getsThrough(8, 50, func(ctx context.Context, p program, rng *rand.Rand) error {
+					return run(ctx, p.pool, &lockedID{n: -1 - rng.Int64N(1e9)})
+				})
+			})
+		})
+	}
+}

@@ -11,7 +11,8 @@ func (r *Registry) RecordUnconfirmed(op *Op, t *Ticket, previous *Conflict, seri
 		return nil
 	}
 	f, now := op.features(), time.Now()
-	recorded := &Conflict{count: 1, workStart: now, at: now, shape: f.shape, unconfirmed: &f}
+	r.fillOpaque(&f, previous)
+	recorded := &Conflict{count: 1, workStart: now, at: now, shape: f.shape, args: *f.args(), unconfirmed: &f}
 	if t != nil {
 		recorded.workStart, recorded.permits = t.workStart, t.permits
 		// A conflict under an exclusive permit isn't counted. A competitor that started before

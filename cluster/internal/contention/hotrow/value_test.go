@@ -19,6 +19,14 @@ type uuid [16]byte
 
 func (u uuid) Value() (driver.Value, error) { return u[:], nil }
 
+type flatID struct {
+	n     int64
+	text  string
+	parts [2]int64
+}
+
+func (id flatID) Value() (driver.Value, error) { return id.n, nil }
+
 // compositesOf returns arguments of many types that all hold n.
 func compositesOf(n int64) []any {
 	text, at := strconv.FormatInt(n, 10), time.Unix(n, 0)
@@ -37,6 +45,9 @@ func compositesOf(n int64) []any {
 		sql.Null[int64]{V: n},
 		big.NewInt(n),
 		uuid{15: byte(n)},
+		flatID{n: n},
+		[]any{flatID{text: text}},
+		sql.Null[flatID]{V: flatID{parts: [2]int64{1: n}}},
 		[]uuid{{15: byte(n)}},
 		pgtype.FlatArray[int64]{n},
 		netip.AddrFrom4([4]byte{3: byte(n)}),
@@ -73,12 +84,38 @@ func (g *guardedID) Value() (driver.Value, error) {
 
 func TestValuerIsNeverCalled(t *testing.T) {
 	m, id := newTestRegistry(), &guardedID{ID: 1}
+	var last *Conflict
 	for range toleratedBurst + 1 {
-		m.conflict(opOf("update", id), "")
+		last = m.conflict(opOf("update", id), "")
 	}
-	assert.True(t, m.IsContended(opOf("update", id)))
-	assert.NotNil(t, m.NewTicket(opOf("update", id), nil))
+	assert.False(t, m.IsContended(opOf("update", id)), "its row is unknown")
+	assert.NotNil(t, m.NewTicket(opOf("update", id), last))
 	assert.Zero(t, id.Calls)
+}
+
+func TestOnlyRetriesOnOneRowShareALimiterByAnOpaqueArgument(t *testing.T) {
+	for name, c := range map[string]struct {
+		arg    any
+		params func(row byte) [][]byte
+	}{
+		"positional": {&guardedID{}, func(row byte) [][]byte { return [][]byte{{row}} }},
+		"named":      {pgx.NamedArgs{"a": 1, "id": &guardedID{}}, func(row byte) [][]byte { return [][]byte{{1}, {row}} }},
+	} {
+		m := newTestRegistry()
+		retryOn := func(row byte) *Ticket {
+			op := txOf("update", c.arg)
+			op.SetEncoded(c.params(row))
+			return m.NewTicket(txOf("update", c.arg), m.conflict(op, ""))
+		}
+		for range 10 * toleratedBurst {
+			retryOn(1)
+			retryOn(2)
+		}
+		assert.Same(t, retryOn(1).limiters[0], retryOn(1).limiters[0], name)
+		assert.NotSame(t, retryOn(1).limiters[0], retryOn(2).limiters[0], name)
+		assert.Nil(t, retryOn(2).limiters[1], name)
+		assert.Nil(t, m.NewTicket(txOf("update", c.arg), nil), name)
+	}
 }
 
 // The methods of these types could take a lock that their fields don't show.
@@ -104,6 +141,8 @@ func TestSharedPartsAreNotRead(t *testing.T) {
 		for _, a := range []any{
 			child{&parent{n}, []int64{n}},
 			&guardedID{ID: n},
+			&flatID{n: n},
+			[]flatID{{n: n}},
 			guardedMap{"id": n},
 			guardedSlice{n},
 			(*guardedNumber)(&n),
