@@ -963,3 +963,50 @@ func TestHotRowGetsThroughBesideAnUnreadArgument(t *testing.T) {
 		})
 	}
 }
+
+func TestFewAttemptsSufficeOnAHotRow(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	for _, writers := range []string{"max_writers=1", "max_writers=3"} {
+		for _, callers := range []int{2, 4, 8} {
+			for _, think := range []time.Duration{0, 10 * time.Millisecond, 50 * time.Millisecond} {
+				t.Run(fmt.Sprint(writers, "/", callers, "/", think), func(t *testing.T) {
+					inArena(t, 1, false, func(t *testing.T, a *arena) {
+						f := a.run(callers, 20, func(ctx context.Context, p program, rng *rand.Rand) error {
+							virtualtime.Sleep(time.Duration(rng.Float64() * float64(think)))
+							return slowIncrementInRunTx(ctx, p.db, 3, 1)
+						})
+						require.NoError(t, f.err, "%d failed", f.failed)
+					}, writers)
+				})
+			}
+		}
+	}
+}
+
+// Transactions on different rows begin alike. Were they all to queue, they would take twelve times as long or more.
+func TestRareConflictsOfWorkWithFewAttempts(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	const conflictPercent = 8
+	run := func(maxAttempts int) (f figures) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			_, err := a.sim.Fail(simnode.Statements("% as conflicting %"), "40001", 0)
+			require.NoError(t, err)
+			var last atomic.Int32
+			f = a.run(12, 100, func(ctx context.Context, p program, rng *rand.Rand) error {
+				row := 1 + last.Add(1)%200
+				return driver.RunTx(ctx, p.db, &driver.TxOptions{MaxAttempts: maxAttempts}, func(_ context.Context, tx *sql.Tx) error {
+					if _, err := tx.Exec("set local lock_timeout = '5s'"); err != nil {
+						return err
+					}
+					virtualtime.Sleep(20 * time.Millisecond)
+					if rng.IntN(100) < conflictPercent {
+						return errorOnly(tx.Exec("update t as conflicting set n = n + 1 where id = $1", row))
+					}
+					return errorOnly(tx.Exec("update t set n = n + 1 where id = $1", row))
+				})
+			})
+		})
+		return f
+	}
+	require.Less(t, run(3).took, 2*run(0).took)
+}

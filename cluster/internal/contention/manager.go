@@ -25,6 +25,8 @@ type Config struct {
 	MaxLimit func() int
 	// RetryCap is the longest backoff between two attempts.
 	RetryCap time.Duration
+	// MaxAttempts is the limit of the attempts of an autocommit statement.
+	MaxAttempts int
 
 	// Budget pays for the retries that no limiter paces.
 	Budget *retry.Budget

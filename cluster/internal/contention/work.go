@@ -19,6 +19,8 @@ type Work struct {
 	Start time.Time
 	// MaxWait bounds an attempt's wait for the limiters; see ErrWaitTimeout. Zero is no bound.
 	MaxWait time.Duration
+	// MaxAttempts is the limit of the attempts, or 0.
+	MaxAttempts int
 
 	turn     atomic.Pointer[keyqueue.Turn]
 	inTx     atomic.Bool // inTx is set if a transaction of the current attempt has run a statement.

@@ -19,9 +19,26 @@ type conflictRate struct {
 	excess int
 	// frequent stays set when the rate falls, because a limiter then prevents the conflicts.
 	frequent bool
+	// queuedRuns is the number of runs that queue for the sake of work with few attempts, although conflicts
+	// aren't frequent. They don't show the rate, because the limiter prevents their conflicts.
+	queuedRuns int
 }
 
-func (c *conflictRate) addRun() { c.excess = max(c.excess-1, -maxEarnedBurst*runsPerConflict) }
+// protectRetry is called after a conflict of work that a tolerated burst would leave without attempts. If that
+// conflict is above the rate, or isn't the operation's first, the next runs queue.
+func (c *conflictRate) protectRetry(repeated bool) {
+	if repeated || c.excess > 0 {
+		c.queuedRuns = runsPerConflict
+	}
+}
+
+func (c *conflictRate) addRun() {
+	if c.queuedRuns > 0 {
+		c.queuedRuns--
+		return
+	}
+	c.excess = max(c.excess-1, -maxEarnedBurst*runsPerConflict)
+}
 
 func (c *conflictRate) addConflict() {
 	if !c.frequent {
