@@ -12,12 +12,12 @@ import (
 // if the caller has to get another one.
 //
 // Until a handle has expired, the connection may only lack a proof of its age, and pgx would go on
-// using its own. So it stays in use if it can't be replaced.
+// using its own. So it stays in use if it can't be replaced in time.
 func (p *connPool) renew(ctx context.Context, h *Handle, old *pool.Conn[*Conn], sawExpiry bool) *pool.Conn[*Conn] {
 	clock := &p.node.topology.clock
 	mayKeep := !sawExpiry && !p.node.state().Diverted.Found() // an address that has moved gives no connection until they are gone
 	verdict := p.limiter.NextDial(logins.Request{Caller: logins.Renewal, MaxWait: p.waitLimit(ctx, poolWait)})
-	loginIsLate := p.limiter.OldestDial() > verdict.Wait
+	loginIsLate := p.limiter.OldestDial() > verdict.Wait || p.node.logins().UsualDuration() > p.timeLeft(ctx)
 	if mayKeep && (!verdict.Allowed() || loginIsLate) {
 		return old
 	}

@@ -45,7 +45,6 @@ func TestDialTimeout(t *testing.T) {
 				defer func() { require.NoError(t, db.Close()) }()
 				drivertest.WaitState(t, db, 0, health.Up)
 				defer drivertest.Hold(t, db, sim.Node(1), 1)() // the session of the probes
-				time.Sleep(3 * time.Second)                    // a pool whose connections serve calls would drop the login
 				ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), hangKey{}, true), 50*time.Millisecond)
 				defer cancel()
 				_, err := db.ExecContext(ctx, "select 1")

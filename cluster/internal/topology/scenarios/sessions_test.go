@@ -34,8 +34,6 @@ type meteredDB struct {
 	denied                    atomic.Bool
 	// lostDials is the number of dials whose connections a gateway has forgotten.
 	lostDials atomic.Int64
-	// droppedLogins counts the slow logins that the driver has cancelled.
-	droppedLogins atomic.Int64
 }
 
 // forgettableConn drops what is written to it once its gateway has forgotten it.
@@ -62,7 +60,6 @@ func withMeteredDB(t *testing.T, sim simnode.Config, handles int, params []strin
 		config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			number := db.dials.Add(1)
 			if !reached(ctx, time.Now().Add(time.Duration(db.loginNanos.Load()))) {
-				db.droppedLogins.Add(1)
 				return nil, ctx.Err()
 			}
 			conn, err := db.sim.Dial(ctx, network, addr)
@@ -312,21 +309,52 @@ func TestNextCallerOfAHandleInheritsItsLogin(t *testing.T) {
 	})
 }
 
-func TestLoginEndsWithItsCallerIfThePoolWorks(t *testing.T) {
-	for name, c := range map[string]struct {
-		heldFor  time.Duration
-		sessions int
-	}{"a connection serves calls": {0, 1}, "the only one is never released": {5 * time.Second, 2}} {
+// A worker has the only session whenever a request comes, and no request lasts as long as a login.
+func TestPoolGrowsAlthoughLoginsOutlastTheDeadlines(t *testing.T) {
+	const requests, period, login, deadline = 30, time.Second, 400 * time.Millisecond, 100 * time.Millisecond
+	for name, work := range map[string]struct{ statement, pause time.Duration }{
+		"the session is always busy":     {50 * time.Millisecond, 0},
+		"it is idle before a login ends": {150 * time.Millisecond, period - 150*time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withMeteredDB(t, oneServer, 10, nil, func(t *testing.T, db *meteredDB) {
+				require.NoError(t, db.Ping())
+				db.loginNanos.Store(int64(login))
+				var worker sync.WaitGroup
+				defer worker.Wait()
+				worker.Go(func() { // ends with the requests
+					repeatFor(1, requests*period, func() {
+						db.run(1, time.Nanosecond, sleepSQL(work.statement))
+						pass(work.pause)
+					})
+				})
+				pass(10 * time.Millisecond)
+				failed := 0
+				repeatFor(1, requests*period, func() {
+					next := time.Now().Add(period)
+					if _, err := db.ExecContext(within(t, deadline), "select 1"); err != nil {
+						failed++
+					}
+					pass(time.Until(next))
+				})
+				require.LessOrEqual(t, failed, 1)
+			})
+		})
+	}
+}
+
+func TestLoginOutlastsItsCaller(t *testing.T) {
+	for name, heldFor := range map[string]time.Duration{"a connection serves calls": 0, "the only one is never released": 5 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			withMeteredDB(t, oneServer, 2, nil, func(t *testing.T, db *meteredDB) {
 				release := drivertest.Hold(t, db.DB, db.sim.Node(1), 1)
-				pass(c.heldFor)
+				pass(heldFor)
 				db.loginNanos.Store(int64(time.Second))
 				_, err := db.ExecContext(within(t, 50*time.Millisecond), "select 1")
 				require.ErrorIs(t, err, context.DeadlineExceeded)
 				release()
 				pass(1500 * time.Millisecond)
-				require.Equal(t, []int{c.sessions}, db.sessions())
+				require.Equal(t, []int{2}, db.sessions())
 			})
 		})
 	}
@@ -375,7 +403,7 @@ func TestSilentOnlySessionIsReplaced(t *testing.T) {
 	})
 }
 
-func TestLoginsAreDroppedWhileCallsKeepGivingUp(t *testing.T) {
+func TestCallsThatKeepGivingUpShareOneLogin(t *testing.T) {
 	withMeteredDB(t, oneServer, 2, nil, func(t *testing.T, db *meteredDB) {
 		tx, err := db.Begin()
 		require.NoError(t, err)
@@ -388,21 +416,7 @@ func TestLoginsAreDroppedWhileCallsKeepGivingUp(t *testing.T) {
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			pass(30 * time.Millisecond)
 		}
-		require.EqualValues(t, 1, db.droppedLogins.Load())
-	})
-}
-
-func TestLoginsAreDroppedInEachOverload(t *testing.T) {
-	withMeteredDB(t, oneServer, 2, nil, func(t *testing.T, db *meteredDB) {
-		for overloads := 1; overloads <= 3; overloads++ {
-			release := drivertest.Hold(t, db.DB, db.sim.Node(1), 1)
-			db.loginNanos.Store(int64(time.Second))
-			_, err := db.ExecContext(within(t, 50*time.Millisecond), "select 1")
-			release()
-			require.ErrorIs(t, err, context.DeadlineExceeded)
-			pass(1500 * time.Millisecond)
-			require.EqualValues(t, overloads, db.droppedLogins.Load())
-		}
+		require.EqualValues(t, 2, db.logins.Load())
 	})
 }
 

@@ -11,6 +11,8 @@ import (
 type waiter[T any] struct {
 	elem    *list.Element // elem is nil once the waiter has left the queue.
 	granted chan *Conn[T] // granted receives a connection, or nil to open one. Close closes it.
+	// shortfall is the result of Config.Shortfall when the wait began.
+	shortfall time.Duration
 }
 
 // localReuseWindow is how long a released connection is preferred by its P. Under load the
@@ -99,7 +101,7 @@ func (p *Pool[T]) Acquire(ctx context.Context, now int64, waitIfFull bool) (*Con
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	c, w, err := p.request(now, waitIfFull)
+	c, w, err := p.request(now, waitIfFull, p.config.Shortfall(ctx))
 	if w != nil {
 		c, err = p.wait(ctx, w)
 	}
@@ -136,12 +138,12 @@ func (p *Pool[T]) requestOpen(now int64) (*Conn[T], *waiter[T]) {
 	if c := p.tryAcquireLocked(now); c != nil || len(p.conns) == 0 || p.closed.Load() {
 		return c, nil
 	}
-	return nil, p.enqueueLocked()
+	return nil, p.enqueueLocked(0)
 }
 
 // request returns an idle connection or a place in the queue. If all results are nil, it
 // has reserved a slot for a new connection.
-func (p *Pool[T]) request(now int64, waitIfFull bool) (*Conn[T], *waiter[T], error) {
+func (p *Pool[T]) request(now int64, waitIfFull bool, shortfall time.Duration) (*Conn[T], *waiter[T], error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed.Load() {
@@ -157,13 +159,13 @@ func (p *Pool[T]) request(now int64, waitIfFull bool) (*Conn[T], *waiter[T], err
 	}
 	mayDial, fullErr := p.mayDialLocked(p.waiters.Len(), now)
 	switch {
-	case mayDial:
+	case mayDial && !p.defersLocked(shortfall, now):
 		p.reserveLocked()
 		return nil, nil, nil
 	case fullErr != nil && (!waitIfFull || len(p.conns) == 0):
 		return nil, nil, fullErr
 	}
-	return nil, p.enqueueLocked(), nil
+	return nil, p.enqueueLocked(shortfall), nil
 }
 
 // mayDialLocked reports whether a caller may open a connection while a number of others wait ahead of it.
@@ -173,6 +175,17 @@ func (p *Pool[T]) mayDialLocked(ahead int, now int64) (ok bool, fullErr error) {
 	overdue := p.overdueLoansLocked(now)
 	coming := p.unclaimedLocked(now) + len(p.loans) - overdue
 	return fullErr == nil && p.total-overdue < p.config.MaxConns && ahead >= coming, fullErr
+}
+
+// defersLocked reports whether a caller with a shortfall leaves the pool's growth to a login that is
+// running, and isn't overdue. Its own login would come too late for it, and slow the server down.
+func (p *Pool[T]) defersLocked(shortfall time.Duration, now int64) bool {
+	return shortfall > 0 && p.constructing > len(p.unclaimed)-p.unclaimedLocked(now)
+}
+
+// queueDefersLocked is defersLocked for the first waiter, and so for all of them.
+func (p *Pool[T]) queueDefersLocked() bool {
+	return p.defersLocked(p.waiters.Front().Value.(*waiter[T]).shortfall, p.config.Now())
 }
 
 // reserveLocked reserves a slot for a new connection.
@@ -185,7 +198,7 @@ func (p *Pool[T]) reserveLocked() {
 // get one if it came now.
 func (p *Pool[T]) resumeDialsLocked(n int) {
 	for ; n > 0 && p.waiters.Len() > 0; n-- {
-		if ok, _ := p.mayDialLocked(p.waiters.Len()-1, p.config.Now()); !ok {
+		if ok, _ := p.mayDialLocked(p.waiters.Len()-1, p.config.Now()); !ok || p.queueDefersLocked() {
 			return
 		}
 		p.reserveLocked()
@@ -193,9 +206,14 @@ func (p *Pool[T]) resumeDialsLocked(n int) {
 	}
 }
 
-func (p *Pool[T]) enqueueLocked() *waiter[T] {
-	w := &waiter[T]{granted: make(chan *Conn[T], 1)}
+// enqueueLocked puts a waiter ahead of those with a greater shortfall. Their deadlines would more likely
+// interrupt a statement, which costs the connection.
+func (p *Pool[T]) enqueueLocked(shortfall time.Duration) *waiter[T] {
+	w := &waiter[T]{granted: make(chan *Conn[T], 1), shortfall: shortfall}
 	w.elem = p.waiters.PushBack(w)
+	for e := w.elem.Prev(); e != nil && e.Value.(*waiter[T]).shortfall > shortfall; e = w.elem.Prev() {
+		p.waiters.MoveBefore(w.elem, e)
+	}
 	p.queued.Add(1)
 	return w
 }

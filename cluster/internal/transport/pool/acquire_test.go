@@ -1,11 +1,13 @@
 package pool
 
 import (
+	"context"
 	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -96,5 +98,87 @@ func TestTryAcquireFromClosedPool(t *testing.T) {
 		require.Nil(t, p.TryAcquire(nanos()))
 		require.True(t, c.claim(c.idleSince.Load()))
 		p.Release(c, nanos())
+	})
+}
+
+// shortfallKey is the context key of a caller's shortfall.
+type shortfallKey struct{}
+
+func withShortfalls(maxConns int) func(*Config[int]) {
+	return func(c *Config[int]) {
+		c.MaxConns = maxConns
+		c.OpenTime = func() time.Duration { return time.Second }
+		c.Shortfall = func(ctx context.Context) time.Duration { return ctx.Value(shortfallKey{}).(time.Duration) }
+	}
+}
+
+// acquireLacking calls Acquire with a shortfall and a timeout, and returns nil after an error.
+func acquireLacking(p *Pool[int], shortfall, timeout time.Duration) *Conn[int] {
+	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), shortfallKey{}, shortfall), timeout)
+	defer cancel()
+	c, _ := p.Acquire(ctx, nanos(), false)
+	return c
+}
+
+func TestCallersWithAShortfallLogInOneAtATime(t *testing.T) {
+	const callers, login = 3, 100 * time.Millisecond
+	for shortfall, want := range map[time.Duration]time.Duration{0: login, 1: callers * login} {
+		inBubble(t, &server{delay: login}, withShortfalls(callers), func(t *testing.T, p *Pool[int]) {
+			began, got := time.Now(), make(chan *Conn[int])
+			for range callers {
+				go func() { got <- acquireLacking(p, shortfall, time.Minute) }() // ends with its login
+			}
+			for range callers {
+				defer p.Release(<-got, nanos())
+			}
+			require.Equal(t, want, time.Since(began))
+		})
+	}
+}
+
+func TestClosedConnectionsAreReplacedOneAtATimeForAShortfall(t *testing.T) {
+	const conns, login = 2, 100 * time.Millisecond
+	inBubble(t, &server{delay: login}, withShortfalls(conns), func(t *testing.T, p *Pool[int]) {
+		held := []*Conn[int]{acquireLacking(p, 0, time.Minute), acquireLacking(p, 0, time.Minute)}
+		began, got := time.Now(), make(chan *Conn[int])
+		for range conns {
+			go func() { got <- acquireLacking(p, 1, time.Minute) }() // ends with its login
+		}
+		synctest.Wait()
+		for _, c := range held {
+			p.Destroy(c)
+		}
+		for range conns {
+			defer p.Release(<-got, nanos())
+		}
+		require.Equal(t, conns*login, time.Since(began))
+	})
+}
+
+func TestOverdueLoginHoldsNoCallerWithAShortfallBack(t *testing.T) {
+	inBubble(t, &server{delay: time.Hour}, withShortfalls(3), func(t *testing.T, p *Pool[int]) {
+		for _, logins := range []int{1, 1, 2} { // the first one is overdue after a second
+			require.Nil(t, acquireLacking(p, 1, 600*time.Millisecond))
+			require.Equal(t, logins, p.Stat().Total)
+		}
+	})
+}
+
+func TestWaitersAreServedByRisingShortfall(t *testing.T) {
+	inBubble(t, &server{}, withShortfalls(1), func(t *testing.T, p *Pool[int]) {
+		held, shortfalls := acquireLacking(p, 0, time.Minute), []time.Duration{2, 0, 1, 0}
+		var served []int
+		var waiters sync.WaitGroup
+		for i, shortfall := range shortfalls {
+			waiters.Go(func() { // ends with its turn
+				c := acquireLacking(p, shortfall, time.Minute)
+				served = append(served, i)
+				p.Release(c, nanos())
+			})
+			synctest.Wait()
+		}
+		p.Release(held, nanos())
+		waiters.Wait()
+		require.Equal(t, []int{1, 3, 2, 0}, served)
 	})
 }

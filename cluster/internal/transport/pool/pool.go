@@ -17,11 +17,11 @@ import (
 // ErrClosed is the error of a pool after Close.
 var ErrClosed = errors.New("the pool is closed")
 
-// Config configures a Pool. Limiter, MinIdleConns, ShouldShrink, OpenTime, RoundTrip,
-// WarmupDelay and MaxConnLifetimeJitter are optional.
+// Config configures a Pool. Limiter, MinIdleConns, ShouldShrink, OpenTime, Shortfall,
+// RoundTrip, WarmupDelay and MaxConnLifetimeJitter are optional.
 type Config[T any] struct {
 	// Constructor opens a connection, on its own goroutine. Its context has the values of the
-	// caller's, but ends only with the pool or CancelUnclaimed: a late connection serves the next caller.
+	// caller's, but ends only with the pool: a late connection serves the next caller.
 	Constructor func(context.Context) (T, error)
 	// Destructor closes a connection, on its own goroutine. The connection counts towards
 	// MaxConns until Destructor returns.
@@ -36,6 +36,9 @@ type Config[T any] struct {
 	// OpenTime returns how long Constructor may be expected to take. For that long, a caller waits
 	// for a connection whose own caller has left, and opens no other. It must neither block nor lock the pool.
 	OpenTime func() time.Duration
+	// Shortfall returns how much time a caller of Acquire lacks to work on a new connection, or 0. A caller
+	// that lacks some opens no connection beside another, and waits behind the callers that lack less.
+	Shortfall func(context.Context) time.Duration
 	// RoundTrip returns the time of one round trip to the server, or 0. It must not block.
 	RoundTrip func() time.Duration
 	// WarmupDelay is the time from Start until the pool opens connections for MinIdleConns.
@@ -95,7 +98,7 @@ type Pool[T any] struct {
 	loanWaiter    *loanWaiter[T] // loanWaiter is nil unless Borrow waits.
 	counts        counts
 	warmupPending bool      // warmupPending is set until WarmupDelay has passed.
-	waiters       list.List // waiters holds *waiter[T], oldest first.
+	waiters       list.List // waiters holds *waiter[T], by rising shortfall and then oldest first.
 }
 
 // New returns an empty pool.
@@ -108,6 +111,9 @@ func New[T any](config Config[T]) *Pool[T] {
 	}
 	if config.OpenTime == nil {
 		config.OpenTime = func() time.Duration { return 0 }
+	}
+	if config.Shortfall == nil {
+		config.Shortfall = func(context.Context) time.Duration { return 0 }
 	}
 	if config.RoundTrip == nil {
 		config.RoundTrip = func() time.Duration { return 0 }
@@ -200,7 +206,7 @@ func (p *Pool[T]) destroyLocked(c *Conn[T]) {
 
 // freeSlotLocked passes a connection's share of total to the first waiter, or gives it up.
 func (p *Pool[T]) freeSlotLocked() {
-	if p.waiters.Len() > 0 && p.total <= p.config.MaxConns {
+	if p.waiters.Len() > 0 && p.total <= p.config.MaxConns && !p.queueDefersLocked() {
 		p.constructing++
 		p.grantLocked(nil)
 		return
