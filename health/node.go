@@ -28,6 +28,9 @@ type monitoredNode struct {
 	checks   livenessChecker
 	// timedProbeSentAt is when the last probe was sent that has timed a round trip.
 	timedProbeSentAt time.Time
+	// unansweredSince is when the first of the probes began to wait that have failed during an upload, or
+	// zero. An upload explains a silence that outlasts a probe, so the next probe continues that silence.
+	unansweredSince time.Time
 	// report holds the counters, the last error and the breaker state; snapshot adds the rest.
 	report Report
 	// nextRampReport is when OnChange next reports the weight of a Recovering node.
@@ -71,9 +74,9 @@ func (n *monitoredNode) waitingSince(start time.Time) time.Time {
 	return later(later(start, n.Held()), n.Pulse.lastLoginEnd())
 }
 
-// silentSince returns since when the probe in flight has waited without any data from the node.
+// silentSince returns since when the probes have waited without any data from the node.
 func (n *monitoredNode) silentSince() time.Time {
-	return later(n.waitingSince(n.probe.start), n.Pulse.Last())
+	return later(cmp.Or(n.unansweredSince, n.waitingSince(n.probe.start)), n.Pulse.Last())
 }
 
 // probeDelay returns how long the last probe took, or how long the one in flight has waited for its
@@ -99,7 +102,13 @@ func (n *monitoredNode) finishProbe(msg message, now time.Time) Kind {
 	n.report.Probes++
 	n.report.SilentSince = time.Time{}
 	untimed := errors.Is(msg.err, ErrUntimed)
-	if msg.err != nil && !untimed {
+	failed := msg.err != nil && !untimed
+	if failed && !n.machine.isCut() && n.UploadBytes() > 0 {
+		n.unansweredSince = n.silentSince()
+	} else {
+		n.unansweredSince = time.Time{}
+	}
+	if failed {
 		n.report.LastError = msg.err.Error()
 		n.schedule.failed++
 		if n.probe.aborted {

@@ -91,6 +91,41 @@ func TestOverdueProbeIsAborted(t *testing.T) {
 	}
 }
 
+// The silence that an upload explains doesn't begin again with the next probe.
+func TestUploadExplainsOneSilence(t *testing.T) {
+	for name, probeTimeout := range map[string]time.Duration{"the monitor aborts the probe": time.Hour, "logins time out": 4 * time.Second} {
+		for _, lastData := range []time.Duration{0, 300 * time.Millisecond, 2 * time.Second, 29 * time.Second} {
+			t.Run(fmt.Sprint(name, "/", lastData), func(t *testing.T) {
+				virtualtime.Test(t, func(t *testing.T) {
+					f, pulse := newFakeNode(), NewPulse()
+					node := f.watch("a", pulse)
+					node.UploadBytes = func() int64 { return 4_000_000 }
+					node.Intact = func() bool { return true }
+					node.Probe = func(ctx context.Context) error {
+						ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+						defer cancel()
+						return f.probe(ctx)
+					}
+					m := NewMonitor(Config{Nodes: []Node{node, newFakeNode().watch("b", nil), newFakeNode().watch("c", nil)}, Seed: 1})
+					m.Start()
+					defer m.Close()
+					time.Sleep(time.Second)
+					f.set(frozen, 0)
+					time.Sleep(lastData)
+					pulse.Touch()
+					time.Sleep(maxUploadSilence - time.Millisecond)
+					require.Zero(t, f.cutCount())
+					time.Sleep(time.Second)
+					require.Equal(t, 1, f.cutCount())
+					f.set(healthy, 100*time.Millisecond)
+					time.Sleep(2 * time.Second)
+					require.True(t, m.View().Reports[0].State.Serving())
+				})
+			})
+		}
+	}
+}
+
 // Data that arrives microseconds after a refused dial or a broken connection proves that
 // the node is alive.
 func TestAliveWithinMicroseconds(t *testing.T) {

@@ -138,6 +138,8 @@ func Step(m Machine, ev Event, now time.Time) (Machine, []Action) {
 
 func (m Machine) is(s State, r Reason) bool { return m.State == s && m.Reason == r }
 
+func (m Machine) isCut() bool { return m.State == Down && m.ejection.cut }
+
 func (m Machine) hasServed() bool { return !m.ejection.servingSince.IsZero() }
 
 // to returns m with the given state and reason.

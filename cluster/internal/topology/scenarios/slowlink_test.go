@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"database/sql"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"strings"
@@ -49,6 +50,8 @@ type slowLink struct {
 type linkQueue struct {
 	mu      sync.Mutex
 	emptyAt time.Time
+	// lastFullPacketAt is when the last packet of linkPacketBytes leaves the queue.
+	lastFullPacketAt time.Time
 }
 
 const linkPacketBytes = 4 << 10
@@ -63,7 +66,17 @@ func (l *slowLink) arrival(q *linkQueue, sizeBytes int) time.Time {
 	if l.bitsPerSecond > 0 {
 		q.emptyAt = q.emptyAt.Add(time.Duration(8*sizeBytes) * time.Second / time.Duration(l.bitsPerSecond))
 	}
+	if sizeBytes == linkPacketBytes {
+		q.lastFullPacketAt = q.emptyAt
+	}
 	return q.emptyAt.Add(l.roundTrip / 2)
+}
+
+// drainedAt returns when the last full packet has left the client.
+func (l *slowLink) drainedAt() time.Time {
+	l.up.mu.Lock()
+	defer l.up.mu.Unlock()
+	return l.up.lastFullPacketAt
 }
 
 func (l *slowLink) setRate(bitsPerSecond int64) {
@@ -416,6 +429,10 @@ func TestLostResponseAtADistance(t *testing.T) {
 
 // openThrottled opens a pool on three writers with a table "blobs". linkOf returns the link to a node.
 func openThrottled(t *testing.T, linkOf func() *slowLink, params ...string) (*simnode.Sim, *cluster.Pool) {
+	return openThrottledWithSeed(t, 0, linkOf, params...)
+}
+
+func openThrottledWithSeed(t *testing.T, seed uint64, linkOf func() *slowLink, params ...string) (*simnode.Sim, *cluster.Pool) {
 	sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 	dials := map[string]dialFunc{}
 	for i := range 3 {
@@ -425,6 +442,7 @@ func openThrottled(t *testing.T, linkOf func() *slowLink, params ...string) (*si
 	config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		return dials[addr](ctx, network, addr)
 	}
+	config.Seed = seed
 	pool, err := cluster.Open(t.Context(), config)
 	require.NoError(t, err)
 	t.Cleanup(pool.Close)
@@ -657,6 +675,84 @@ func TestFreezeDuringUpload(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestFreezeAtAnyMomentOfAnUpload: the node is cut off after 30 s of silence, whichever step a probe is at.
+func TestFreezeAtAnyMomentOfAnUpload(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(longtest.Count(t, 2, 12, 200)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) { freezeDuringUpload(t, seed) })
+		})
+	}
+}
+
+func freezeDuringUpload(t *testing.T, seed uint64) {
+	const (
+		cutAfter = 30 * time.Second
+		// margin is for the start of the next probe, and for the wait for a session before it.
+		margin = time.Second
+	)
+	rng := rand.New(rand.NewPCG(seed, 30))
+	upTo := func(limit time.Duration) time.Duration { return time.Duration(rng.Int64N(int64(limit))) }
+	frozen, idle, callers, sharesLink := rng.IntN(3), rng.IntN(3), rng.IntN(3), rng.IntN(2) == 0
+	roundTrip, windowBytes := time.Millisecond+upTo(40*time.Millisecond), []int{16 << 10, 64 << 10, 256 << 10, 1 << 20}[rng.IntN(4)]
+	if rng.IntN(3) == 0 {
+		windowBytes = 0
+	}
+	pause, freezeAfter := upTo(time.Second), 300*time.Millisecond+upTo(7*time.Second)
+	loginLimit := []string{"connect_timeout=0", "connect_timeout=4"}[rng.IntN(2)]
+	t.Logf("replay: ANYWRITER_TEST_DEPTH=long go test ./cluster/internal/topology/scenarios -run 'TestFreezeAtAnyMomentOfAnUpload/^%d$'", seed)
+
+	var link *slowLink
+	sim, pool := openThrottledWithSeed(t, 1+seed, func() *slowLink {
+		if link == nil || !sharesLink {
+			link = &slowLink{roundTrip: roundTrip, bitsPerSecond: 4_000_000, windowBytes: windowBytes}
+		}
+		return link
+	}, loginLimit)
+	node := sim.Node(frozen + 1)
+	ctx, cancel := context.WithTimeout(cluster.WithNode(t.Context(), node.Addr()), 4*cutAfter)
+	exec := func(conn *cluster.Conn, sql string, args ...any) error {
+		_, err := conn.Exec(ctx, sql, args...)
+		return err
+	}
+	var conns []*cluster.Conn
+	for range 1 + callers + idle {
+		conn, err := pool.Acquire(ctx)
+		require.NoError(t, err)
+		defer conn.Release()
+		require.NoError(t, exec(conn, insertBlob, []byte{0}))
+		conns = append(conns, conn)
+	}
+	for _, conn := range conns[1+callers:] {
+		conn.Release()
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	for _, conn := range conns[1 : 1+callers] {
+		think := 50*time.Millisecond + upTo(400*time.Millisecond)
+		running.Go(func() { // ends when the node is cut off
+			for exec(conn, "select 1") == nil {
+				time.Sleep(think)
+			}
+		})
+	}
+	time.Sleep(pause)
+	uploaded := make(chan error, 1)
+	running.Go(func() { uploaded <- exec(conns[0], insertBlob, make([]byte, 4_000_000)) }) // ends likewise
+	time.Sleep(freezeAfter)
+	defer node.Freeze()()
+	frozenAt := time.Now()
+	require.ErrorAs(t, <-uploaded, new(*cluster.OutcomeUnknownError))
+	silentSince := frozenAt
+	if drainedAt := link.drainedAt(); sharesLink && drainedAt.After(frozenAt) { // until then, no node was heard in time
+		silentSince = drainedAt
+	}
+	require.Less(t, time.Since(silentSince), cutAfter+margin)
+	require.Greater(t, time.Since(frozenAt), cutAfter-freezeAfter-margin, "the silence begins with the upload at the earliest")
+	require.Equal(t, health.Down, pool.Stats().Nodes[frozen].State)
 }
 
 // TestEndedUploadExplainsNoSilence has the uploads that end without a success which the driver sees.
