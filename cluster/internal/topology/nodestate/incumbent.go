@@ -19,7 +19,8 @@ func (r *Ranker) pinsWriter() bool {
 }
 
 // mayBeMesh reports whether a member that has never answered may turn the cluster into a mesh with one
-// writer. Without an extension, it takes two servers to show a mesh.
+// writer. Without an extension, it takes two servers to show a mesh. Any replication origin counts: an
+// external tool may apply a peer's changes with it, and only a superuser sees whether it is in use.
 func (r *Ranker) mayBeMesh() bool {
 	replicatesBothWays := func(s *State) bool { return s.Claim.UpstreamSlots != "" && s.Claim.Slots != "" }
 	if r.policy.spreadsWrites() || r.policy.Engine == "independent" || r.any(r.members, isWorker) {
