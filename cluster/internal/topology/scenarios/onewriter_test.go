@@ -376,6 +376,7 @@ func TestPingOnASilentWriterGoesOnToItsSuccessor(t *testing.T) {
 	eachWorld(t, map[string]time.Duration{
 		asMesh:                         failoverDelay,
 		asMesh + " failover_delay=10s": 10 * time.Second,
+		asMesh + " failover_delay=45s": 45 * time.Second,
 	}, func(w *world, keys string, want time.Duration) {
 		w.openWarm("host=a,b,c" + keys)
 		defer w.stall(1)()
