@@ -164,8 +164,8 @@ func profileStatement(sql string) *fakeStatement {
 	switch {
 	case sql == synchronous.SessionCheck:
 		return query(2, func(*fakeSession) []any { return []any{nil, nil} })
-	case strings.HasPrefix(sql, "select pg_catalog.set_config('role', null, true)"):
-		return query(2, func(*fakeSession) []any { return []any{"none", "0"} })
+	case strings.HasPrefix(sql, "set local "):
+		return command("SET", func(*fakeSession) {})
 	case sql == profile.Probe:
 		return query(1, func(s *fakeSession) []any { return []any{s.role()} })
 	case sql == profile.History, sql == profile.Timeline:

@@ -2,6 +2,7 @@ package scenarios_test
 
 import (
 	"context"
+	"database/sql"
 	"strings"
 	"testing"
 	"time"
@@ -122,5 +123,93 @@ func TestFenceIsExaminedUnderTheRoleOfTheLogin(t *testing.T) {
 			pass(200 * time.Millisecond)
 		}
 		require.NotContains(t, server.Log(), "permission denied")
+	})
+}
+
+// openWithHook opens a DB with one handle, whose AfterConnect runs a statement.
+func openWithHook(t *testing.T, dsn, statement string) *sql.DB {
+	db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
+		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+			_, err := conn.Exec(ctx, statement)
+			return err
+		}
+	})
+	db.SetMaxOpenConns(1)
+	return db
+}
+
+// requireStaysUp checks for some time that the probes find no fault with the first node.
+func requireStaysUp(t *testing.T, db *sql.DB) {
+	t.Helper()
+	for range 1000 {
+		pass(12 * time.Millisecond)
+		require.Equal(t, health.Up, drivertest.ClusterOf(t, db).Stats().Nodes[0].State)
+	}
+}
+
+// Each DB has one node, so its probes run on the program's session.
+func TestProbesIgnoreWhatALoginHookSets(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	primary := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"log_statement": "all"}})
+	drivertest.Control(t, primary, "create role tenant")
+	drivertest.Control(t, primary, "revoke execute on function set_config(text, text, boolean) from public")
+	standby := primary.Standby(t)
+	for _, hook := range []string{
+		"set default_transaction_isolation = serializable", "set role tenant", "set bytea_output = escape",
+		"set extra_float_digits = -15", "set statement_timeout = '1min'",
+	} {
+		virtualtime.Test(t, func(t *testing.T) {
+			db := openWithHook(t, drivertest.Listed([]*pgtest.Server{standby}, "target_session_attrs=standby"), hook)
+			session := func() (pid int) {
+				tx, err := db.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+				require.NoError(t, err, hook)
+				defer tx.Rollback()
+				return drivertest.BackendPID(t, tx)
+			}
+			before := session()
+			from := len(standby.Log())
+			requireStaysUp(t, db)
+			require.NoError(t, db.Ping())
+			require.Equal(t, before, session(), hook)
+			require.NotContains(t, standby.Log()[from:], "ERROR", hook)
+			require.NotContains(t, standby.Log(), "set_config", "that pins a session in some proxies")
+		})
+	}
+}
+
+func TestProbesAreNotCompiled(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	primary := pgtest.Start(t, pgtest.Options{Settings: map[string]string{
+		"jit": "on", "session_preload_libraries": "auto_explain", "auto_explain.log_min_duration": "0",
+	}})
+	if drivertest.Control(t, primary, "select pg_jit_available()") != "t" {
+		t.Skip("the server can't compile queries")
+	}
+	servers := []*pgtest.Server{primary, primary.Standby(t)}
+	virtualtime.Test(t, func(t *testing.T) {
+		db := openWithHook(t, drivertest.Listed(servers), "set enable_seqscan = off")
+		drivertest.BackendPID(t, db)
+		from := len(primary.Log())
+		requireStaysUp(t, db)
+		require.Contains(t, primary.Log()[from:], "pg_replication_slots")
+		require.NotContains(t, primary.Log()[from:], "JIT:")
+	})
+}
+
+// SET LOCAL ROLE doesn't undo this hook.
+func TestRefusedProbeIsASignOfLife(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "create role tenant")
+	drivertest.Control(t, server, "revoke execute on function pg_is_in_recovery() from public")
+	virtualtime.Test(t, func(t *testing.T) {
+		db := openWithHook(t, drivertest.Listed([]*pgtest.Server{server}), "set session authorization tenant")
+		before := drivertest.BackendPID(t, db)
+		requireStaysUp(t, db)
+		require.Equal(t, before, drivertest.BackendPID(t, db))
+		require.InDelta(t, 3, strings.Count(server.Log(), "permission denied"), 2, "the query isn't repeated in each probe")
 	})
 }
