@@ -49,10 +49,11 @@ func (t *Topology) drain() {
 	s := &t.shutdown
 	s.stopAccepting()
 	t.publish() // operations that wait for a node look again
-	t.cutReplaced()
 	for t.Busy() && !s.aborted {
+		t.cutReplaced()
 		select {
 		case <-s.workEnded:
+		case <-time.After(t.trialInterval()): // a probe doesn't end while its login hangs
 		case <-s.draining.Done():
 			s.aborted = true
 		}

@@ -176,12 +176,12 @@ func newInstanceIsDenied(t *testing.T, c deployment) {
 	assertOnlyRefused(t, s.finish(t), writer, "28")
 }
 
-// The writer has room for all pools, and for no other session.
+// The writer has room for all pools and their probers, and for no other session.
 func poolsFitExactly(t *testing.T, c deployment) {
 	const poolSize = 3
 	writer := c.members()[0]
 	s := newService(t, c, writer)
-	writer.exec(t, fmt.Sprint("alter role app connection limit ", instanceCount*poolSize))
+	writer.exec(t, fmt.Sprint("alter role app connection limit ", instanceCount*(poolSize+1)))
 	defer writer.exec(t, "alter role app connection limit -1")
 	for i := range s.instances {
 		s.start(t, i, dsn(c.members(), fmt.Sprint("max_conns_per_node=", poolSize), fmt.Sprint("min_idle=", poolSize)))

@@ -226,7 +226,7 @@ func TestEarnedSlotsLeaveRoomForOthers(t *testing.T) {
 
 	l.node.FoundFullAt = l.now
 	l.run(20*time.Millisecond, s)
-	_, peak = l.run(fullServerPause-time.Second, s)
+	_, peak = l.run(FullServerPause-time.Second, s)
 	require.Equal(t, 16, peak)
 	_, peak = l.run(3*time.Second, s)
 	require.Equal(t, 60, peak)

@@ -14,9 +14,9 @@ import (
 // got three times the connections.
 const LongLease = 50 * time.Millisecond
 
-// fullServerPause is how long a node earns no slot after its server has refused a login for lack of room.
+// FullServerPause is how long a node earns no slot after its server has refused a login for lack of room.
 // Its surplus connections have closed by then, and other programs have had time to take their places.
-const fullServerPause = time.Minute
+const FullServerPause = time.Minute
 
 // SlotFacts describes the nodes' slots, if the application has set no limit.
 type SlotFacts struct {
@@ -125,7 +125,7 @@ func (f SlotFacts) slotsForLongLeases(n NodeSlots) int {
 
 // earnedSlots applies the second rule of NextSlots. The result's Slots may be below Base.
 func (f SlotFacts) earnedSlots(n NodeSlots) Allotment {
-	if n.FoundFullAt != 0 && f.Now-n.FoundFullAt < int64(fullServerPause) {
+	if n.FoundFullAt != 0 && f.Now-n.FoundFullAt < int64(FullServerPause) {
 		return Allotment{AtLimit: true}
 	}
 	wanted := f.wantedWith(n)

@@ -1,6 +1,7 @@
 package nodestate
 
 import (
+	"io"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 func stateAfter(t *testing.T, events []Event) *State {
 	nodes := newCluster(t, 1)
 	nodes.join(t, 0, "x", "1", primary(2))
+	nodes.apply(0, ProbeEnded{SentAt: time.Now()})
 	nodes.apply(0, events...)
 	return &nodes.nodes[0]
 }
@@ -31,16 +33,26 @@ func TestNextProbe(t *testing.T) {
 		{"unless the pool is about to have one", nil, ProbeFacts{PoolLogsIn: true}, Pass, 0},
 		{"a spare session is used", nil, ProbeFacts{HasSpare: true}, ProbeOnSpare, 0},
 		{"unless it is old or needless", nil, ProbeFacts{HasSpare: true, DropsSpare: true}, CloseSpare, 0},
-		{"the pool's sessions come before a login", nil, ProbeFacts{PoolHasConns: true, Room: true}, ProbeOnPool, 0},
+		{"the pool's sessions come before a login", nil, ProbeFacts{PoolHasConns: true, PoolHasIdle: true}, ProbeOnPool, 0},
 		{"an answer is the result", nil, ProbeFacts{Attempt: Answered}, Report, 0},
 		{"so is a failure", nil, ProbeFacts{Attempt: Failed}, Report, 0},
 
-		{"busy sessions show life", nil, ProbeFacts{PoolHasConns: true, Attempt: Heard, Room: true, CheckDue: true}, Pass, 0},
-		{"but no role", nil, ProbeFacts{PoolHasConns: true, Attempt: Heard, Room: true, Starved: true}, LogIn, 0},
-		{"which isn't worth exceeding the limit", nil, ProbeFacts{PoolHasConns: true, Attempt: Heard, Starved: true}, Pass, 0},
+		{"a node with a peer gets a spare session", nil, ProbeFacts{PoolHasConns: true, PoolHasIdle: true, WantsSpare: true}, BeginLogin, 0},
+		{"also beside work", nil, ProbeFacts{PoolHasConns: true, WantsSpare: true, DoubtsNewConns: true}, BeginLogin, 0},
+		{"but not during a pause", nil, ProbeFacts{PoolHasConns: true, PoolHasIdle: true, WantsSpare: true, Backoff: logins.Unanswered}, ProbeOnPool, 0},
+		{"nor while the pool takes the last one", nil, ProbeFacts{PoolTakesSpare: true, WantsSpare: true, DoubtsNewConns: true}, Skip, 0},
+		{"the prober borrows meanwhile", nil, ProbeFacts{PoolHasConns: true, PoolHasIdle: true, WantsSpare: true, Background: LoginRuns}, ProbeOnPool, 0},
+		{"that login is no verdict on busy sessions", nil, ProbeFacts{PoolHasConns: true, Attempt: Quiet, WantsSpare: true, DoubtsNewConns: true, Background: LoginRuns}, Skip, 0},
+		{"unless new connections should work", nil, ProbeFacts{PoolHasConns: true, Attempt: Quiet, WantsSpare: true, Background: LoginRuns}, LogIn, 0},
+		{"or a probe has failed", []Event{ProbeEnded{Err: io.EOF}}, ProbeFacts{PoolHasConns: true, Attempt: Quiet, WantsSpare: true, DoubtsNewConns: true}, LogIn, 0},
+		{"its result comes first", nil, ProbeFacts{PoolHasConns: true, WantsSpare: true, Background: LoginEnded}, FinishLogin, 0},
+		{"its failure only causes a pause", nil, ProbeFacts{Background: LoginEnded, Login: logins.Unanswered}, Skip, maxFullBackoff},
+		{"unless it shows a shutdown", nil, ProbeFacts{Background: LoginEnded, Login: logins.ShuttingDown, Attempt: Answered}, Report, 0},
+
+		{"busy sessions show life", nil, ProbeFacts{PoolHasConns: true, Attempt: Heard, CheckDue: true}, Pass, 0},
 		{"a long statement needs a check", nil, ProbeFacts{PoolHasConns: true, Attempt: Quiet, CheckDue: true}, CheckAlive, 0},
 		{"not in each probe", nil, ProbeFacts{PoolHasConns: true, Attempt: Quiet}, Pass, 0},
-		{"or a session, if the work could move", nil, ProbeFacts{PoolHasConns: true, Attempt: Quiet, Replaceable: true}, LogIn, 0},
+		{"unless the work could move", nil, ProbeFacts{PoolHasConns: true, Attempt: Quiet, Replaceable: true}, CheckAlive, 0},
 		{"a node that is down needs a session", []Event{down}, ProbeFacts{PoolHasConns: true, Attempt: Quiet}, LogIn, 0},
 		{"so does a pool on other servers", nil, ProbeFacts{PoolHasConns: true, Attempt: NoSession}, LogIn, 0},
 

@@ -64,7 +64,7 @@ func TestStep(t *testing.T) {
 		},
 		{
 			"a cut during a login spares logins",
-			[]Event{down, Cut{DuringLogin: true}},
+			[]Event{down, Cut{OnlyNewConns: true}},
 			available, false,
 			Effects{Publish: true, Abort: "the node was declared down", SpareLogins: true},
 		},

@@ -162,7 +162,7 @@ func TestFreezeDuringALongStatementIsFoundInTime(t *testing.T) {
 			withMeteredDB(t, simnode.Config{}, 1, []string{"max_writers=1"}, func(t *testing.T, db *meteredDB) {
 				db.run(1, time.Second, "create table t as "+sleepSQL(time.Second)+" is null as v")
 				pass(10 * time.Second)
-				require.Equal(t, []int{1, 1, 1}, db.sessions(), "the further session has gone")
+				require.Equal(t, []int{2, 1, 1}, db.sessions(), "the prober has its own")
 				time.AfterFunc(after, func() { db.sim.Node(1).Freeze() })
 				began := time.Now()
 				_, err := db.Exec("insert into t select pg_sleep(60) is null")
@@ -181,11 +181,11 @@ func TestFirstCallAfterAFailoverNeedsNoLogin(t *testing.T) {
 		start := db.sim.Node(1).Kill()
 		db.run(1, time.Second, work)
 		db.denied.Store(false)
-		db.run(4, time.Second, work)
-		require.Equal(t, []int{0, 4, 1}, db.sessions())
+		db.run(4, 3*time.Second, work) // the prober pauses after its denied logins
+		require.Equal(t, []int{0, 4 + 1, 1}, db.sessions())
 		start()
 		db.run(4, 20*time.Second, work)
-		require.Equal(t, []int{4, 1, 1}, db.sessions(), "a node without work has one session again")
+		require.Equal(t, []int{4 + 1, 1, 1}, db.sessions(), "a node without work has one session again")
 	})
 }
 
@@ -206,7 +206,7 @@ func TestSpreadWorkPrefersIdleConnections(t *testing.T) {
 			drivertest.WaitState(t, db.DB, i, health.Up)
 		}
 		require.InDelta(t, 1.0/nodes, shareOfFirst(), 0.5/nodes)
-		require.LessOrEqual(t, db.logins.Load(), int64(handles+2*nodes), "the first burst is uneven")
+		require.LessOrEqual(t, db.logins.Load(), int64(handles+3*nodes), "the first burst is uneven, and each prober has its own")
 
 		heal, err := db.sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), 60*time.Millisecond, 0)
 		require.NoError(t, err)
@@ -434,4 +434,35 @@ func TestDistantNodeFreezesBesideAnIdleSession(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A function such as lastval needs the session of the previous call, which it gets with pgx.
+func TestProbesLeaveOneCallerItsSession(t *testing.T) {
+	withMeteredDB(t, oneServer, 3, nil, func(t *testing.T, db *meteredDB) {
+		_, err := db.sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), 10*time.Millisecond, 0)
+		require.NoError(t, err)
+		db.run(3, time.Nanosecond, sleepSQL(time.Second))
+		for i := range 100 {
+			session := drivertest.BackendPID(t, db)
+			pass(time.Duration(i) * 3 * time.Millisecond)
+			require.Equal(t, session, drivertest.BackendPID(t, db), "call %d", i)
+		}
+	})
+}
+
+// A proxy closes idle connections without a word.
+func TestClosedIdleConnectionSaysNothingOfTheNode(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1})
+		var changes atomic.Int64
+		db := drivertest.OpenWith(t, sim.DSN(), func(c *driver.Config) {
+			c.DialFunc = sim.Dial
+			c.Events.StateChanged = func(string, health.State, health.Reason) { changes.Add(1) }
+		})
+		drivertest.Hold(t, db, sim.Node(1), 2)()
+		pass(time.Second)
+		sim.Node(1).Reset()
+		pass(time.Second)
+		require.EqualValues(t, 1, changes.Load(), "from Unknown to Up")
+	})
 }

@@ -1,0 +1,41 @@
+package dials
+
+import "context"
+
+// Background is a login for which its caller doesn't wait. Create it with StartBackground.
+type Background[C any] struct {
+	cancel context.CancelFunc
+	// done is closed when conn and err have the result.
+	done chan struct{}
+	conn C
+	err  error
+}
+
+// StartBackground calls login in a goroutine, and then ended. The caller must call Result.
+func StartBackground[C any](login func(context.Context) (C, error), ended func()) *Background[C] {
+	ctx, cancel := context.WithCancel(context.Background())
+	b := &Background[C]{cancel: cancel, done: make(chan struct{})}
+	go func() { // ends with login, which Result cancels
+		defer ended()
+		defer close(b.done)
+		b.conn, b.err = login(ctx)
+	}()
+	return b
+}
+
+// Ended reports whether the login has a result.
+func (b *Background[C]) Ended() bool {
+	select {
+	case <-b.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// Result cancels the login unless it has ended, and waits for its result.
+func (b *Background[C]) Result() (C, error) {
+	b.cancel()
+	<-b.done
+	return b.conn, b.err
+}
