@@ -169,7 +169,7 @@ func TestWhichNodesHaveASessionOfTheProber(t *testing.T) {
 	}{
 		"an only primary":                      {withReplicas, nil, []int{handles, 1, 1}},
 		"a primary whose replicas take reads":  {withReplicas, []string{"read_from=prefer_replicas"}, []int{handles, 1, 1}},
-		"a primary that shares the reads":      {withReplicas, []string{"read_from=any"}, []int{handles + 1, 1, 1}},
+		"a primary that shares the reads":      {withReplicas, []string{"read_from=any"}, []int{handles, 1, 1}},
 		"a writer with others in reserve":      {simnode.Config{}, []string{"max_writers=1"}, []int{handles + 1, 1, 1}},
 		"a writer that has room only for work": {simnode.Config{MaxConnections: handles}, []string{"max_writers=1"}, []int{handles, 1, 1}},
 	} {
