@@ -27,7 +27,7 @@ func main() {
 	if err != nil {
 		log.Fatalf("%s: %v", listPath, err)
 	}
-	results, err := testPackages(dirs, strings.Split(*skip, ","))
+	results, err := testPackages(dirs, strings.Split(*skip, ","), exceptions)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -65,13 +65,17 @@ type testID struct{ dir, name string }
 func (id testID) String() string { return id.dir + " " + id.name }
 
 // testPackages builds one package after the other, because they share fixtures. Each runs as soon as it is built.
-func testPackages(dirs, skip []string) (map[testID]result, error) {
+func testPackages(dirs, skip []string, exceptions []exception) (map[testID]result, error) {
 	var b builder
 	var running sync.WaitGroup
 	programs, errs := make([]*program, len(dirs)), make([]error, len(dirs))
 	for i, dir := range dirs {
 		if programs[i], errs[i] = b.build(dir); errs[i] == nil {
-			running.Go(func() { errs[i] = programs[i].runAll(skip) }) // ends with the package's tests
+			running.Go(func() { // ends with the package's tests
+				if errs[i] = programs[i].runAll(skip); errs[i] == nil {
+					errs[i] = programs[i].provokeFailures(exceptions)
+				}
+			})
 		}
 	}
 	running.Wait()

@@ -82,7 +82,7 @@ func TestMain(m *testing.M) {
 func TestPasses(t *testing.T) {}
 `,
 	})
-	results, err := testPackages([]string{"p", "q"}, []string{"TestLeftOut"})
+	results, err := testPackages([]string{"p", "q"}, []string{"TestLeftOut"}, nil)
 	require.NoError(t, err)
 	statuses := make(map[string]status)
 	for id, r := range results {
@@ -100,8 +100,28 @@ func TestPasses(t *testing.T) {}
 	}
 }
 
+func TestListedTestNeedNotFailInEachRun(t *testing.T) {
+	inModule(t, map[string]string{"p/p_test.go": `package p
+
+import (
+	"os"
+	"testing"
+)
+
+func TestRuns(t *testing.T) {
+	isFirst := os.Mkdir("ran", 0o700) == nil
+	t.Run("first", func(t *testing.T) { if isFirst { t.Fail() } })
+	t.Run("later", func(t *testing.T) { if !isFirst { t.Fail() } })
+}
+`})
+	results, err := testPackages([]string{"p"}, nil, []exception{{test: testID{"p", "TestRuns/later"}}})
+	require.NoError(t, err)
+	require.Equal(t, failed, results[testID{"p", "TestRuns/later"}].status)
+	require.Equal(t, failed, results[testID{"p", "TestRuns/first"}].status, "a later success doesn't count")
+}
+
 func TestTodaysCodeMustCompile(t *testing.T) {
 	inModule(t, map[string]string{"p/p.go": "package p\n\nfunc F() { lost() }\n", "p/p_test.go": "package p\n"})
-	_, err := testPackages([]string{"p"}, nil)
+	_, err := testPackages([]string{"p"}, nil, nil)
 	require.ErrorContains(t, err, "undefined: lost")
 }

@@ -42,6 +42,31 @@ func (p *program) runAll(skip []string) error {
 	return nil
 }
 
+// maxProvocations bounds the further runs of a listed test that passes. One that fails in every second run
+// then passes all of them once in two million times.
+const maxProvocations = 20
+
+// provokeFailures runs the listed tests that have passed again, until they fail. An announced change may
+// break a test only in some orders of its goroutines. A failure is never replaced by a later success.
+func (p *program) provokeFailures(exceptions []exception) error {
+	for _, e := range exceptions {
+		top, _, _ := strings.Cut(e.test.name, "/")
+		for i := 0; i < maxProvocations && e.test.dir == p.dir && p.results[e.test.name].status == passed; i++ {
+			if err := p.runTogether([]string{top}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// record stores the result of a test, unless that has failed before.
+func (p *program) record(name string, r result) {
+	if p.results[name].status != failed {
+		p.results[name] = r
+	}
+}
+
 // runTogether runs tests in one process. If that crashes, some may be left without a result.
 func (p *program) runTogether(tests []string) error {
 	r, err := p.run(tests)
@@ -102,7 +127,7 @@ func (p *program) run(tests []string) (*transcript, error) {
 			}
 		case top == "":
 		case ended != unknown:
-			p.results[event.Test] = result{ended, t.outputs[top]}
+			p.record(event.Test, result{ended, t.outputs[top]})
 			t.hasFailure = t.hasFailure || ended == failed
 			if !isSubtest {
 				delete(t.active, top)
