@@ -72,7 +72,7 @@ func measureOccupancy(t testing.TB, s fleetServers, f *fleet) (o occupancy) {
 //
 // A pattern such as Fleet/overload selects one input. Benchtime is the number of rounds, each of which
 // gets a line. The goals are pgx's sessions on the primary, 1.5 dials for each instance and node at a
-// common start, and 0.9 of pgx's successes under overload.
+// common start, and 0.8 of pgx's successes under overload.
 func BenchmarkFleet(b *testing.B) {
 	lines := []string{"| input | pgx | anywriter |", "|---|---|---|"}
 	for _, in := range []struct {
@@ -84,7 +84,7 @@ func BenchmarkFleet(b *testing.B) {
 		{"idle", "30 instances do nothing", idleFleet()},
 		{"max_lag", "30 instances do nothing, with `max_lag`", idleFleet("max_lag=10s")},
 		{"start", "40 instances start together", startingFleet},
-		{"overload", "12 instances with 5 connections each offer 150 % of the server's capacity", overloadingFleet},
+		{"overload", "12 instances with 6 connections each offer 150 % of the server's capacity, and then 60 %", overloadingFleet},
 		{"outage", "12 instances write while the primary is down for 5 s", fleetInOutage},
 		{"nine_writers", "6 busy instances with 10 connections each, on 9 simulated writers", fleetOnNineWriters},
 	} {
@@ -164,31 +164,44 @@ func startingFleet(b *testing.B) fleetMeasurement {
 	}
 }
 
+// overloadingFleet also logs the median and the range of the driver's successes, as shares of pgx's in the same round.
 func overloadingFleet(b *testing.B) fleetMeasurement {
-	const overload, duration = 1.5, 8 * time.Second
 	s := startFleetServers(b)
-	perSecond := overload * computationsPerSecond(b, s)
+	capacity := computationsPerSecond(b, s)
+	var ofPgx int64
+	var shares []float64
+	b.Cleanup(func() {
+		if slices.Sort(shares); len(shares) > 0 {
+			b.Logf("%.0f calls a second; shares of pgx's successes: median %.2f, all %.2f", capacity, shares[len(shares)/2], shares)
+		}
+	})
 	return func(driverName string) string {
 		s.awaitEmpty(b)
-		f := openFleet(b, driverName, s.dsn(), 12, 5)
+		f := openFleet(b, driverName, s.dsn(), overloadInstances, overloadConns)
 		defer f.close()
 		f.startInTurn()
 		longtest.Elapse(b, time.Second)
-		succeeded, dials, logins := f.succeeded.Load(), f.dials.Load(), fleetLogins(s.servers...)
-		f.offer(b, fleetComputation, perSecond, duration)
-		return fmt.Sprintf("%d calls succeed, %d fail; %d dials, %d logins",
-			f.succeeded.Load()-succeeded, f.failed.Load(), f.dials.Load()-dials, fleetLogins(s.servers...)-logins)
+		dials, logins := f.dials.Load(), fleetLogins(s.servers...)
+		r := f.overload(b, fleetComputation, capacity)
+		if driverName == "pgx" {
+			ofPgx = r.succeeded
+		} else {
+			shares = append(shares, float64(r.succeeded)/float64(ofPgx))
+		}
+		return fmt.Sprintf("%d calls succeed, %d fail, %d of them at 60 %%; %d dials, %d logins",
+			r.succeeded, r.failed, r.failedAfterwards, f.dials.Load()-dials, fleetLogins(s.servers...)-logins)
 	}
 }
 
-// computationsPerSecond returns the primary's capacity: its throughput with two of pgx's connections for each core.
+// computationsPerSecond returns the primary's capacity: its throughput with ten of pgx's connections for each core.
+// With fewer, any other busy program on the machine would lower it by much more than it lowers an overloaded server's.
 func computationsPerSecond(b *testing.B, s fleetServers) float64 {
 	const window = 2 * time.Second
-	f := openFleet(b, "pgx", s.dsn(), 1, min(2*runtime.NumCPU(), 60))
+	f := openFleet(b, "pgx", s.dsn(), 1, min(10*runtime.NumCPU(), 60))
 	defer f.close()
 	stop := f.keepBusy(fleetComputation)
 	defer stop()
-	longtest.Elapse(b, time.Second)
+	longtest.Elapse(b, window) // for the logins
 	before := f.succeeded.Load()
 	longtest.Elapse(b, window)
 	return float64(f.succeeded.Load()-before) / window.Seconds()

@@ -130,13 +130,15 @@ type fleet struct {
 	instances []*sql.DB
 	// conns is each instance's SetMaxOpenConns and SetMaxIdleConns.
 	conns int
+	// network opens the connections. It may be replaced before the first call.
+	network func(ctx context.Context, network, address string) (net.Conn, error)
 
 	dials, succeeded, failed atomic.Int64
 }
 
 // openFleet opens instances with the driver "pgx" or "anywriter". They haven't connected yet.
 func openFleet(t testing.TB, driverName, dsn string, instances, conns int) *fleet {
-	f := &fleet{conns: conns}
+	f := &fleet{conns: conns, network: new(net.Dialer).DialContext}
 	t.Cleanup(f.close)
 	for range instances {
 		db := f.openInstance(t, driverName, dsn)
@@ -162,7 +164,7 @@ func (f *fleet) openInstance(t testing.TB, driverName, dsn string) *sql.DB {
 
 func (f *fleet) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	f.dials.Add(1)
-	return new(net.Dialer).DialContext(ctx, network, address)
+	return f.network(ctx, network, address)
 }
 
 func (f *fleet) close() {
@@ -219,14 +221,45 @@ func (f *fleet) keepBusy(call fleetCall) (stop func()) {
 // offer begins calls at a fixed rate, whether or not earlier ones have ended, and waits for them. Each has
 // a deadline of a second.
 func (f *fleet) offer(t testing.TB, call fleetCall, perSecond float64, duration time.Duration) {
-	var calls sync.WaitGroup
+	f.begin(t, call, perSecond, duration).Wait()
+}
+
+// begin is offer, but returns when the last call has begun.
+func (f *fleet) begin(t testing.TB, call fleetCall, perSecond float64, duration time.Duration) (calls *sync.WaitGroup) {
+	calls = new(sync.WaitGroup)
 	began, gap := time.Now(), time.Duration(float64(time.Second)/perSecond)
 	for i := range int(duration / gap) {
 		longtest.Elapse(t, time.Until(began.Add(time.Duration(i)*gap)))
 		row := i % len(f.instances)
 		calls.Go(func() { f.call(call, time.Second, f.instances[row], row) }) // ends with its deadline
 	}
+	return calls
+}
+
+// The size of the fleet that overloads its primary.
+const overloadInstances, overloadConns = 12, 6
+
+// overloadResult counts the calls of fleet.overload.
+type overloadResult struct {
+	succeeded, failed int64
+	// failedAfterwards counts the failed calls that began after the overload.
+	failedAfterwards int64
+}
+
+// overload offers 150 % of a server's capacity for 8 s, and then 60 % for 4 s. capacity is in calls a second.
+func (f *fleet) overload(t testing.TB, call fleetCall, capacity float64) overloadResult {
+	succeeded, failed := f.succeeded.Load(), f.failed.Load()
+	var failedAfterwards atomic.Int64
+	calls := f.begin(t, call, 1.5*capacity, 8*time.Second)
+	f.offer(t, func(ctx context.Context, db *sql.DB, row int) error {
+		err := call(ctx, db, row)
+		if err != nil {
+			failedAfterwards.Add(1)
+		}
+		return err
+	}, 0.6*capacity, 4*time.Second)
 	calls.Wait()
+	return overloadResult{f.succeeded.Load() - succeeded, f.failed.Load() - failed, failedAfterwards.Load()}
 }
 
 const (
@@ -259,5 +292,5 @@ func fleetTransaction(t testing.TB) fleetCall {
 // fleetComputation takes about 10 ms of the server's processor time.
 func fleetComputation(ctx context.Context, db *sql.DB, _ int) error {
 	var n int
-	return db.QueryRowContext(ctx, "select count(*) from generate_series(1, 400) a, generate_series(1, 400) b").Scan(&n)
+	return db.QueryRowContext(ctx, "select count(*) from generate_series(1, 100000)").Scan(&n)
 }

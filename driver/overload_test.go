@@ -1,0 +1,295 @@
+package driver_test
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"io"
+	"math"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+// This is the overload of BenchmarkFleet in virtual time. Rounds still differ by a few percent, because
+// database/sql gives a free handle to a random waiter.
+func TestOverloadBesidePgx(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	const rounds, minShare = 3, 0.8
+	succeeded := map[string]float64{}
+	for range rounds {
+		for _, driverName := range []string{"pgx", "anywriter"} {
+			r := overloadStandIn(t, driverName, usualCosts)
+			t.Logf("%s: %+v", driverName, r)
+			succeeded[driverName] += float64(r.succeeded)
+		}
+	}
+	require.GreaterOrEqual(t, succeeded["anywriter"]/succeeded["pgx"], minShare)
+}
+
+// A distant server's logins are slow although it is idle, so they must not take turns.
+func TestDistantPoolRefillsBesidePgx(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]refill{
+		"after the cancel requests": {conns: 10, pause: 10 * refillRoundTrip, timeout: 350 * time.Millisecond},
+		// A connection keeps its place in the pool for the three round trips of its cancel request, and
+		// fifty dials take two turns.
+		"at once": {conns: 50, timeout: time.Second, allowance: 4 * refillRoundTrip},
+	} {
+		t.Run(name, func(t *testing.T) {
+			require.LessOrEqual(t, c.run(t, "anywriter"), c.run(t, "pgx")+c.allowance)
+		})
+	}
+}
+
+const refillRoundTrip = 30 * time.Millisecond
+
+// refill is a pool that loses its connections to 50 cancelled calls, and needs all of them after a pause.
+type refill struct {
+	conns int
+	pause time.Duration
+	// timeout is that of the calls after the pause.
+	timeout time.Duration
+	// allowance is how much longer than pgx the driver may take.
+	allowance time.Duration
+}
+
+// run returns how long the calls after the pause take. All of them must succeed.
+func (r refill) run(t *testing.T, driverName string) (took time.Duration) {
+	const cancelled = 50
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1, MaxConnections: 4 * r.conns})
+		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), refillRoundTrip/2, 0)
+		require.NoError(t, err)
+		f := openFleet(t, driverName, sim.DSN(), 1, r.conns)
+		defer f.close()
+		f.network = sim.Dial
+		runOnAll := func(statement string, timeout time.Duration) {
+			f.eachCaller(r.conns, func(db *sql.DB, row int) {
+				f.call(func(ctx context.Context, db *sql.DB, _ int) error {
+					_, err := db.ExecContext(ctx, statement)
+					return err
+				}, timeout, db, row)
+			})
+		}
+		runOnAll("select pg_sleep(3)", time.Minute)
+		for range cancelled / r.conns {
+			runOnAll("select pg_sleep(60)", time.Second)
+		}
+		virtualtime.Sleep(r.pause)
+		began := time.Now()
+		runOnAll("select pg_sleep(0.2)", r.timeout)
+		took = time.Since(began)
+		require.EqualValues(t, cancelled, f.failed.Load(), "failed calls")
+	})
+	return took
+}
+
+// standInResult is what an overload has achieved, and what it has cost the servers.
+type standInResult struct {
+	overloadResult
+	logins, droppedLogins, cancels, checks int64
+}
+
+func overloadStandIn(t *testing.T, driverName string, costs processorCosts) (r standInResult) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true})
+		m := &slowMachine{sim: sim, costs: costs}
+		defer m.connections.Wait()
+		f := openFleet(t, driverName, sim.DSN(), overloadInstances, overloadConns)
+		defer f.close()
+		f.network = m.dial
+		for _, db := range f.instances {
+			require.NoError(t, db.Ping())
+		}
+		virtualtime.Sleep(time.Second)
+		logins := m.logins.Load()
+		r.overloadResult = f.overload(t, func(ctx context.Context, db *sql.DB, _ int) error {
+			return db.QueryRowContext(ctx, "select $1::text", computationMark).Scan(new(string))
+		}, machineCores/costs.computation.Seconds())
+		r.logins, r.droppedLogins, r.cancels, r.checks = m.logins.Load()-logins, m.droppedLogins.Load(), m.cancels.Load(), m.checks.Load()
+	})
+	return r
+}
+
+// processorCosts is the processor time of what a client can ask of a server.
+type processorCosts struct {
+	// handshake is a new process and TLS. Logins, cancel requests and liveness checks begin with it.
+	handshake time.Duration
+	// session is the rest of a login: the password, and the caches of a new session.
+	session time.Duration
+	// computation is a request with computationMark, and roundTrip any other.
+	computation, roundTrip time.Duration
+}
+
+var usualCosts = processorCosts{handshake: 5 * time.Millisecond, session: 10 * time.Millisecond, computation: 14 * time.Millisecond, roundTrip: 200 * time.Microsecond}
+
+const computationMark = "a long computation"
+
+// slowMachine stands in front of a simulated cluster, and makes each request wait for its processor time.
+type slowMachine struct {
+	sim        *simnode.Sim
+	costs      processorCosts
+	processors processors
+	// interrupts has the context.CancelFunc of each session's computations, by the session's key.
+	interrupts  sync.Map
+	connections sync.WaitGroup
+
+	// logins counts those that were begun, and droppedLogins those that the client has left.
+	logins, droppedLogins, cancels, checks atomic.Int64
+}
+
+// addressedConn has the server's address, to which pgx sends its cancel requests.
+type addressedConn struct {
+	net.Conn
+	remote net.Addr
+}
+
+func (c addressedConn) RemoteAddr() net.Addr { return c.remote }
+
+func (m *slowMachine) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	server, err := m.sim.Dial(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	outer, client := net.Pipe()
+	requests := make(chan []byte, 16) // a client's write doesn't wait for the server
+	connected, hangUp := context.WithCancel(context.Background())
+	m.connections.Go(func() { // ends when either side hangs up
+		defer close(requests)
+		defer hangUp()
+		for buffer := make([]byte, 1<<14); ; {
+			n, err := client.Read(buffer)
+			if err != nil {
+				return
+			}
+			requests <- slices.Clone(buffer[:n])
+		}
+	})
+	m.connections.Go(func() { // ends with the requests
+		defer client.Close()
+		defer server.Close()
+		m.serve(connected, client, server, requests)
+	})
+	return addressedConn{outer, server.RemoteAddr()}, nil
+}
+
+// serve passes a connection's requests on. As in PostgreSQL, only a cancel request ends a computation early.
+func (m *slowMachine) serve(connected context.Context, client, server net.Conn, requests <-chan []byte) {
+	const sslRequest, cancelRequest = "\x04\xd2\x16\x2f", "\x04\xd2\x16\x2e"
+	first, ok := <-requests
+	if !ok {
+		return
+	}
+	m.processors.use(context.Background(), m.costs.handshake)
+	switch string(first[4:8]) {
+	case sslRequest:
+		m.checks.Add(1)
+		_, _ = io.WriteString(client, "N") // the client may have left
+		return
+	case cancelRequest:
+		m.cancels.Add(1)
+		if interrupt, ok := m.interrupts.Load(string(first[8:])); ok {
+			interrupt.(context.CancelFunc)()
+		}
+		return
+	}
+	m.logins.Add(1)
+	if m.processors.use(connected, m.costs.session); connected.Err() != nil {
+		m.droppedLogins.Add(1)
+		return
+	}
+	uninterrupted, interrupt := context.WithCancel(context.Background())
+	defer interrupt()
+	m.connections.Go(func() { // ends when either side hangs up
+		defer client.Close()
+		_, _ = io.Copy(client, io.TeeReader(server, keyFinder(func(key string) { m.interrupts.Store(key, interrupt) })))
+	})
+	_, _ = server.Write(first) // the client sees a failure as the end of its connection
+	for request := range requests {
+		if bytes.Contains(request, []byte(computationMark)) {
+			m.processors.use(uninterrupted, m.costs.computation)
+		} else {
+			m.processors.use(context.Background(), m.costs.roundTrip)
+		}
+		_, _ = server.Write(request)
+	}
+}
+
+// keyFinder is called with the content of a BackendKeyData message that is written to it.
+type keyFinder func(key string)
+
+func (found keyFinder) Write(b []byte) (int, error) {
+	const header, keyBytes = "K\x00\x00\x00\x0c", 8
+	if _, rest, ok := bytes.Cut(b, []byte(header)); ok && len(rest) >= keyBytes {
+		found(string(rest[:keyBytes]))
+	}
+	return len(b), nil
+}
+
+const machineCores = 2
+
+// processors shares machineCores equally among its jobs. The zero value is idle.
+type processors struct {
+	mu   sync.Mutex
+	jobs []*processorJob
+	// updatedAt is the time at which the jobs had their values of left.
+	updatedAt time.Time
+	// next expires when the shortest job ends.
+	next *time.Timer
+}
+
+type processorJob struct {
+	left time.Duration
+	done chan struct{}
+}
+
+// use returns when the caller has had some processor time, or ctx has ended.
+func (p *processors) use(ctx context.Context, cost time.Duration) {
+	job := &processorJob{left: cost, done: make(chan struct{})}
+	p.update(func() { p.jobs = append(p.jobs, job) })
+	select {
+	case <-job.done:
+	case <-ctx.Done():
+		p.update(func() { job.left = 0 })
+	}
+}
+
+// update charges the jobs for the time that has passed, makes a change, and ends the jobs that are done.
+func (p *processors) update(change func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	slowdown := func() float64 { return max(1, float64(len(p.jobs))/machineCores) }
+	used := time.Duration(math.Ceil(float64(time.Since(p.updatedAt)) / slowdown()))
+	for _, job := range p.jobs {
+		job.left -= used
+	}
+	p.updatedAt = time.Now()
+	change()
+	shortest := time.Hour
+	p.jobs = slices.DeleteFunc(p.jobs, func(job *processorJob) bool {
+		if job.left > 0 {
+			shortest = min(shortest, job.left)
+			return false
+		}
+		close(job.done)
+		return true
+	})
+	if p.next != nil {
+		p.next.Stop()
+	}
+	if len(p.jobs) > 0 {
+		p.next = time.AfterFunc(time.Duration(float64(shortest)*slowdown()), func() { p.update(func() {}) })
+	}
+}
