@@ -21,21 +21,28 @@ import (
 	"github.com/anywriter/anywriter/simnode"
 )
 
-// This is the overload of BenchmarkFleet in virtual time. Rounds still differ by a few percent, because
+// This is the overload of BenchmarkFleet in virtual time. Runs still differ by a few percent, because
 // database/sql gives a free handle to a random waiter.
 func TestOverloadBesidePgx(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	const rounds, minShare = 3, 0.8
-	succeeded := map[string]float64{}
-	for range rounds {
-		for _, driverName := range []string{"pgx", "anywriter"} {
-			r := overloadStandIn(t, driverName, usualCosts)
-			t.Logf("%s: %+v", driverName, r)
-			succeeded[driverName] += float64(r.succeeded)
-		}
+	cheapLogins := processorCosts{handshake: 2 * time.Millisecond, session: 4 * time.Millisecond}
+	cheapLogins.computation, cheapLogins.roundTrip = usualCosts.computation, usualCosts.roundTrip
+	for name, c := range map[string]struct {
+		costs        processorCosts
+		maxOpenConns int
+		minShare     float64
+	}{
+		"a login costs as much as a statement": {usualCosts, overloadConns, 0.8},
+		"a login costs less than half":         {cheapLogins, overloadConns, 0.8},
+		"no limit":                             {usualCosts, 0, 3}, // pgx then begins a login for almost every call
+	} {
+		t.Run(name, func(t *testing.T) {
+			pgx, ours := overloadStandIn(t, "pgx", c.costs, c.maxOpenConns), overloadStandIn(t, "anywriter", c.costs, c.maxOpenConns)
+			t.Logf("pgx: %+v\nanywriter: %+v", pgx, ours)
+			require.GreaterOrEqual(t, float64(ours.succeeded)/float64(pgx.succeeded), c.minShare)
+		})
 	}
-	require.GreaterOrEqual(t, succeeded["anywriter"]/succeeded["pgx"], minShare)
 }
 
 // A distant server's logins are slow although it is idle, so they must not take turns.
@@ -102,7 +109,7 @@ type standInResult struct {
 	logins, droppedLogins, cancels, checks int64
 }
 
-func overloadStandIn(t *testing.T, driverName string, costs processorCosts) (r standInResult) {
+func overloadStandIn(t *testing.T, driverName string, costs processorCosts, maxOpenConns int) (r standInResult) {
 	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true})
 		m := &slowMachine{sim: sim, costs: costs}
@@ -111,6 +118,7 @@ func overloadStandIn(t *testing.T, driverName string, costs processorCosts) (r s
 		defer f.close()
 		f.network = m.dial
 		for _, db := range f.instances {
+			db.SetMaxOpenConns(maxOpenConns)
 			require.NoError(t, db.Ping())
 		}
 		virtualtime.Sleep(time.Second)

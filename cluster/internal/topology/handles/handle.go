@@ -19,6 +19,8 @@ type Handle struct {
 	checkedOutAt atomic.Int64
 	// returnedAt is when the last checkout ended, or 0 during a checkout.
 	returnedAt atomic.Int64
+	// discarded is set by Discard.
+	discarded atomic.Bool
 
 	// The remaining fields belong to the Set.
 
@@ -46,6 +48,12 @@ func (h *Handle) Return(now int64) {
 		h.checkedOutAt.Store(last)
 	}
 }
+
+// Discard has the handle closed when its checkout ends.
+func (h *Handle) Discard() { h.discarded.Store(true) }
+
+// Discarded reports whether Discard was called.
+func (h *Handle) Discarded() bool { return h.discarded.Load() }
 
 // provenAge returns an age that the lifetime is known to allow. Only a checkout proves one, because
 // a handle in use doesn't expire, and an idle one may be closed late.

@@ -176,7 +176,7 @@ func (s *Set) Close(h *Handle, returnsHidden bool, now int64) {
 	}
 	c.provenByOthers = s.proven
 	switch returnedAt := h.returnedAt.Load(); {
-	case h.rejected:
+	case h.rejected, h.Discarded():
 	case returnsHidden:
 		c.when, c.othersIdle = atReturn, s.Len()
 	case returnedAt == 0:
