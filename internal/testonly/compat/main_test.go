@@ -120,6 +120,33 @@ func TestRuns(t *testing.T) {
 	require.Equal(t, failed, results[testID{"p", "TestRuns/first"}].status, "a later success doesn't count")
 }
 
+func TestCrashBlamesNoOtherTest(t *testing.T) {
+	inModule(t, map[string]string{"p/p_test.go": `package p
+
+import "testing"
+
+var crash chan bool
+
+func TestLeavesAGoroutine(t *testing.T) {
+	crash = make(chan bool)
+	go func() { <-crash; panic("planted") }()
+}
+
+func TestInterrupted(t *testing.T) {
+	t.Run("sub", func(*testing.T) {
+		if crash != nil {
+			close(crash)
+			select {}
+		}
+	})
+}
+`})
+	results, err := testPackages([]string{"p"}, nil, nil)
+	require.NoError(t, err)
+	require.Equal(t, passed, results[testID{"p", "TestInterrupted/sub"}].status)
+	require.Contains(t, results[testID{"p", wholeProgram}].output, "planted")
+}
+
 func TestTodaysCodeMustCompile(t *testing.T) {
 	inModule(t, map[string]string{"p/p.go": "package p\n\nfunc F() { lost() }\n", "p/p_test.go": "package p\n"})
 	_, err := testPackages([]string{"p"}, nil, nil)

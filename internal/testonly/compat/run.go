@@ -105,14 +105,16 @@ func (t *transcript) lastOutput() string { return t.outputs[t.lastTest] + t.outp
 // run starts the program, and records the results of the tests that end.
 func (p *program) run(tests []string) (*transcript, error) {
 	cmd := exec.Command("go", "tool", "test2json", "./"+binary, "-test.v=test2json", "-test.paniconexit0",
-		"-test.timeout=4m", "-test.run", "^("+strings.Join(tests, "|")+")$")
+		"-test.timeout=15m", "-test.run", "^("+strings.Join(tests, "|")+")$")
 	cmd.Dir = p.dir
 	output, err := cmd.Output()
 	if err != nil && !errors.As(err, new(*exec.ExitError)) {
 		return nil, err
 	}
 	t := &transcript{succeeded: err == nil, active: make(map[string]bool), outputs: make(map[string]string)}
-	for line := range bytes.Lines(output) {
+	lines := slices.Collect(bytes.Lines(output))
+	// The last line has the program's result. After a crash it names whichever test has printed last.
+	for _, line := range lines[:max(len(lines)-1, 0)] {
 		var event struct{ Action, Test, Output string }
 		if err := json.Unmarshal(line, &event); err != nil {
 			return nil, fmt.Errorf("the output of the tests of %s: %w", p.dir, err)
