@@ -63,7 +63,7 @@ func (l *serverLink) lostError() error { return fmt.Errorf("%w: %w", ErrSessionL
 // beginWork counts work on the connection's node if it writes, and returns its facts and its target after that.
 func (l *serverLink) beginWork(work *workload) (nodestate.Work, nodestate.Target) {
 	facts, t := work.Facts(), work.cluster.topology
-	facts.Keyed = facts.Keyed || work.route.choice.Keyed()
+	facts.Keyed = facts.Keyed || work.route.choice.Keyed
 	l.lease.BeginWrite(t.Place(facts))
 	return facts, t.Place(facts)
 }

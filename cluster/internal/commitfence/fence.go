@@ -117,7 +117,7 @@ func (f *Fence) examineTable(ctx context.Context, n *topology.Node, conn *pgconn
 	implicit, err := f.probeImplicitTx(ctx, conn)
 	if err == nil {
 		// After a failed probe, the result of the previous examination still holds.
-		n.SetImplicitTx(implicit)
+		n.ImplicitTx.Store(implicit)
 	}
 	return err
 }

@@ -28,7 +28,7 @@ func (f *Fence) Methods(n *topology.Node) Methods {
 	if !f.On || f.mode == dsn.FenceInTable {
 		return Methods{Rows: f.On}
 	}
-	m, _ := n.Findings().(Methods)
+	m, _ := n.Findings.Load().(Methods)
 	return m
 }
 
@@ -59,7 +59,7 @@ func (f *Fence) Examine(ctx context.Context, n *topology.Node, conn *pgconn.PgCo
 			m.IDs = nil // rows leave fewer outcomes unknown there
 		}
 	}
-	n.SetFindings(m)
+	n.Findings.Store(m)
 	return nil
 }
 
