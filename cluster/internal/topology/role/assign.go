@@ -78,18 +78,7 @@ func IndependentWriters(claims []Claim) (int, int) {
 	return -1, -1
 }
 
-// isRivalOf reports whether both nodes claim to be the primary of the same physical history.
-func (c Claim) isRivalOf(other Claim) bool {
+// IsRivalOf reports whether both nodes claim to be the primary of the same physical history (a split brain).
+func (c Claim) IsRivalOf(other Claim) bool {
 	return c.Role == Writer && other.Role == Writer && c.sharesHistory(other)
-}
-
-// ConflictingPrimary returns the index of another node that claims to be the primary of the same physical
-// history as node i (a split brain), or -1.
-func ConflictingPrimary(claims []Claim, i int) int {
-	for k, other := range claims {
-		if k != i && claims[i].isRivalOf(other) {
-			return k
-		}
-	}
-	return -1
 }

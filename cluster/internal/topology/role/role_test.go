@@ -1,6 +1,7 @@
 package role
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -69,11 +70,13 @@ func TestAssign(t *testing.T) {
 	}
 }
 
-func TestConflictingPrimary(t *testing.T) {
+func TestIsRivalOf(t *testing.T) {
 	claims := []Claim{writer("a", 1), standby("a"), writer("b", 1), writer("a", 2), writer("", 1), writer("", 1)}
 	got := make([]int, 0, len(claims))
 	for i := range claims {
-		got = append(got, ConflictingPrimary(claims, i))
+		others := slices.Clone(claims)
+		others[i] = Claim{}
+		got = append(got, slices.IndexFunc(others, claims[i].IsRivalOf))
 	}
 	require.Equal(t, []int{3, -1, -1, 0, -1, -1}, got)
 }
