@@ -256,8 +256,9 @@ func (v *view) findDegraded() (degraded balancer.Set) {
 			writers[i] = &n.latencies
 		}
 	}
-	for i := range seeded.SlowProbes(writers) {
-		if !v.nodes[i].distant() {
+	slow := seeded.SlowProbes(writers)
+	for i, n := range v.nodes {
+		if slow.Has(i) && !n.distant() {
 			degraded = degraded.With(i)
 		}
 	}

@@ -1,7 +1,6 @@
 package seeded
 
 import (
-	"iter"
 	"math"
 	"slices"
 	"sync"
@@ -79,9 +78,9 @@ func (l *Latencies) exceeds(probe, operation time.Duration, nowNanos int64) bool
 	return l.probes.allAbove(probe) || recent && slices.Min(l.operations[:]) > operation
 }
 
-// SlowProbes yields the indices of the nodes whose probes are far slower than another node's. It
+// SlowProbes returns the indices of the nodes whose probes are far slower than another node's. It
 // skips nil elements.
-func SlowProbes(nodes []*Latencies) iter.Seq[int] {
+func SlowProbes(nodes []*Latencies) (slow balancer.Set) {
 	probes, threshold := make([]window, len(nodes)), time.Duration(math.MaxInt64)
 	for i, l := range nodes {
 		if l != nil {
@@ -91,13 +90,12 @@ func SlowProbes(nodes []*Latencies) iter.Seq[int] {
 			threshold = min(threshold, probes[i].slowThreshold())
 		}
 	}
-	return func(yield func(int) bool) {
-		for i := range probes {
-			if probes[i].allAbove(threshold) && !yield(i) {
-				return
-			}
+	for i := range probes {
+		if probes[i].allAbove(threshold) {
+			slow = slow.With(i)
 		}
 	}
+	return slow
 }
 
 // excludeSlow adds to excluded the nodes that are far slower than one that isn't excluded,
