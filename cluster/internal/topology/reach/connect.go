@@ -21,7 +21,8 @@ import (
 func Connect(
 	ctx context.Context, hooks *hook.Connector, config *pgx.ConnConfig, connect hook.ConnectFunc, waits *hook.WaitTracker, pulse *health.Pulse,
 ) (*pgconn.PgConn, error) {
-	var dialTook atomic.Int64
+	lastLoginTook := pulse.LoginTook()
+	var dialTook atomic.Int64 // 0 until the first login's dial has ended
 	timed := config.Copy()
 	timed.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		began := time.Now()
@@ -38,9 +39,9 @@ func Connect(
 			}
 			return login(ctx, hooks, timed, connect, waits)
 		},
-		Close:            func(conn *pgconn.PgConn) { _ = conn.Close(ctx) }, // it is unused
-		ExpectedDuration: pulse.LoginTook(),
-		DialTook:         func() time.Duration { return time.Duration(dialTook.Load()) },
+		Close: func(conn *pgconn.PgConn) { _ = conn.Close(ctx) }, // it is unused
+		// The dial is one round trip, and the server's first response needs another.
+		ExpectedDuration: func() time.Duration { return max(lastLoginTook, 2*time.Duration(dialTook.Load())) },
 		LastActivity: func() time.Time {
 			return slices.MaxFunc([]time.Time{pulse.Last(), waits.LastWait()}, time.Time.Compare)
 		},

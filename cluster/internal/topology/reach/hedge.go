@@ -26,11 +26,8 @@ type Hedger[C any] struct {
 	Open func(ctx context.Context, first bool) (C, error)
 	// Close closes a surplus connection.
 	Close func(C)
-	// ExpectedDuration is how long a login is known to take. No hedge begins earlier.
-	ExpectedDuration time.Duration
-	// DialTook, if not nil, returns how long the first login's dial took, or 0 while it runs. That is
-	// one round trip, and the server's first response needs another.
-	DialTook func() time.Duration
+	// ExpectedDuration returns how long a login takes at least, as far as is known. No hedge begins earlier.
+	ExpectedDuration func() time.Duration
 	// LastActivity returns when the server last sent anything, or a login last waited for a hook.
 	LastActivity func() time.Time
 }
@@ -66,7 +63,7 @@ func (h Hedger[C]) Connect(ctx context.Context) (C, error) {
 				h.Close(a.conn)
 			}
 		case <-ticker.C:
-			if ctx.Err() != nil || time.Since(began) < h.expected()+hedgeDelay/2 || time.Since(h.LastActivity()) < hedgeDelay {
+			if ctx.Err() != nil || time.Since(began) < h.ExpectedDuration()+hedgeDelay/2 || time.Since(h.LastActivity()) < hedgeDelay {
 				continue
 			}
 			if len(attempts) > maxHedges {
@@ -78,14 +75,6 @@ func (h Hedger[C]) Connect(ctx context.Context) (C, error) {
 		}
 	}
 	return result.conn, result.err
-}
-
-// expected returns how long a login takes at least, as far as is known.
-func (h Hedger[C]) expected() time.Duration {
-	if h.DialTook == nil {
-		return h.ExpectedDuration
-	}
-	return max(h.ExpectedDuration, 2*h.DialTook())
 }
 
 func (h Hedger[C]) start(ctx context.Context, first bool, ended chan<- *attempt[C]) *attempt[C] {

@@ -44,7 +44,10 @@ func (n *network) login(ctx context.Context, _ bool) (int, error) {
 }
 
 func (n *network) opener() Hedger[int] {
-	return Hedger[int]{Open: n.login, Close: func(int) { n.closed.Add(1) }, LastActivity: func() time.Time { return time.Time{} }}
+	return Hedger[int]{
+		Open: n.login, Close: func(int) { n.closed.Add(1) },
+		ExpectedDuration: func() time.Duration { return 0 }, LastActivity: func() time.Time { return time.Time{} },
+	}
 }
 
 // TestConnect: a login has all its time, and one that was lost in a network that is well
@@ -116,7 +119,7 @@ func TestNoHedgeWithinExpectedDuration(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		n := &network{began: time.Now(), takes: 7 * time.Second}
 		o := n.opener()
-		o.ExpectedDuration = 7 * time.Second
+		o.ExpectedDuration = func() time.Duration { return 7 * time.Second }
 		_, err := o.Connect(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, int64(1), n.begun.Load())
