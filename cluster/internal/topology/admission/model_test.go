@@ -62,7 +62,7 @@ func (b *bed) step() {
 			b.held = append(b.held, slot{node: node, since: nanos()})
 		}
 	case p < 10:
-		b.add(g.Enqueue(b.class(), r.IntN(bedNodes+1)-1, nanos()-r.Int64N(100)*r.Int64N(int64(time.Millisecond))))
+		b.add(enqueue(g, b.class(), r.IntN(bedNodes+1)-1, nanos()-r.Int64N(100)*r.Int64N(int64(time.Millisecond))))
 	case p < 16 && len(b.held) > 0:
 		b.leave(r.IntN(len(b.held)))
 	case len(b.waiting) == 0:
@@ -115,10 +115,8 @@ func (b *bed) wanted(node int, open Class) *Waiter {
 }
 
 func (b *bed) wants(w *Waiter, node int, open Class) bool {
-	for _, x := range w.excluded {
-		if x == node {
-			return false
-		}
+	if w.excluded.Has(node) {
+		return false
 	}
 	return open&w.key.class != 0 && (w.key.node == AnyNode || w.key.node == node)
 }
