@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -17,16 +18,12 @@ const FailoverTimeout = 30 * time.Second
 // outage that no failover ends.
 type outages [nodestate.NumScopes][nodestate.NumAccesses]time.Time
 
-// recordOutages sets the outages of a view that has its routes. previous may be nil.
+// recordOutages sets the outages of a view that has its routes.
 func (v *view) recordOutages(previous *view, now time.Time) {
 	for scope := range v.routes {
 		for access, r := range v.routes[scope] {
-			switch {
-			case r.firstGroup() != nil:
-			case previous != nil && !previous.outages[scope][access].IsZero():
-				v.outages[scope][access] = previous.outages[scope][access]
-			default:
-				v.outages[scope][access] = now
+			if r.firstGroup() == nil {
+				v.outages[scope][access] = cmp.Or(previous.outages[scope][access], now)
 			}
 		}
 	}
