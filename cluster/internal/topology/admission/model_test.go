@@ -18,7 +18,7 @@ func TestOrder(t *testing.T) {
 	t.Logf("replay: go test ./cluster/internal/topology/admission -run TestOrder -admission.seed %d", *seed)
 	for run := range uint64(50) {
 		virtualtime.Test(t, func(t *testing.T) {
-			b := &bed{T: t, gate: New(bedNodes, 2+8*int(run%2), nanos), rng: rand.New(rand.NewPCG(*seed, run))}
+			b := &bed{T: t, gate: withSlots(bedNodes, 2+8*int(run%2)), rng: rand.New(rand.NewPCG(*seed, run))}
 			for range 400 {
 				b.step()
 				b.check()
