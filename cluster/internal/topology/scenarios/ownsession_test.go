@@ -143,21 +143,26 @@ func TestFreezeWhileTheProberReplacesItsSession(t *testing.T) {
 }
 
 func TestReportOnAReplicaOutlastsSlowConnections(t *testing.T) {
-	withMeteredDB(t, withReplicas, 1, []string{"read_from=prefer_replicas"}, func(t *testing.T, db *meteredDB) {
-		report := func(d time.Duration) {
-			tx, err := db.BeginTx(t.Context(), &sql.TxOptions{ReadOnly: true})
-			require.NoError(t, err)
-			_, err = tx.Exec("select 1")
-			require.NoError(t, err)
-			_, err = tx.Exec(sleepSQL(d))
-			require.NoError(t, err)
-			require.NoError(t, tx.Commit())
-		}
-		report(0)
-		pass(5 * time.Second)
-		db.loginNanos.Store(int64(time.Second))
-		report(time.Second)
-	})
+	for _, readFrom := range []string{"prefer_replicas", "writers"} {
+		t.Run(readFrom, func(t *testing.T) {
+			withMeteredDB(t, withReplicas, 1, []string{"read_from=" + readFrom}, func(t *testing.T, db *meteredDB) {
+				ctx := driver.WithNode(t.Context(), db.sim.Node(2).Addr())
+				report := func(d time.Duration) {
+					tx, err := db.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
+					require.NoError(t, err)
+					_, err = tx.ExecContext(ctx, "select 1")
+					require.NoError(t, err)
+					_, err = tx.ExecContext(ctx, sleepSQL(d))
+					require.NoError(t, err)
+					require.NoError(t, tx.Commit())
+				}
+				report(0)
+				pass(5 * time.Second)
+				db.loginNanos.Store(int64(time.Second))
+				report(time.Second)
+			})
+		})
+	}
 }
 
 func TestWhichNodesHaveASessionOfTheProber(t *testing.T) {
