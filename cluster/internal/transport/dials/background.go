@@ -1,6 +1,10 @@
 package dials
 
-import "context"
+import (
+	"context"
+
+	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
+)
 
 // Background is a login for which its caller doesn't wait. Create it with StartBackground.
 type Background[C any] struct {
@@ -23,13 +27,16 @@ func StartBackground[C any](login func(context.Context) (C, error), ended func()
 	return b
 }
 
-// Ended reports whether the login has a result.
-func (b *Background[C]) Ended() bool {
+// Progress returns how far the login is. b may be nil.
+func (b *Background[C]) Progress() logins.Progress {
+	if b == nil {
+		return logins.NotBegun
+	}
 	select {
 	case <-b.done:
-		return true
+		return logins.Ended
 	default:
-		return false
+		return logins.Running
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
+	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -16,7 +17,7 @@ func TestBackgroundLoginHasItsResultWhenItReportsItsEnd(t *testing.T) {
 	ended := make(chan struct{})
 	b := dials.StartBackground(func(ctx context.Context) (int, error) { return 7, ctx.Err() }, func() { close(ended) })
 	<-ended
-	require.True(t, b.Ended())
+	require.Equal(t, logins.Ended, b.Progress())
 	conn, err := b.Result()
 	require.NoError(t, err)
 	require.Equal(t, 7, conn)
@@ -27,7 +28,7 @@ func TestResultCancelsABackgroundLogin(t *testing.T) {
 		<-ctx.Done()
 		return 0, ctx.Err()
 	}, func() {})
-	require.False(t, b.Ended())
+	require.Equal(t, logins.Running, b.Progress())
 	_, err := b.Result()
 	require.ErrorIs(t, err, context.Canceled)
 }
