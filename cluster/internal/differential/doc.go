@@ -28,6 +28,10 @@
 // serviceexpectation_test.go says what an instance may do about each fault. pgx has no part in this test.
 // servicelag_test.go has fixed services whose writers lag.
 //
+// TestDifferentialQuiet, in quietoracle_test.go, runs programs with few sessions through faults that hit only
+// new connections. quiet_test.go generates them, quietrun_test.go runs them on the fake servers, and
+// fakesettings_test.go has what the settings of their login hooks do there.
+//
 // excuses_test.go has the table of what these tests excuse, and the ceilings on its use.
 //
 // The other tests each cover one situation, most of them on real servers.

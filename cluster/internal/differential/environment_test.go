@@ -141,8 +141,8 @@ type address struct {
 	pooler *pooler
 	// refusal says how logins fail, or is empty.
 	refusal refusal
-	// loginTime is how long each login takes.
-	loginTime time.Duration
+	// dialTime and loginTime are how long each dial and each login take.
+	dialTime, loginTime time.Duration
 	// stalledUntil is the time before which no byte passes. dialsHangUntil is the same for dials, which the
 	// kernel of a frozen server still accepts.
 	stalledUntil, dialsHangUntil time.Time
@@ -207,6 +207,8 @@ type environment struct {
 	ranOn map[int64]sessionFacts
 	// inserts has each INSERT that a server has accepted, if the setup has a replication.
 	inserts []insertion
+	// quiet records the statements of a quietProgram. It is nil in other tests.
+	quiet *quietHistory
 	// pingedForbidden is set if a forbidden server has answered a ping in this step.
 	pingedForbidden bool
 }
@@ -354,7 +356,7 @@ func (e *environment) dialAmong(ctx context.Context, addresses []*address, addr 
 	i := slices.IndexFunc(addresses, func(a *address) bool { return a.host == host })
 	a := addresses[max(i, 0)]
 	var hang time.Duration
-	e.locked(func() { hang = max(0, time.Until(a.dialsHangUntil)) })
+	e.locked(func() { hang = max(a.dialTime, time.Until(a.dialsHangUntil)) })
 	if err := sleep(ctx, hang+roundTripTime+a.distance); err != nil {
 		return nil, err
 	}

@@ -84,6 +84,11 @@ const (
 	sleptThroughReturn
 	unrecognisedCopies
 
+	// The excuses that only TestDifferentialQuiet needs.
+	sessionTooOldForHandle
+	lockNodeRefusesRead
+	busyPrimarySeemsDown
+
 	excuseCount
 )
 
@@ -309,6 +314,19 @@ var excuses = [excuseCount]struct {
 		"only one of the copies has answered a new instance", 22, 500, "guides/choosing-nodes.md",
 		"A new instance recognises copies only after two of them have answered.",
 	},
+
+	sessionTooOldForHandle: {
+		"logins fail or are slow, and the free session is older than a handle", 0, 1000, "internals/adr/0001-virtual-sessions.md",
+		"No connection is used that is older than the greatest age that an open handle has proven, or than 2 s if that is more.",
+	},
+	lockNodeRefusesRead: {
+		"a read on multimaster takes any node while the lock node refuses new connections", 0, 1000, "guides/deploying.md",
+		"A read also leaves if it needs a new connection and can't open one there.",
+	},
+	busyPrimarySeemsDown: {
+		"a standby refuses a read while the busy primary has no new connections, and counts as down", 0, 1000, "guides/choosing-nodes.md",
+		"While every writer is down, an unsupported feature fails with the standby's error.",
+	},
 }
 
 // sample is how often the first seeds of a test have used each excuse.
@@ -328,6 +346,11 @@ var (
 	}}
 	distantCallersSample = sample{150, excuseUses{callOnUntestedConn: 12, lossReportedLate: 10, handleForWaiter: 1, settingWasReset: 4}}
 )
+
+// quietSample has the rates of TestDifferentialQuiet.
+var quietSample = sample{1000, excuseUses{
+	failingLogins: 10, slowLogin: 25, sessionTooOldForHandle: 5, lockNodeRefusesRead: 3, busyPrimarySeemsDown: 3,
+}}
 
 func (e excuse) String() string { return excuses[e].situation }
 
@@ -439,7 +462,7 @@ func TestEachExcuseHasALimitInTheManual(t *testing.T) {
 // usesPerSeed adds up the measured rates of all tests.
 func (e excuse) usesPerSeed() float64 {
 	rate := float64(excuses[e].uses) / float64(excuses[e].seeds)
-	for _, s := range []sample{distantFaultsSample, distantLoadSample, distantCallersSample} {
+	for _, s := range []sample{distantFaultsSample, distantLoadSample, distantCallersSample, quietSample} {
 		rate += float64(s.uses[e]) / float64(s.seeds)
 	}
 	return rate

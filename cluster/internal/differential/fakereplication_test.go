@@ -52,11 +52,6 @@ func (k replicationKind) statement(sql string) *fakeStatement {
 			return query(2, func(*fakeSession) []any { return []any{nil, "a,b,c"} })
 		case sql == profile.SessionCheck:
 			return query(2, func(*fakeSession) []any { return []any{nil, nil} })
-		case sql == "discard all":
-			return command("DISCARD ALL", func(s *fakeSession) {
-				s.resetAll()
-				clear(s.prepared)
-			})
 		}
 	}
 	return nil

@@ -80,6 +80,7 @@ type fakeSession struct {
 
 	env    *environment
 	server *fakeServer
+	conn   *memoryConn
 	pid    uint32
 	// splitRead is set if a splitting proxy has opened the session for plain SELECTs.
 	splitRead bool
@@ -105,6 +106,8 @@ type fakeSession struct {
 	// sessionReadOnly is the session's default_transaction_read_only, and txReadOnly the
 	// access mode that the transaction has asked for. Each is "on", "off" or "".
 	sessionReadOnly, txReadOnly string
+	// txSettings has what BEGIN and SET LOCAL have set for the current transaction.
+	txSettings hookSettings
 }
 
 // sessionFacts is what the oracles check of the session that has run a statement.
@@ -117,7 +120,8 @@ type sessionFacts struct {
 	// hasTimeout and hasLock are set while setTimeoutSQL and lockSQL are in effect.
 	hasTimeout, hasLock bool
 	// tenant is the value of the last setTenantSQL, or "".
-	tenant string
+	tenant   string
+	settings hookSettings
 }
 
 // portal is a statement with its arguments.
@@ -131,7 +135,7 @@ type portal struct {
 // serveSession logs a client in and answers its requests until the connection ends.
 func (e *environment) serveSession(server *fakeServer, conn *memoryConn, splitRead bool) {
 	defer conn.Close()
-	s := &fakeSession{env: e, server: server, splitRead: splitRead, prepared: map[string]*fakeStatement{}, status: 'I'}
+	s := &fakeSession{env: e, server: server, conn: conn, splitRead: splitRead, prepared: map[string]*fakeStatement{}, status: 'I'}
 	if !s.login(conn) {
 		return
 	}
@@ -280,7 +284,11 @@ func (s *fakeSession) bind(bind *pgproto3.Bind) (code string) {
 	}
 	formats := bind.ResultFormatCodes
 	s.portal = portal{statement: statement, binary: len(formats) > 0 && formats[0] == pgtype.BinaryFormatCode}
-	for _, value := range bind.Parameters {
+	for i, value := range bind.Parameters {
+		if statement.hasNote && i == statement.params-1 {
+			s.portal.args = append(s.portal.args, int64(len(value)))
+			break
+		}
 		arg, err := strconv.ParseInt(string(value), 10, 64)
 		if err != nil && len(value) >= 8 { // an int8, or enough of a uuid. No statement looks at a text.
 			arg = int64(binary.BigEndian.Uint64(value))
@@ -303,6 +311,9 @@ func (s *fakeSession) describe(target *pgproto3.Describe) (code string) {
 	description := &pgproto3.ParameterDescription{}
 	for range statement.params {
 		description.ParameterOIDs = append(description.ParameterOIDs, pgtype.Int8OID)
+	}
+	if statement.hasNote {
+		description.ParameterOIDs[statement.params-1] = pgtype.ByteaOID
 	}
 	s.send(description)
 	s.describeRows(portal{statement: statement})
@@ -334,6 +345,9 @@ func (s *fakeSession) execute() (code string) {
 	if s.status == 'E' && statement.tag != "COMMIT" && statement.tag != "ROLLBACK" {
 		return "25P02"
 	}
+	if code := s.refusalBySettings(statement); code != "" {
+		return code
+	}
 	tag := statement.tag
 	if s.status == 'E' {
 		tag = "ROLLBACK"
@@ -359,7 +373,7 @@ func (s *fakeSession) dataRow(row []any) *pgproto3.DataRow {
 		if number, ok := value.(int64); ok && s.portal.binary {
 			values[i] = binary.BigEndian.AppendUint64(nil, uint64(number))
 		} else if value != nil {
-			values[i] = fmt.Append([]byte{}, value)
+			values[i] = s.formatBytea(fmt.Append([]byte{}, value))
 		}
 	}
 	return &pgproto3.DataRow{Values: values}

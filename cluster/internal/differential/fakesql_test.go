@@ -53,6 +53,10 @@ type fakeStatement struct {
 	// tag is the command tag. It is empty for an empty query.
 	tag             string
 	params, columns int
+	// hasNote is set if the last parameter is a bytea. run gets its length.
+	hasNote bool
+	// readsControlFile is set if the statement needs the privilege for pg_control_system() or a similar function.
+	readsControlFile bool
 	// run returns at most one row, or the SQLSTATE of an error. A space and a message may follow that.
 	run func(s *fakeSession, args []int64) (row []any, code string)
 }
@@ -75,8 +79,11 @@ func query(columns int, row func(*fakeSession) []any) *fakeStatement {
 func (e *environment) parse(sql string) *fakeStatement {
 	if e.statements[sql] == nil {
 		text := strings.TrimSpace(strings.TrimSuffix(sql, stmtclass.HousekeepingSuffix))
-		e.statements[sql] = cmp.Or(workloadStatement(text), fenceStatement(text), e.setup.replication.statement(text),
-			profileStatement(text), sessionStatement(strings.ToLower(text)))
+		e.statements[sql] = cmp.Or(workloadStatement(text), quietStatement(text), settingStatement(text), fenceStatement(text),
+			e.setup.replication.statement(text), profileStatement(text), sessionStatement(strings.ToLower(text)))
+		if statement := e.statements[sql]; statement != nil {
+			statement.readsControlFile = strings.Contains(text, "pg_control_")
+		}
 	}
 	if e.statements[sql] == nil {
 		e.t.Errorf("the fake server doesn't know this statement; add it to fakesql_test.go: %s", sql)
@@ -149,6 +156,7 @@ func (s *fakeSession) commit() {
 
 func (s *fakeSession) rollback() {
 	s.status, s.txReadOnly = 'I', ""
+	s.txSettings = hookSettings{}
 	s.inserted, s.fenceRows = nil, nil
 }
 
@@ -179,6 +187,12 @@ func profileStatement(sql string) *fakeStatement {
 		return query(3, func(s *fakeSession) []any { return s.server.identity() })
 	case strings.Contains(sql, profile.Identity) && strings.Contains(sql, "pg_backend_pid"):
 		return query(4, func(s *fakeSession) []any { return append(s.server.identity(), s.pid) })
+	case strings.Contains(sql, profile.IdentityFallback) && strings.Contains(sql, "pg_backend_pid"):
+		return query(4, func(s *fakeSession) []any {
+			row := append(s.env.setup.replication.identity(s.server, profile), s.pid)
+			row[0], row[1] = nil, "/5432/"+s.server.startTime()
+			return row
+		})
 	case timelineCheckPattern.MatchString(sql):
 		return timelineCheck(timelineCheckPattern.FindStringSubmatch(sql))
 	case strings.Contains(sql, "inet_client_port()"):
@@ -187,6 +201,16 @@ func profileStatement(sql string) *fakeStatement {
 		return query(1, func(*fakeSession) []any { return []any{fakeMaxConnections} })
 	case strings.HasPrefix(sql, "show pool_version"):
 		return &fakeStatement{run: func(*fakeSession, []int64) ([]any, string) { return nil, "42704" }}
+	case strings.Contains(sql, "from pg_catalog.pg_type t"), strings.Contains(sql, "from pg_catalog.pg_prepared_statements"):
+		return command("SELECT 0", func(*fakeSession) {}) // a hook registers no types, and prepares nothing
+	case sql == "deallocate all":
+		return command("DEALLOCATE ALL", func(s *fakeSession) { clear(s.prepared) })
+	case sql == "discard all":
+		return command("DISCARD ALL", func(s *fakeSession) {
+			s.resetAll()
+			s.hasLock = false
+			clear(s.prepared)
+		})
 	case sql == "reset all":
 		return command("RESET", (*fakeSession).resetAll)
 	case strings.Contains(sql, "pg_advisory_unlock_all()"):
@@ -331,6 +355,9 @@ func sessionStatement(sql string) *fakeStatement {
 
 func (s *fakeSession) begin(sql string) (code string) {
 	s.status = 'T'
+	if match := isolationPattern.FindStringSubmatch(sql); match != nil {
+		s.txSettings.isolation = match[1]
+	}
 	switch {
 	case strings.Contains(sql, "read only"):
 		s.txReadOnly = "on"

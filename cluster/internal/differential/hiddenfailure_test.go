@@ -8,6 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
 )
 
 // The tests in this file give the oracles results that an excuse covers, and then plant a second failure.
@@ -80,5 +82,30 @@ func TestHeldHandlesExcuseLoginsOnlyIfTheyFillTheIdlePlaces(t *testing.T) {
 		program := sqlProgram{wrapper: hidesResetter, maxIdle: c.maxIdle}
 		logins := loginsBesideHeld(program, []phase{{goroutines: 1, length: time.Second, held: c.held}})
 		require.Equal(t, c.excused, withinBound(new(excuseSet), 1, 0, logins), "%+v", c)
+	}
+}
+
+func TestSlowLoginExcusesOnlyItsOwnWait(t *testing.T) {
+	const loginTime = time.Second
+	p := &quietProgram{setup: setup{servers: 1}, faults: []connectFault{{period: period{0, time.Minute}, loginTime: loginTime}}}
+	short := quietCall{timeout: loginTime / 10}
+	noNode := func(from time.Duration, previous *quietResult) *quietResult {
+		return &quietResult{quietCall: short, period: period{from, from + short.timeout}, err: cluster.ErrNoNode, previous: previous}
+	}
+	for name, c := range map[string]struct {
+		got          *quietResult
+		freeSessions int
+		accepted     bool
+	}{
+		"it waits for the login":            {&quietResult{period: period{0, loginTime}}, 0, true},
+		"it waits beside a free session":    {&quietResult{period: period{0, loginTime}}, 1, false},
+		"it waits for two logins":           {&quietResult{period: period{0, 2 * loginTime}}, 0, false},
+		"it fails for another reason":       {&quietResult{err: errPlanted}, 0, false},
+		"it gives up during the login":      {noNode(loginTime/2, noNode(0, nil)), 0, true},
+		"it gives up long after that login": {noNode(2*loginTime, noNode(0, nil)), 0, false},
+	} {
+		c.got.freeSessions = []int{c.freeSessions}
+		rule := (&quietOracle{quietProgram: p}).checkCompletion(c.got, &quietResult{})
+		require.Equal(t, c.accepted, rule == "", "%s: %s", name, rule)
 	}
 }

@@ -118,7 +118,7 @@ func (s *service) run(t *testing.T) *serviceHistory {
 		r := serviceRun{t: t, service: s, history: h}
 		r.startServers()
 		r.began = time.Now()
-		r.logger = slog.New(slog.NewTextHandler(&h.log, &slog.HandlerOptions{ReplaceAttr: r.relativeTime}))
+		r.logger = slog.New(slog.NewTextHandler(&h.log, &slog.HandlerOptions{ReplaceAttr: timeSince(r.began)}))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		defer time.AfterFunc(s.length+hangTimeout, cancel).Stop()
@@ -139,11 +139,14 @@ func (s *service) run(t *testing.T) *serviceHistory {
 func (r *serviceRun) now() time.Duration          { return time.Since(r.began) }
 func (r *serviceRun) sleepUntil(at time.Duration) { virtualtime.Sleep(at - r.now()) }
 
-func (r *serviceRun) relativeTime(_ []string, a slog.Attr) slog.Attr {
-	if a.Key == slog.TimeKey {
-		return slog.String(a.Key, fmt.Sprintf("%.3f", r.now().Seconds()))
+// timeSince makes a log show its times as the seconds since a run began.
+func timeSince(began time.Time) func([]string, slog.Attr) slog.Attr {
+	return func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.TimeKey {
+			return slog.String(a.Key, fmt.Sprintf("%.3f", time.Since(began).Seconds()))
+		}
+		return a
 	}
-	return a
 }
 
 // startServers starts a server each hour, and gives each instance addresses of its own.
