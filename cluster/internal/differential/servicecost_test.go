@@ -65,12 +65,8 @@ func (f *footprint) steadySessions() (most int) {
 // its max_conns_per_node, which so few workers can't reach.
 func (o *serviceOracle) checkSessions(c *instanceCall) {
 	in := o.service.instances[c.instance]
-	bound := min(in.workers, cmp.Or(in.program.maxOpen, in.workers))
-	keepsIdleSession := in.program.wrapper == hidesValidator || in.program.wrapper == hidesBoth
-	hasLongTransactions := in.roundTrips(4) > 250*time.Millisecond
-	if keepsIdleSession || hasLongTransactions { // the prober has a spare session
-		bound++
-	}
+	const proberSessions = 1 // each writer has a peer that could take its work
+	bound := min(in.workers, cmp.Or(in.program.maxOpen, in.workers)) + proberSessions
 	// A connection that an incident has left silent may stay until the incident ends.
 	disturbed := slices.ContainsFunc(o.service.incidents, func(i incident) bool {
 		return i.hits(in) && period{i.from, i.to + steadyAge}.contains(c.to)
