@@ -88,6 +88,7 @@ const (
 	sessionTooOldForHandle
 	lockNodeRefusesRead
 	busyPrimarySeemsDown
+	readLeavesBusyPrimary
 
 	excuseCount
 )
@@ -327,6 +328,10 @@ var excuses = [excuseCount]struct {
 		"a standby refuses a read while the busy primary has no new connections, and counts as down", 0, 1000, "guides/choosing-nodes.md",
 		"While every writer is down, an unsupported feature fails with the standby's error.",
 	},
+	readLeavesBusyPrimary: {
+		"a long read is cut on a busy primary whose dials are slow, and runs on a standby", 0, 1000, "internals/routing.md",
+		"If `read_from` gives reads to standbys, a read that waits there for its first response is cut and runs again on a standby.",
+	},
 }
 
 // sample is how often the first seeds of a test have used each excuse.
@@ -350,6 +355,7 @@ var (
 // quietSample has the rates of TestDifferentialQuiet.
 var quietSample = sample{1000, excuseUses{
 	failingLogins: 10, slowLogin: 25, sessionTooOldForHandle: 5, lockNodeRefusesRead: 3, busyPrimarySeemsDown: 3,
+	readLeavesBusyPrimary: 1,
 }}
 
 func (e excuse) String() string { return excuses[e].situation }

@@ -66,7 +66,12 @@ func (o *quietOracle) judge() {
 		if rule := cmp.Or(o.checkStatements(want), checkSession(want)); rule != "" {
 			o.add("with pgx, "+rule, want)
 		}
-		o.add(cmp.Or(o.checkStatements(got), checkSession(got), o.checkCompletion(got, want)), got)
+		o.add(o.checkStatements(got), got)
+		if o.hasLeftBusyPrimary(got) {
+			o.needed[readLeavesBusyPrimary] = true
+			continue
+		}
+		o.add(cmp.Or(checkSession(got), o.checkCompletion(got, want)), got)
 		o.add(o.checkPlacement(got), got)
 	}
 }
@@ -116,6 +121,13 @@ func checkSession(r *quietResult) (rule string) {
 		return "a healthy session is cut"
 	}
 	return ""
+}
+
+// hasLeftBusyPrimary reports whether a read was cut on a primary whose dials were slow, and has succeeded on a standby.
+func (o *quietOracle) hasLeftBusyPrimary(r *quietResult) bool {
+	hasMoved := len(r.runs) == 2 && r.runs[0].serverNumber == 0 && r.runs[1].serverNumber != 0
+	dialsWereSlow := slices.ContainsFunc(o.faultsOf([]int{0}, r.period), func(f connectFault) bool { return f.dialTime > 0 })
+	return o.readFrom != readFromWriters && r.onlyReads() && r.err == nil && hasMoved && dialsWereSlow
 }
 
 // checkPlacement checks that the one writer keeps its work, and that standbys without a fault keep the reads.
