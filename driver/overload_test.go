@@ -50,6 +50,8 @@ func TestDistantPoolRefillsBesidePgx(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]refill{
 		"after the cancel requests": {conns: 10, pause: 10 * refillRoundTrip, timeout: 350 * time.Millisecond},
+		// Slow logins alone are no overload: no caller waits for a handle.
+		"with slow dials": {conns: 10, pause: time.Second, timeout: 2 * time.Second, dialDelay: 300 * time.Millisecond},
 		// A connection keeps its place in the pool for the three round trips of its cancel request, and
 		// fifty dials take two turns.
 		"at once": {conns: 50, timeout: time.Second, allowance: 4 * refillRoundTrip},
@@ -68,6 +70,8 @@ type refill struct {
 	pause time.Duration
 	// timeout is that of the calls after the pause.
 	timeout time.Duration
+	// dialDelay is added to each dial after the first.
+	dialDelay time.Duration
 	// allowance is how much longer than pgx the driver may take.
 	allowance time.Duration
 }
@@ -81,7 +85,12 @@ func (r refill) run(t *testing.T, driverName string) (took time.Duration) {
 		require.NoError(t, err)
 		f := openFleet(t, driverName, sim.DSN(), 1, r.conns)
 		defer f.close()
-		f.network = sim.Dial
+		f.network = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if f.dials.Load() > 1 {
+				longtest.Elapse(t, r.dialDelay)
+			}
+			return sim.Dial(ctx, network, addr)
+		}
 		runOnAll := func(statement string, timeout time.Duration) {
 			f.eachCaller(r.conns, func(db *sql.DB, row int) {
 				f.call(func(ctx context.Context, db *sql.DB, _ int) error {
@@ -90,6 +99,7 @@ func (r refill) run(t *testing.T, driverName string) (took time.Duration) {
 				}, timeout, db, row)
 			})
 		}
+		require.NoError(t, f.instances[0].Ping())
 		runOnAll("select pg_sleep(3)", time.Minute)
 		for range cancelled / r.conns {
 			runOnAll("select pg_sleep(60)", time.Second)

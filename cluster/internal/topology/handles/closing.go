@@ -19,7 +19,7 @@ type closing struct {
 type moment uint8
 
 const (
-	// afterRejection is the close that Set.Admit or Handle.Discard has asked for.
+	// afterRejection is the close that Set.Admit has asked for.
 	afterRejection moment = iota
 	// inUse is a close during a checkout, after an error.
 	inUse

@@ -19,7 +19,7 @@ type Handle struct {
 	checkedOutAt atomic.Int64
 	// returnedAt is when the last checkout ended, or 0 during a checkout.
 	returnedAt atomic.Int64
-	// discarded is set by Discard.
+	// discarded is set by Discard, until Set.Admit.
 	discarded atomic.Bool
 
 	// The remaining fields belong to the Set.
@@ -49,10 +49,10 @@ func (h *Handle) Return(now int64) {
 	}
 }
 
-// Discard has the handle closed when its checkout ends.
+// Discard has the handle closed when its checkout ends, unless it is the oldest.
 func (h *Handle) Discard() { h.discarded.Store(true) }
 
-// Discarded reports whether Discard was called.
+// Discarded reports whether the handle must be passed to Set.Admit because of Discard.
 func (h *Handle) Discarded() bool { return h.discarded.Load() }
 
 // provenAge returns an age that the lifetime is known to allow. Only a checkout proves one, because

@@ -138,6 +138,11 @@ func (s *Set) idleExcept(a, b *Handle) (n int) {
 // Admit reports whether a handle that has returned may become idle. If not, the caller must have
 // database/sql close it.
 func (s *Set) Admit(h *Handle, now int64) (admitted bool) {
+	discarded := h.discarded.Swap(false)
+	if discarded && h.elem != s.open.Front() { // the oldest has the best proof, and keeps the DB awake
+		h.rejected = true
+		return false
+	}
 	if !s.Crowded() || h.elem == nil {
 		return true
 	}
@@ -176,7 +181,7 @@ func (s *Set) Close(h *Handle, returnsHidden bool, now int64) {
 	}
 	c.provenByOthers = s.proven
 	switch returnedAt := h.returnedAt.Load(); {
-	case h.rejected, h.Discarded():
+	case h.rejected:
 	case returnsHidden:
 		c.when, c.othersIdle = atReturn, s.Len()
 	case returnedAt == 0:
