@@ -986,8 +986,7 @@ func TestFewAttemptsSufficeOnAHotRow(t *testing.T) {
 // Transactions on different rows begin alike. Were they all to queue, they would take twelve times as long or more.
 func TestRareConflictsOfWorkWithFewAttempts(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	const conflictPercent = 8
-	run := func(maxAttempts int) (f figures) {
+	run := func(conflictPercent, maxAttempts int) (f figures) {
 		inArena(t, 1, false, func(t *testing.T, a *arena) {
 			_, err := a.sim.Fail(simnode.Statements("% as conflicting %"), "40001", 0)
 			require.NoError(t, err)
@@ -1008,5 +1007,9 @@ func TestRareConflictsOfWorkWithFewAttempts(t *testing.T) {
 		})
 		return f
 	}
-	require.Less(t, run(3).took, 2*run(0).took)
+	require.Less(t, run(8, 3).took, 2*run(8, 0).took)
+	unlimited := run(15, 0)
+	for _, maxAttempts := range []int{1, 10} {
+		assert.Less(t, run(15, maxAttempts).longest, unlimited.longest*3/2, "%d attempts", maxAttempts)
+	}
 }

@@ -24,7 +24,7 @@ type conflictRate struct {
 	queuedRuns int
 }
 
-// protectRetry is called after a conflict of work that a tolerated burst would leave without attempts. If that
+// protectRetry is called after a conflict of work that has at most protectedAttempts left. If that
 // conflict is above the rate, or isn't the operation's first, the next runs queue.
 func (c *conflictRate) protectRetry(repeated bool) {
 	if repeated || c.excess > 0 {
