@@ -1013,3 +1013,31 @@ func TestRareConflictsOfWorkWithFewAttempts(t *testing.T) {
 		assert.Less(t, run(15, maxAttempts).longest, unlimited.longest*3/2, "%d attempts", maxAttempts)
 	}
 }
+
+func TestHotRowQueuesWhateverTheTypeOfItsNewValue(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	const update = "update t set n = n + $1 where id = $2"
+	for _, mode := range []string{"cache_statement", "simple_protocol"} {
+		t.Run(mode, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				f := a.getsThrough(16, 30, func(ctx context.Context, p program, _ *rand.Rand) error {
+					return errorOnly(p.db.ExecContext(ctx, update, &flatID{1}, 1))
+				})
+				require.Less(t, f.longest, 500*time.Millisecond)
+			}, "default_query_exec_mode="+mode)
+		})
+	}
+	t.Run("three attempts", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			opts := &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}, MaxAttempts: 3}
+			f := a.getsThrough(8, 30, func(ctx context.Context, p program, _ *rand.Rand) error {
+				return driver.RunTx(ctx, p.db, opts, func(_ context.Context, tx *sql.Tx) error {
+					_, err := tx.Exec(update, &flatID{1}, 1)
+					virtualtime.Sleep(5 * time.Millisecond)
+					return err
+				})
+			})
+			require.Less(t, f.longest, time.Second)
+		}, "max_writers=1")
+	})
+}

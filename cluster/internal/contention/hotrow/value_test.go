@@ -167,3 +167,30 @@ func TestMapsAreToldApart(t *testing.T) {
 	assert.Equal(t, document(1), document(1))
 	assert.NotEqual(t, document(1), document(2))
 }
+
+func TestOnlyANewValueOfAnUpdateIsLeftOut(t *testing.T) {
+	opaque := &guardedID{}
+	for _, c := range []struct {
+		sql    string
+		args   []any
+		queues bool
+	}{
+		{"update t set n = n + $1 where id = 1", []any{opaque}, true},
+		{"/* where */ UPDATE t SET n = $2, s = 'from' WHERE id = $1", []any{1, opaque}, true},
+		{"update t set n = $1 where id = $2", []any{opaque, opaque}, false},
+		{"update t set n = $1 WHERE id = $1", []any{opaque}, false},
+		{"update t set n = 1 from f($1) where id = f", []any{opaque}, false},
+		{"update t set n = 1; call f($1)", []any{opaque}, false},
+		{"update t set n = $2 where id = $1", []any{pgx.QueryExecModeExec, opaque, 1}, false},
+		{"update t set n = @n where id = @id", []any{pgx.NamedArgs{"n": 1, "id": opaque}}, false},
+		{"update t set n = $8 where id = $9", []any{1, 2, 3, 4, 5, 6, 7, 8, opaque}, false},
+		{"insert into t values ($1)", []any{opaque}, false},
+	} {
+		m := newTestRegistry()
+		for range toleratedBurst + 1 {
+			m.conflict(opOf(c.sql, c.args...), "")
+		}
+		assert.Equal(t, c.queues, m.IsContended(opOf(c.sql, c.args...)), c.sql)
+		assert.False(t, m.IsContended(opOf("update t set n = n + $1 where id = 2", opaque)), c.sql)
+	}
+}
