@@ -343,6 +343,38 @@ func TestPoolGrowsAlthoughLoginsOutlastTheDeadlines(t *testing.T) {
 	}
 }
 
+// A worker has the only session. A request that gets a new one just before its deadline must not close it with a statement.
+func TestDistantPoolGrowsAlthoughLoginsEndJustBeforeADeadline(t *testing.T) {
+	const ms = time.Millisecond
+	const requests, dial, deadline = 15, 400 * ms, 100 * ms
+	for _, roundTrip := range []time.Duration{20 * ms, 24 * ms, 30 * ms, 40 * ms} {
+		for _, pause := range []time.Duration{100 * ms, 300 * ms, 500 * ms} {
+			t.Run(fmt.Sprintf("%v away, pauses of %v", roundTrip, pause), func(t *testing.T) {
+				withMeteredDB(t, oneServer, 10, nil, func(t *testing.T, db *meteredDB) {
+					_, err := db.sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), roundTrip/2, 0)
+					require.NoError(t, err)
+					require.NoError(t, db.Ping())
+					pass(3 * time.Second)
+					db.loginNanos.Store(int64(dial))
+					var worker sync.WaitGroup
+					defer worker.Wait()
+					worker.Go(func() { db.run(1, time.Nanosecond, sleepSQL(requests*(deadline+pause))) }) // ends with the statement
+					pass(150 * ms)
+					failed := 0
+					for range requests {
+						if _, err := db.ExecContext(within(t, deadline), "select 1"); err != nil {
+							failed++
+						}
+						pass(pause)
+					}
+					endWithinLogin := int((dial+3*roundTrip-deadline)/(deadline+pause)) + 1
+					require.LessOrEqual(t, failed, endWithinLogin+1)
+				})
+			})
+		}
+	}
+}
+
 func TestLoginOutlastsItsCaller(t *testing.T) {
 	for name, heldFor := range map[string]time.Duration{"a connection serves calls": 0, "the only one is never released": 5 * time.Second} {
 		t.Run(name, func(t *testing.T) {
