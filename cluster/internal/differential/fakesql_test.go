@@ -172,7 +172,7 @@ func profileStatement(sql string) *fakeStatement {
 	switch {
 	case sql == synchronous.SessionCheck:
 		return query(2, func(*fakeSession) []any { return []any{nil, nil} })
-	case strings.HasPrefix(sql, "set local "):
+	case strings.HasPrefix(sql, "set local "), sql == "set transaction isolation level read committed":
 		return command("SET", func(*fakeSession) {})
 	case sql == profile.Probe:
 		return query(1, func(s *fakeSession) []any { return []any{s.role()} })

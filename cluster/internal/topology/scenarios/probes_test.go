@@ -213,3 +213,22 @@ func TestRefusedProbeIsASignOfLife(t *testing.T) {
 		require.InDelta(t, 3, strings.Count(server.Log(), "permission denied"), 2, "the query isn't repeated in each probe")
 	})
 }
+
+// In statement mode, PgBouncer closes a session that an error has left in a transaction.
+func TestRefusedQueryEndsNoSessionOfAPooler(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "alter function pg_control_checkpoint rename to hidden_checkpoint")
+	pooler := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "statement"}})
+	virtualtime.Test(t, func(t *testing.T) {
+		db := openWithHook(t, pooler.DSN(), "set bytea_output = escape")
+		for range 10 {
+			_, err := db.ExecContext(within(t, time.Second), "select 1")
+			require.NoError(t, err)
+			pass(time.Second)
+		}
+		require.NotContains(t, pooler.Log(), "transaction blocks not allowed")
+		require.NotContains(t, server.Log(), "SET LOCAL can only be used")
+	})
+}
