@@ -28,6 +28,7 @@ func TestWritesStay(t *testing.T) {
 			{"password changes", passwordChanges},
 			{"new instance is denied", newInstanceIsDenied},
 			{"pools fit exactly", poolsFitExactly},
+			{"pools fit without their probers", poolsFitWithoutProbers},
 			{"new instance logs in slowly", newInstanceLogsInSlowly},
 			{"new instance is far", newInstanceIsFar},
 		} {
@@ -176,21 +177,35 @@ func newInstanceIsDenied(t *testing.T, c deployment) {
 	assertOnlyRefused(t, s.finish(t), writer, "28")
 }
 
-// The writer has room for all pools and their probers, and for no other session.
-func poolsFitExactly(t *testing.T, c deployment) {
-	const poolSize = 3
+const fixedPoolSize = 3
+
+// startWithinLimit starts one instance after another, on a writer that allows them a number of sessions.
+func startWithinLimit(t *testing.T, c deployment, limit int) *service {
 	writer := c.members()[0]
 	s := newService(t, c, writer)
-	writer.exec(t, fmt.Sprint("alter role app connection limit ", instanceCount*(poolSize+1)))
-	defer writer.exec(t, "alter role app connection limit -1")
+	writer.exec(t, fmt.Sprint("alter role app connection limit ", limit))
+	t.Cleanup(func() { writer.exec(t, "alter role app connection limit -1") })
 	for i := range s.instances {
-		s.start(t, i, dsn(c.members(), fmt.Sprint("max_conns_per_node=", poolSize), fmt.Sprint("min_idle=", poolSize)))
+		s.start(t, i, dsn(c.members(), fmt.Sprint("max_conns_per_node=", fixedPoolSize), fmt.Sprint("min_idle=", fixedPoolSize)))
 		if i < instanceCount-1 {
-			writer.await(t, "select count(*) >= $1 from pg_stat_activity where application_name like $2", poolSize, applicationName(i)+"%")
+			writer.await(t, "select count(*) >= $1 from pg_stat_activity where application_name like $2", fixedPoolSize, applicationName(i)+"%")
 		}
 	}
+	return s
+}
+
+// The writer has room for all pools and their probers, and for no other session.
+func poolsFitExactly(t *testing.T, c deployment) {
+	s := startWithinLimit(t, c, instanceCount*(fixedPoolSize+1))
 	s.awaitWrites(t)
-	r := s.finish(t)
-	assert.Zero(t, r.damage, "lost updates or orphans")
-	assert.Empty(t, r.errs)
+	s.finish(t).assertUnharmed(t)
+}
+
+// The last instance may get no session. It must wait for one, and write nowhere else.
+func poolsFitWithoutProbers(t *testing.T, c deployment) {
+	writer := c.members()[0]
+	s := startWithinLimit(t, c, instanceCount*fixedPoolSize)
+	longtest.Elapse(t, refusalDuration)
+	writer.exec(t, "alter role app connection limit -1")
+	s.finish(t).assertUnharmed(t)
 }
