@@ -72,6 +72,7 @@ func TestNextProbe(t *testing.T) {
 		{"its answer outweighs a closed port", nil, ProbeFacts{Login: logins.Unanswered, Attempt: Answered}, Pass, maxFullBackoff},
 		{"but not a shutdown", nil, ProbeFacts{Login: logins.ShuttingDown, Attempt: Answered}, Report, 0},
 		{"a refusal shows that busy connections are alive", nil, ProbeFacts{Login: logins.Refused, Attempt: Quiet, PoolHasConns: true}, Pass, maxFullBackoff},
+		{"a running statement outweighs a closed port where the work could move", nil, ProbeFacts{Login: logins.Unanswered, Attempt: Quiet, StatementRuns: true, WantsSpare: true}, Skip, maxFullBackoff},
 		{"a closed port doesn't", nil, ProbeFacts{Login: logins.Unanswered, Attempt: Quiet, PoolHasConns: true}, Report, 0},
 		{"a full server without connections fails", nil, ProbeFacts{Login: logins.Full, Attempt: Quiet}, Report, maxFullBackoff},
 		{"so does one that refuses", nil, ProbeFacts{Login: logins.Refused, Attempt: Quiet}, Report, 0},

@@ -102,6 +102,18 @@ func TestWritesStayThroughAFaultOfNewConnections(t *testing.T) {
 	})
 }
 
+// A server that has stopped would have ended the statement too.
+func TestWritesStayIfThePortClosesRightAfterTheFirstLogin(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.open("host=a,b,c" + asMesh)
+		w.writesGoTo("1")
+		newConnFaults["closed port"](w)
+		_, err := plainWrite(w.Context(), w.db, sleepSQL(time.Second))
+		require.NoError(w, err)
+		w.writesGoTo("1")
+	})
+}
+
 func TestProberKeepsAnOldSessionBesideAHeldLock(t *testing.T) {
 	eachWorld(t, newConnFaults, func(w *world, _ string, fault func(*world)) {
 		w.open("host=a,b,c pool_max_conn_lifetime=5s")

@@ -2,6 +2,7 @@ package dials
 
 import (
 	"context"
+	"sync"
 
 	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
 )
@@ -13,17 +14,19 @@ type Background[C any] struct {
 	done chan struct{}
 	conn C
 	err  error
+	// running counts the goroutine, which reports the end after it has closed done.
+	running sync.WaitGroup
 }
 
 // StartBackground calls login in a goroutine, and then ended. The caller must call Result.
 func StartBackground[C any](login func(context.Context) (C, error), ended func()) *Background[C] {
 	ctx, cancel := context.WithCancel(context.Background())
 	b := &Background[C]{cancel: cancel, done: make(chan struct{})}
-	go func() { // ends with login, which Result cancels
+	b.running.Go(func() { // ends with login, which Result cancels
 		defer ended()
 		defer close(b.done)
 		b.conn, b.err = login(ctx)
-	}()
+	})
 	return b
 }
 
@@ -43,6 +46,6 @@ func (b *Background[C]) Progress() logins.Progress {
 // Result cancels the login unless it has ended, and waits for its result.
 func (b *Background[C]) Result() (C, error) {
 	b.cancel()
-	<-b.done
+	b.running.Wait()
 	return b.conn, b.err
 }
