@@ -92,7 +92,7 @@ func TestTenure(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			mesh := clusterOf(t, "W W W", Policy{Engine: "mesh", FailoverDelay: testDelay})
 			mesh.review(0, c.events...)
-			require.Equal(t, c.tenure.String(), mesh.nodes[0].Tenure.String())
+			require.Equal(t, c.tenure, mesh.nodes[0].Tenure)
 			require.Equal(t, c.writer, mesh.oneWriter())
 		})
 	}
