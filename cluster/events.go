@@ -59,7 +59,7 @@ func (l *EventListener) watchNodes(t *topology.Topology) (stop func()) {
 	if l.StateChanged == nil && l.RoleChanged == nil {
 		return func() {}
 	}
-	return t.Watch()
+	return t.Idle().Watch()
 }
 
 // CallEvent describes an operation with all its attempts, as its caller sees it. It has no

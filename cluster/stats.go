@@ -185,7 +185,7 @@ type DiscoveryStats struct {
 // state. The call makes the probes go on, for as long as further calls come at least every five minutes.
 func (c *Cluster) Stats() Stats {
 	t := c.topology.Stats()
-	c.topology.Poll()
+	c.topology.Idle().Poll()
 	out := Stats{
 		Leases: t.Leases, Queue: t.Queue, NoNode: t.NoNode, Stalls: t.Stalls, LastStall: t.LastStall,
 		Keys: KeyStats(c.contention.Stats()), LearnedRows: c.contention.LearnedStatements(),

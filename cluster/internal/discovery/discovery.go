@@ -114,7 +114,7 @@ func (d *Discovery) run(ctx context.Context) {
 	d.await(ctx, gracePeriod, seedsAnswered)
 	random := rand.New(rand.NewPCG(d.topology.Seed(), 0))
 	for backoff := minBackoff; ctx.Err() == nil; {
-		d.topology.AwaitUse(ctx) // an idle cluster doesn't poll
+		d.topology.Idle().AwaitUse(ctx) // an idle cluster doesn't poll
 		// The jitter keeps programs that started together from polling together.
 		interval := d.interval - time.Duration(random.Int64N(int64(d.interval/10)))
 		minPause := min(backoff, interval)

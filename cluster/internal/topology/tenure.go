@@ -51,7 +51,7 @@ func (n *Node) poolFacts(all []*Node) nodestate.PoolFacts {
 	return nodestate.PoolFacts{ReadAt: n.sessionReadAt(), Running: n.pool.sockets.AwaitsResponse(), LoginTime: n.usualLoginTime(all)}
 }
 
-// pauseReviews stops the reviews until restartProbes.
+// pauseReviews stops the reviews until IdleState.restartProbes.
 func (t *Topology) pauseReviews() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
