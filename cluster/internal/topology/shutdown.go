@@ -53,7 +53,7 @@ func (t *Topology) drain() {
 		t.cutReplaced()
 		select {
 		case <-s.workEnded:
-		case <-time.After(t.trialInterval()): // a probe doesn't end while its login hangs
+		case <-time.After(trialInterval(&t.settings)): // a probe doesn't end while its login hangs
 		case <-s.draining.Done():
 			s.aborted = true
 		}

@@ -41,8 +41,8 @@ func (t *Topology) reviewTenures(v *view, policy nodestate.Policy, now time.Time
 // logInOnceMore is the login of nodestate.Review.LogIn. It spares the open sessions, which a failed ping would close.
 func (n *Node) logInOnceMore() {
 	if !n.state().Identified { // there is no session yet, and the server must tell its identity
-		n.requestTrial()
-	} else if found := n.redialForPrimary(n.topology.Context()); found {
+		n.trials.request()
+	} else if found := n.trials.redialForPrimary(n.topology.Context()); found {
 		n.apply(nodestate.Dialed{}) // the pool doesn't report a login at a pooler
 	}
 }
