@@ -17,7 +17,8 @@ type Plan struct {
 	// DownMigrations counts.
 	Skipped        []string
 	DownMigrations int
-	// Warnings describes the guesses that may make the schema differ from the project's.
+	// Warnings describes the guesses that may make the schema differ from the project's, and the files that
+	// their tool would refuse.
 	Warnings []string
 	// VersionTables has the tables in which the tools would have recorded the migrations. The plan
 	// records nothing, so a tool that runs afterwards applies every migration again.
@@ -48,6 +49,9 @@ type Step struct {
 	NewSession bool
 	// Prepare and Reset have the tool's own commands before and after the step, outside its transaction.
 	Prepare, Reset []string
+
+	// refusal is the warning that the tool itself would refuse the file, or "".
+	refusal string
 }
 
 // Statement is one command.

@@ -39,6 +39,11 @@ func Read(fsys fs.FS, toolName string, patterns ...string) (*Plan, error) {
 		return nil, fmt.Errorf("%w; you can %s", err, RunTheTool(r.current.name))
 	}
 	r.listSkipped()
+	for _, step := range r.plan.Steps {
+		if step.refusal != "" {
+			r.plan.Warnings = appendNew(r.plan.Warnings, step.refusal)
+		}
+	}
 	return &r.plan, nil
 }
 

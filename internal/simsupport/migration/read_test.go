@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/simsupport/migration"
@@ -339,4 +340,46 @@ func FuzzRead(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestAFileThatItsToolWouldRefuseLoadsWithAWarning(t *testing.T) {
+	const index = "create index concurrently on t (v);\n"
+	for _, test := range []struct {
+		files files
+		want  string // "" for no warning
+	}{
+		{
+			files{"1_a.sql": gooseUp + "a;\n" + index},
+			"1_a.sql:3 can't run in a transaction, so goose would refuse the file: add the line -- +goose NO TRANSACTION",
+		},
+		{files{"1_a.sql": gooseUp + index}, "1_a.sql:2 can't run in a transaction, so goose would refuse"},
+		{files{"1_a.sql": gooseUp + "-- a note\nDROP INDEX\nCONCURRENTLY i;"}, "1_a.sql:3 can't"},
+		{files{"1_a.sql": gooseUp + "vacuum t;"}, "goose would refuse"},
+		{files{"a.sql": gooseUp + index, "b.sql": "b"}, "goose would refuse"},
+		{files{"1_a.sql": "-- +goose NO TRANSACTION\n" + gooseUp + index}, ""},
+		{files{"1_a.sql": gooseUp + "commit;\n" + index}, ""},
+		{files{"1_a.sql": gooseUp + "a;\n-- +goose Down\n" + index}, ""},
+		{files{"1_a.sql": "-- migrate:up\n" + index}, "dbmate would refuse the file: write -- migrate:up transaction:false"},
+		{files{"1_a.sql": "-- migrate:up transaction:false\n" + index}, ""},
+		{files{"1_a.sql": "-- +migrate Up\n" + index}, "sql-migrate would refuse"},
+		{files{"1_a.sql": index + ternDown}, "tern would refuse"},
+		{files{"1_a.sql": index, "atlas.sum": ""}, "Atlas would refuse"},
+		{files{"migrations/1_a.sql": index, "Cargo.toml": "[dependencies.sqlx]"}, "sqlx would refuse the file: begin it with the line -- no-transaction"},
+		{files{"2025-01-01-120000_a/up.sql": index}, "Diesel would refuse"},
+		{files{"2025-01-01-120000_a/up.sql": index, "2025-01-01-120000_a/metadata.toml": "run_in_transaction = false"}, ""},
+		{files{"1_a.up.sql": "a;" + index}, "golang-migrate would refuse the file: give the statement a file of its own"},
+		{files{"1_a.up.sql": index}, ""},
+		{files{"V1__a.sql": index}, ""},
+		{files{"a.sql": "a;" + index}, ""},
+	} {
+		plan, err := migration.Read(test.files.fs(), "")
+		require.NoError(t, err)
+		if test.want == "" {
+			assert.Empty(t, plan.Warnings, test.files)
+			continue
+		}
+		assert.False(t, plan.Steps[0].Transaction, test.files)
+		assert.Len(t, plan.Warnings, 1, test.files)
+		assert.Contains(t, plan.Summary(), test.want)
+	}
 }

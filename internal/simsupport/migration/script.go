@@ -54,8 +54,10 @@ func (t *tool) steps(f *folder, name string) ([]Step, error) {
 			continue
 		}
 		step.Dump = slices.ContainsFunc(step.Statements, func(st Statement) bool { return beginsDump.MatchString(st.SQL) })
-		step.Transaction = t.transaction && !optedOut && !section.noTransaction && !step.Dump && fitsTransaction(step.Statements) &&
-			(t.transactionIf == nil || t.transactionIf(step.Statements))
+		if t.transaction && !optedOut && !section.noTransaction {
+			step.Transaction = !step.Dump && fitsTransaction(step.Statements) && (t.transactionIf == nil || t.transactionIf(step.Statements))
+			step.refusal = t.refusal(step.Statements)
+		}
 		if step.Dump {
 			step.Reset = slices.Concat(step.Reset, []string{"reset session authorization", "reset all"})
 		}

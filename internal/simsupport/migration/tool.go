@@ -61,6 +61,8 @@ type tool struct {
 	transaction   bool
 	noTransaction *regexp.Regexp
 	optsOut       func(f *folder, name string) (bool, error)
+	// wraps says when the tool is known to use a transaction even for a statement that can't run in one.
+	wraps wrapping
 	// optOutAdvice tells a user how a file opts out.
 	optOutAdvice string
 	// transactionIf limits transactions to the files whose statements it accepts.
@@ -74,6 +76,17 @@ type tool struct {
 	// runsPsql is true if the tool starts psql for each file. The file has its own session and may include others.
 	runsPsql bool
 }
+
+// wrapping says which files a tool runs in a transaction whatever their statements, unless they opt out.
+type wrapping uint8
+
+const (
+	// wrapsUnknown is for a tool that looks at the statements, and for a layout that doesn't prove its tool.
+	wrapsUnknown wrapping = iota
+	wrapsAll
+	// wrapsSeveral is for a tool that sends a file as one query, which is a transaction if it has several statements.
+	wrapsSeveral
+)
 
 // ToolNames returns the names that Read accepts, in alphabetical order. The name "plain" turns off
 // the recognition of layouts.

@@ -1,6 +1,8 @@
 package migration
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -26,15 +28,31 @@ var (
 // fitsTransaction reports whether statements need a transaction around them and can run in one. A
 // statement such as CREATE INDEX CONCURRENTLY opts the file out, unless the file has committed before it.
 func fitsTransaction(statements []Statement) bool {
-	for _, st := range statements {
+	return firstNonTransactional(statements) == nil && len(statements) > 1
+}
+
+// firstNonTransactional returns the first statement that would fail in a transaction around the file, or nil.
+func firstNonTransactional(statements []Statement) *Statement {
+	for i, st := range statements {
 		if endsTransaction.MatchString(st.SQL) {
 			break
 		}
 		if nonTransactional.MatchString(st.SQL) {
-			return false
+			return &statements[i]
 		}
 	}
-	return len(statements) > 1
+	return nil
+}
+
+// refusal returns the warning about statements that haven't opted out of the tool's transaction, and can't
+// run in it. It returns "" if the tool may accept them.
+func (t *tool) refusal(statements []Statement) string {
+	st := firstNonTransactional(statements)
+	if st == nil || t.wraps == wrapsUnknown || t.wraps == wrapsSeveral && len(statements) == 1 {
+		return ""
+	}
+	return fmt.Sprintf("%s:%d can't run in a transaction, so %s would refuse the file: %s",
+		st.File, st.Line, t.name, cmp.Or(t.optOutAdvice, "give the statement a file of its own"))
 }
 
 // needsTransaction reports whether a statement outside the script's own BEGIN and COMMIT has no
