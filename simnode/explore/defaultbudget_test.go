@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -149,4 +151,37 @@ func TestAnAcceptedBugAcceptsNoneInAnotherOperationOfItsRoute(t *testing.T) {
 			require.Len(t, r.Accepted, test.accepted, r.String())
 		})
 	}
+}
+
+func TestTheLastLineSaysHowManyRunsReachAllPairs(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	estimate := regexp.MustCompile(`About (\d+) runs would reach all pairs\.\n$`)
+	search := func(runs int) (summary string, needed int) {
+		cfg := routedConfig(func(s routedService) {
+			for _, name := range []string{"a", "b", "c", "d"} {
+				s.HandleFunc("POST /"+name, func(w http.ResponseWriter, _ *http.Request) {
+					s.exec(w, "insert into lists (owner) select '"+name+"' as "+name+" where (select count(*) from lists) < 100")
+				})
+			}
+		}, send("POST /a", "POST /b", "POST /c", "POST /d"))
+		cfg.Budget.Runs = runs
+		r, _ := sweep(t, cfg)
+		if match := estimate.FindStringSubmatch(r.String()); match != nil {
+			needed, _ = strconv.Atoi(match[1])
+		}
+		t.Log(r.Summary())
+		return r.Summary(), needed
+	}
+	summary, needed := search(8)
+	require.Contains(t, summary, "No race was tried. About ")
+	require.Greater(t, needed, 8)
+
+	summary, needed = search(30)
+	require.Contains(t, summary, "No race was tried between different requests. About ")
+
+	summary, _ = search(needed)
+	require.NotContains(t, summary, "pair")
+	summary, _ = search(needed / 3)
+	require.Contains(t, summary, "would reach all")
 }

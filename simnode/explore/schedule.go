@@ -115,6 +115,53 @@ func (s *schedule) timeLeft(p pass, tasks []task) time.Duration {
 	return left
 }
 
+// runsToReach estimates the Budget.Runs with which each of some trials gets a search: the runs so far, and
+// those of the passes that it takes. It returns 0 for no trials.
+func (s *schedule) runsToReach(trials []*trial) int {
+	if len(trials) == 0 {
+		return 0
+	}
+	runs, left := int(s.budget.runs.Load()), slices.Clone(trials)
+	for _, p := range s.passes() {
+		if len(left) == 0 {
+			break
+		}
+		tasks := s.tasksOfFirstRound()
+		if p.name != firstRound.name {
+			tasks = s.selected(p) // a budget of runs has no limit on the trials
+		}
+		reached, perSearch := slices.Concat(tasks...), max(p.usualRuns, min(s.meanPoints(), p.maxPlans))
+		for _, t := range reached {
+			if t.needs(p) {
+				runs += perSearch
+			}
+		}
+		left = slices.DeleteFunc(left, func(t *trial) bool { return slices.Contains(reached, t) })
+	}
+	return roundUp(runs)
+}
+
+// meanPoints returns how many failure points the requests have on average, of those that have had a search.
+// Requests with many statements have more points, and more orders.
+func (s *schedule) meanPoints() int {
+	points, searched := 0, 0
+	for _, t := range s.alone {
+		if t.report.Points > 0 {
+			points, searched = points+t.report.Points, searched+1
+		}
+	}
+	return points / max(searched, 1)
+}
+
+// roundUp keeps two significant digits.
+func roundUp(n int) int {
+	unit := 1
+	for n >= 100*unit {
+		unit *= 10
+	}
+	return (n + unit - 1) / unit * unit
+}
+
 // hasStopped reports whether the service no longer starts, which ends the sweep.
 func (s *schedule) hasStopped() bool { return s.failedStarts >= maxFailedStarts }
 

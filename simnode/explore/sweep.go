@@ -30,6 +30,8 @@ type sweep struct {
 	budget   *budget
 	// cappedRoutes has the routes that lack pairs because of experiment.MaxFieldPairs.
 	cappedRoutes subjects
+	// runsForPairs estimates the budget that reaches the untriedRaces.
+	runsForPairs int
 	// stopReason says why the sweep has ended before its budget did, or is "".
 	stopReason string
 	report     report.Report
@@ -108,6 +110,7 @@ func (s *sweep) runTrials(first *testbed, began time.Time) (err error) {
 	if err := passes.makePasses(); err != nil {
 		return err
 	}
+	s.runsForPairs = passes.runsToReach(s.untriedRaces())
 	s.report.ShallowSeconds = passes.shallowEnd.Sub(began).Round(time.Millisecond).Seconds()
 	if passes.hasStopped() {
 		s.stopReason = "the service no longer starts"
@@ -193,6 +196,7 @@ func (s *sweep) conclude() {
 		r.End = report.Incomplete
 	case slices.ContainsFunc(s.trials, (*trial).isOpen):
 		r.End = report.OutOfBudget
+		s.countPairs()
 	case s.recording.incomplete, s.cappedRoutes != nil, slices.ContainsFunc(s.trials, func(t *trial) bool { return t.hasGaps }),
 		slices.ContainsFunc(r.Routes, func(route report.Route) bool { return len(route.NotExplored) > 0 }):
 		r.End = report.Incomplete
@@ -203,6 +207,37 @@ func (s *sweep) conclude() {
 	s.noteRoutesWithoutWrite()
 	if unused := s.baseline.Unused(effectsOf(s.trials), s.isCompleteFor); len(unused) > 0 {
 		s.addNote("A complete search no longer finds these entries of the baseline. Write it again, so that they can't return: %s.", subjects(unused))
+	}
+}
+
+// untriedRaces returns the pairs that a larger budget would try. Without any pair, and without a race so far,
+// it returns the requests that would be raced with themselves.
+func (s *sweep) untriedRaces() (untried []*trial) {
+	kind := experiment.Twice
+	if slices.ContainsFunc(s.trials, func(t *trial) bool { return t.Kind == experiment.Pair && t.canRace() }) {
+		kind = experiment.Pair
+	} else if slices.ContainsFunc(s.trials, func(t *trial) bool { return t.orders() > 0 }) {
+		return nil
+	}
+	for _, t := range s.trials {
+		if t.Kind == kind && t.canRace() && t.orders() == 0 {
+			untried = append(untried, t)
+		}
+	}
+	return untried
+}
+
+// countPairs says in the report how far the budget has come with the pairs, unless it has reached all.
+func (s *sweep) countPairs() {
+	r := &s.report
+	if r.RunsForPairs = s.runsForPairs; r.RunsForPairs == 0 {
+		return
+	}
+	for _, t := range s.trials {
+		if t.Kind == experiment.Pair && t.canRace() {
+			r.Pairs++
+			r.PairsTried += min(t.orders(), 1)
+		}
 	}
 }
 

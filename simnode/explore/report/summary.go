@@ -10,7 +10,8 @@ import (
 const Incomplete End = "incomplete"
 
 // Summary says in a line how many runs there were, how much they have covered, and how the search has ended.
-// It then counts what a baseline or a rule has accepted, and the routes that weren't explored.
+// It then counts what a baseline or a rule has accepted, and the routes that weren't explored. It ends with
+// the races that the budget hasn't reached.
 func (r *Report) Summary() string {
 	text := r.verdict()
 	if n := len(r.Accepted); n > 0 {
@@ -30,7 +31,25 @@ func (r *Report) Summary() string {
 	if len(inPart) > 0 {
 		text += fmt.Sprintf(", and parts of %d more", len(inPart))
 	}
-	return text + "."
+	return text + "." + r.untriedRaces()
+}
+
+// untriedRaces returns the sentences about the races that the budget hasn't reached, or "".
+func (r *Report) untriedRaces() string {
+	if r.RunsForPairs == 0 {
+		return ""
+	}
+	if r.Pairs == 0 {
+		return fmt.Sprintf(" No race was tried. About %d runs would race each request with itself.", r.RunsForPairs)
+	}
+	tried := fmt.Sprintf("Only %d of %d pairs were tried.", r.PairsTried, r.Pairs)
+	switch {
+	case r.Orders == 0:
+		tried = "No race was tried."
+	case r.PairsTried == 0:
+		tried = "No race was tried between different requests."
+	}
+	return fmt.Sprintf(" %s About %d runs would reach all pairs.", tried, r.RunsForPairs)
 }
 
 // unexplored returns the routes with a reason why they, or some of their requests, weren't explored.

@@ -43,3 +43,16 @@ func TestTheSummaryKeepsTheKindAfterLongRoutes(t *testing.T) {
 	_, summary, _ := strings.Cut(text, "Findings, the worst first:")
 	require.Contains(t, summary, "write skew: products.code differs")
 }
+
+func TestTheSummaryEndsWithTheUntriedRaces(t *testing.T) {
+	for want, r := range map[string]Report{
+		"Not explored: 0 of 1 route.":                                                         {Orders: 5},
+		"No race was tried. About 900 runs would reach all pairs.":                            {Pairs: 42, RunsForPairs: 900},
+		"No race was tried between different requests. About 900 runs would reach all pairs.": {Orders: 5, Pairs: 42, RunsForPairs: 900},
+		"Only 2 of 42 pairs were tried. About 900 runs would reach all pairs.":                {Orders: 5, Pairs: 42, PairsTried: 2, RunsForPairs: 900},
+		"No race was tried. About 30 runs would race each request with itself.":               {RunsForPairs: 30},
+	} {
+		r.End, r.Routes = OutOfBudget, []Route{{Route: "POST /a"}}
+		require.True(t, strings.HasSuffix(r.String(), " "+want+"\n"), r.String())
+	}
+}
