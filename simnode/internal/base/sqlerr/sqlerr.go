@@ -63,6 +63,13 @@ func Unsupported(feature string) *Error {
 	return New("0A000", "%s is not supported by the simulated cluster; %s", feature, RealServerAdvice)
 }
 
+// TooDeep is 54001 for more than limit of something, such as "levels of JSON". PostgreSQL's hint names
+// max_stack_depth, which changes nothing here.
+func TooDeep(limit int, what string) *Error {
+	return New("54001", "stack depth limit exceeded").
+		WithHint("The simulated cluster takes at most %d %s. No setting raises that limit.", limit, what)
+}
+
 // Conflict is 40001 as both a statement and a COMMIT raise it; its detail says
 // with what.
 func Conflict() *Error {

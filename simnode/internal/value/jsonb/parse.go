@@ -8,10 +8,7 @@ import (
 // maxDepth is about where PostgreSQL's stack of 2 MB ends.
 const maxDepth = 13000
 
-func errDeep() error {
-	return sqlerr.New("54001", "stack depth limit exceeded").
-		WithHint("Increase the configuration parameter \"max_stack_depth\" (currently 2048kB), after ensuring the platform's stack depth limit is adequate.")
-}
+func errDeep() error { return sqlerr.TooDeep(maxDepth, "levels of JSON") }
 
 // CheckDepth returns 54001 if v is nested too deeply to stand so many levels inside another value.
 func (v *Value) CheckDepth(levels int) error {

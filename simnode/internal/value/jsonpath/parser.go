@@ -57,7 +57,7 @@ func Parse(s string) (*Path, error) {
 
 func (p *parser) advance() error {
 	if p.tokens++; p.tokens > maxTokens {
-		return sqlerr.New("54001", "stack depth limit exceeded")
+		return sqlerr.TooDeep(maxTokens, "tokens in a jsonpath")
 	}
 	t, err := p.next()
 	p.token = t
@@ -244,7 +244,7 @@ func (p *parser) delimited() (*Node, error) {
 // parenthesis reads up to the closing parenthesis.
 func (p *parser) parenthesis() (*Node, error) {
 	if p.depth++; p.depth > maxDepth {
-		return nil, sqlerr.New("54001", "stack depth limit exceeded")
+		return nil, sqlerr.TooDeep(maxDepth, "levels in a jsonpath")
 	}
 	defer func() { p.depth-- }()
 	if err := p.expect("("); err != nil {
@@ -267,7 +267,7 @@ func (p *parser) signed() (*Node, error) {
 		op = Minus
 	}
 	if p.depth++; p.depth > maxDepth {
-		return nil, sqlerr.New("54001", "stack depth limit exceeded")
+		return nil, sqlerr.TooDeep(maxDepth, "levels in a jsonpath")
 	}
 	defer func() { p.depth-- }()
 	if err := p.advance(); err != nil {

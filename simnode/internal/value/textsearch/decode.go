@@ -11,10 +11,7 @@ import (
 // many, for all of them may stand inside each other.
 const maxOperators = 20000
 
-func errDeep() error {
-	return sqlerr.New("54001", "stack depth limit exceeded").
-		WithHint("Increase the configuration parameter \"max_stack_depth\" (currently 2048kB), after ensuring the platform's stack depth limit is adequate.")
-}
+func errDeep() error { return sqlerr.TooDeep(maxOperators, "operators in a tsquery") }
 
 // DecodeQuery reads the binary form.
 func DecodeQuery(b []byte) (*Query, error) {

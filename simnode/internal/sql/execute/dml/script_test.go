@@ -67,6 +67,9 @@ func TestScriptsOnPostgreSQL(t *testing.T) {
 // versionHint finds the end of a message about a later version, which no real server can give.
 var versionHint = regexp.MustCompile(`\. (.* needs PostgreSQL \d+); .*(OnPostgres|simnode\.Config)`)
 
+// depthHint finds the hint that names the simulator's limit where PostgreSQL names its setting.
+var depthHint = regexp.MustCompile(`The simulated cluster takes at most .*`)
+
 func runScriptsOnPostgreSQL(t *testing.T, dir string, server *pgtest.Server) {
 	datadriven.Walk(t, dir, func(t *testing.T, path string) {
 		conn, notices := connect(t, server.DSN())
@@ -84,6 +87,9 @@ func runScriptsOnPostgreSQL(t *testing.T, dir string, server *pgtest.Server) {
 				if e, own := (*sqlerr.Error)(nil), versionHint.FindStringSubmatch(d.Expected); own != nil && errors.As(err, &e) {
 					e.Message += own[0]
 					e.Hint = own[1] + "."
+				}
+				if e, own := (*sqlerr.Error)(nil), depthHint.FindString(d.Expected); own != "" && errors.As(err, &e) && strings.Contains(e.Hint, "max_stack_depth") {
+					e.Hint = own
 				}
 				return res, *notices, err
 			})

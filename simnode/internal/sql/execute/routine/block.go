@@ -103,7 +103,7 @@ func (a *activation) declare(v *plpgsql.Variable) error {
 // all runs statements until one changes the flow.
 func (a *activation) all(list []plpgsql.Stmt) (flow, error) {
 	if a.nesting >= maxNesting {
-		return flow{}, errDeep()
+		return flow{}, sqlerr.TooDeep(maxNesting, "open blocks, conditions and loops in all running calls together")
 	}
 	a.nesting++
 	defer func() { a.nesting-- }()

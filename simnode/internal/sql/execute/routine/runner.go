@@ -153,17 +153,11 @@ type activation struct {
 	handled          []*sqlerr.Error // the errors whose handlers run
 }
 
-// errDeep is 54001.
-func errDeep() error {
-	return sqlerr.New("54001", "stack depth limit exceeded").
-		WithHint("Increase the configuration parameter \"max_stack_depth\" (currently 2048kB), after ensuring the platform's stack depth limit is adequate.")
-}
-
 // run carries the call out.
 func (a *activation) run() (types.Datum, error) {
 	r := a.runner
 	if len(r.stack) >= maxDepth {
-		return nil, errDeep()
+		return nil, sqlerr.TooDeep(maxDepth, "calls of functions and triggers inside each other")
 	}
 	if len(r.stack) == 0 {
 		r.ended = nil

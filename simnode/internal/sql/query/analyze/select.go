@@ -28,7 +28,7 @@ const maxQueryDepth = 200
 // without a type, for INSERT and set operations.
 func (s *scope) topQuery(n *ast.Select, keepUnknown bool) (*tree.Query, error) {
 	if s.depth++; s.depth > maxQueryDepth {
-		return nil, sqlerr.New("54001", "stack depth limit exceeded")
+		return nil, sqlerr.TooDeep(maxQueryDepth, "queries and views inside each other")
 	}
 	defer func() { s.depth-- }()
 	q := &tree.Query{}
