@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -73,3 +76,28 @@ func TestCopyGivenUp(t *testing.T) {
 type failingReader struct{}
 
 func (failingReader) Read([]byte) (int, error) { return 0, io.ErrUnexpectedEOF }
+
+// COPY's errors have PostgreSQL's fields, which name the row's partition and its oldest key.
+func TestCopyNamesWhatARowViolates(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	const schema = `create schema old; create table plain (k int unique, n int); alter table plain add primary key (n);
+		create table split (k int, n int check (n > 0), unique (k, n)) partition by list (k); alter table split add primary key (n, k);
+		create table old.one partition of split for values in (1)`
+	refusals := func(conn *pgconn.PgConn) (all [][]string) {
+		require.NoError(t, conn.Exec(t.Context(), schema).Close())
+		for _, table := range []string{"plain", "split", "old.one"} {
+			for _, rows := range []string{"1,1\n1,1\n", "1,\n", "1,0\n1,0\n"} {
+				_, err := conn.CopyFrom(t.Context(), strings.NewReader(rows), "copy "+table+" from stdin csv")
+				var e *pgconn.PgError
+				require.ErrorAs(t, err, &e)
+				all = append(all, []string{e.Code, e.Message, e.Detail, e.SchemaName, e.TableName, e.ColumnName, e.ConstraintName})
+			}
+		}
+		return all
+	}
+	server, err := pgconn.Connect(t.Context(), referee(t).DSN())
+	require.NoError(t, err)
+	defer func() { require.NoError(t, server.Close(t.Context())) }()
+	sim := simbed.Start(t, simnode.Config{InMemory: true})
+	require.Equal(t, refusals(server), refusals(simbed.Connect(t, sim, 1).PgConn()))
+}

@@ -39,10 +39,15 @@ func (v *UniqueViolation) Error() string {
 
 // SQL is 23505 as PostgreSQL words it; loc is the session's zone.
 func (v *UniqueViolation) SQL(loc *time.Location) *sqlerr.Error {
+	return v.SQLOf(v.Table, v.Index, loc)
+}
+
+// SQLOf is SQL with the names of a partition, and of its index that Index enforces.
+func (v *UniqueViolation) SQLOf(part *catalog.Table, ix *catalog.Index, loc *time.Location) *sqlerr.Error {
 	values, _ := index.Values(v.Table, v.Index, v.Given) // computed before, when the row was stored
-	err := sqlerr.New("23505", "duplicate key value violates unique constraint \"%s\"", v.Index.Name).
+	err := sqlerr.New("23505", "duplicate key value violates unique constraint \"%s\"", ix.Name).
 		WithDetail("Key %s already exists.", index.FormatKey(v.Table, v.Index, values, loc))
-	err.Schema, err.Table, err.Constraint = v.Table.Schema, v.Table.Name, v.Index.Name
+	err.Schema, err.Table, err.Constraint = part.Schema, part.Name, ix.Name
 	return err
 }
 

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -21,6 +22,8 @@ type Partition struct {
 	Version uint32  `json:",omitempty"`
 	Bound   string  `json:",omitempty"` // as FOR VALUES … or DEFAULT
 	Bounds  *Bounds `json:",omitempty"`
+	// Validated has the OIDs of the NOT VALID checks of the tables above that all rows of this partition meet.
+	Validated []uint32 `json:",omitempty"`
 }
 
 // Bounds are the values of a partition's keys, as SQL.
@@ -127,6 +130,28 @@ func (t *Table) IndexIsComplete(r Reader, index uint32) bool {
 	return true
 }
 
+// Alike reports whether two indexes have the same keys and rows.
+func (ix *Index) Alike(other *Index) bool {
+	same := func(x, y string) bool { return x == y || x == "("+y+")" || y == "("+x+")" }
+	return ix.Unique == other.Unique && ix.Method == other.Method && slices.Equal(ix.Columns, other.Columns) &&
+		slices.EqualFunc(ix.Exprs, other.Exprs, same) && same(ix.Where, other.Where) && ix.NullsNotDistinct == other.NullsNotDistinct
+}
+
+// Enforcer returns the index of the topmost table t that has the entries for an index of part, or nil.
+// part is one of its partitions, or t itself.
+func (t *Table) Enforcer(r Reader, part *Table, ix *Index) *Index {
+	for _, above := range part.Lineage(r)[1:] {
+		ix = cmp.Or(above.Index(ix.Parent), ix)
+	}
+	if own := t.Index(ix.OID); own != nil {
+		return own
+	}
+	if i := slices.IndexFunc(t.Indexes, func(have Index) bool { return have.Alike(ix) }); i >= 0 {
+		return &t.Indexes[i]
+	}
+	return nil
+}
+
 // Lineage returns the table and, for a partition, the tables above it, the nearest first.
 func (t *Table) Lineage(r Reader) []*Table {
 	out := []*Table{t}
@@ -226,7 +251,9 @@ func (t *Table) Own() *Table {
 // the tables above it, under OIDs that next draws.
 func (t *Table) WithInherited(r Reader, next func() uint32) *Table {
 	out := t.Own()
+	var validated []uint32
 	for t.IsPart() {
+		validated = append(validated, t.Partition.Validated...)
 		rel, ok := r.RelationByOID(t.Parents[0])
 		if !ok {
 			break
@@ -234,6 +261,7 @@ func (t *Table) WithInherited(r Reader, next func() uint32) *Table {
 		t = rel.Table.Own()
 		for _, c := range t.Checks {
 			if !out.HasCheck(c.Name) {
+				c.NotValid = c.NotValid && !slices.Contains(validated, c.OID)
 				c.OID, c.Inherited, c.Comment = next(), true, ""
 				out.Checks = append(out.Checks, c)
 			}

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -140,4 +141,18 @@ func (t *Table) Index(oid uint32) *Index {
 		}
 	}
 	return nil
+}
+
+// ByAge returns a copy of some indexes of one table, the oldest first. PostgreSQL checks and copies them in that order.
+func ByAge(indexes []Index) []Index {
+	return slices.SortedStableFunc(slices.Values(indexes), func(a, b Index) int { return cmp.Compare(a.Rank, b.Rank) })
+}
+
+// NextRank returns the Index.Rank of a new index.
+func (t *Table) NextRank() int {
+	last := 0
+	for i := range t.Indexes {
+		last = max(last, t.Indexes[i].Rank)
+	}
+	return last + 1
 }

@@ -384,11 +384,6 @@ select log_cnt from receipts
 -- Differs: pg_collation lists no collations of the operating system, and only four of ICU.
 select count(*) from pg_collation where collname = 'de-x-icu'
 
-create table twins (k int unique) partition by list (k); create table twins1 partition of twins (primary key (k)) default
-
--- Differs: a new partition's own key serves as its part of an equal key of the parent, as with ATTACH.
-select count(*) from pg_index where indrelid = 'twins1'::regclass
-
 create view tagged as select unnest(array[1, 2]) as tag group by 1
 
 -- Differs: a set-returning function in GROUP BY is written back as a relation of FROM.

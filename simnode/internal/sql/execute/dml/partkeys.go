@@ -45,6 +45,28 @@ func (e *Env) Within(ctx context.Context, tx *mvcc.Txn, part *catalog.Table) (*E
 	return e.Expression(ctx, tx, x, slots)
 }
 
+// PartitionOf returns the lowest table that a row of t belongs to, for an error to name. That is a
+// partitioned table if no partition takes the row, and t itself if t has no partitions.
+func (e *Env) PartitionOf(ctx context.Context, tx *mvcc.Txn, t *catalog.Table, row types.Row) *catalog.Table {
+	if t.Partition == nil {
+		return t
+	}
+	for _, part := range catalog.Tables(tx, t.Partition.Parts) {
+		holds, err := e.Within(ctx, tx, part)
+		if err != nil {
+			return t // the caller has an error to report already
+		}
+		if in, _ := holds.Eval(row); in == true {
+			return e.PartitionOf(ctx, tx, part, row)
+		}
+	}
+	return t
+}
+
+func (r *run) partitionOf(t *catalog.Table, row types.Row) *catalog.Table {
+	return r.env.PartitionOf(r.Ctx, r.Tx, t, row)
+}
+
 // throughTop leads a foreign key to the index that the topmost table keeps for its parent, a
 // partition.
 func (ref *reference) throughTop(r catalog.Reader) error {

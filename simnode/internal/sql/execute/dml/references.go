@@ -329,24 +329,25 @@ func (r *run) inside(f func(r *run) error) error {
 	return f(r)
 }
 
-func (ref *reference) violated(text, detail string) error {
+func (ref *reference) violated(child *catalog.Table, text, detail string) error {
 	err := sqlerr.New("23503", "%s", text).WithDetail("%s", detail)
-	err.Schema, err.Table, err.Constraint = ref.child.Schema, ref.child.Name, ref.Name
+	err.Schema, err.Table, err.Constraint = child.Schema, child.Name, ref.Name
 	return err
 }
 
 // missing is 23503 for a row without a parent.
 func (ref *reference) missing(r *run, row types.Row) error {
-	text := "insert or update on table \"" + ref.child.Name + "\" violates foreign key constraint \"" + ref.Name + "\""
+	child := r.partitionOf(ref.child, row)
+	text := "insert or update on table \"" + child.Name + "\" violates foreign key constraint \"" + ref.Name + "\""
 	if nulls(ref.Columns, row) > 0 {
-		return ref.violated(text, "MATCH FULL does not allow mixing of null and nonnull key values.")
+		return ref.violated(child, text, "MATCH FULL does not allow mixing of null and nonnull key values.")
 	}
-	return ref.violated(text, "Key "+r.keyText(ref.child, ref.Columns, row)+" is not present in table \""+ref.parent.Name+"\".")
+	return ref.violated(child, text, "Key "+r.keyText(ref.child, ref.Columns, row)+" is not present in table \""+ref.parent.Name+"\".")
 }
 
 // referenced is 23503 for a parent that goes while it has children.
 func (ref *reference) referenced(r *run, old types.Row) error {
-	return ref.violated(
+	return ref.violated(ref.child,
 		"update or delete on table \""+ref.parent.Name+"\" violates foreign key constraint \""+ref.Name+"\" on table \""+ref.child.Name+"\"",
 		"Key "+r.keyText(ref.parent, ref.referred, old)+" is still referenced from table \""+ref.child.Name+"\".")
 }

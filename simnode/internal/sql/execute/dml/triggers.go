@@ -199,7 +199,7 @@ func (f *firing) beforeRouted(row types.Row) (next types.Row, keep bool, err err
 	case slices.ContainsFunc(f.beforeRow, func(g *catalog.Trigger) bool { return g.Part == 0 }):
 		return nil, false, sqlerr.New("0A000", "moving row to another partition during a BEFORE FOR EACH ROW trigger is not supported")
 	}
-	return nil, false, sqlerr.New("23514", "new row for relation \"%s\" violates partition constraint", part.Table.Name)
+	return nil, false, f.outsidePartition(part.Table, next)
 }
 
 // moved reports whether an update takes a row to another partition.

@@ -183,6 +183,7 @@ func (d *draft) alterType(i int, a *ast.AlterCommand) error {
 	if err := d.retypeIndexes(i); err != nil {
 		return err
 	}
+	d.renewIndexes(i)
 	return d.recheckKeys(i)
 }
 
@@ -270,6 +271,19 @@ func (d *draft) retypeIndexes(column int) error {
 		}
 	}
 	return nil
+}
+
+// renewIndexes makes the indexes that need a column the newest. When the column gets another type,
+// PostgreSQL creates them again, those of constraints first.
+func (d *draft) renewIndexes(column int) {
+	byAge := catalog.ByAge(d.Indexes)
+	for _, ofConstraint := range []bool{true, false} {
+		for _, ix := range byAge {
+			if ix.Constraint == ofConstraint && d.indexNeeds(&ix, column) {
+				d.Index(ix.OID).Rank = d.NextRank()
+			}
+		}
+	}
 }
 
 // recheckKeys looks at what rests on a column whose type has changed.

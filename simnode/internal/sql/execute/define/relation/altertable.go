@@ -42,15 +42,15 @@ func (c *Command) AlterTable(n *ast.AlterTable) error {
 	// indexes and the other constraints.
 	commands := slices.Clone(n.Commands)
 	for pass := range passes {
-		for i := 0; i < len(commands); i++ {
+		for i := range commands {
 			if passOf(&commands[i]) != pass {
 				continue
 			}
 			if err := d.carryOut(&commands[i]); err != nil {
 				return unplaced(err, &commands[i])
 			}
-			commands, d.later = append(commands, d.later...), nil
 		}
+		commands, d.later = append(d.later, commands...), nil // a new column's constraints precede the others
 	}
 	if err := d.finish(); err != nil {
 		return err

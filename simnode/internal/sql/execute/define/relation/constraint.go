@@ -39,7 +39,7 @@ func (d *draft) keyIndex(k *ast.Constraint, others []*newIndex) (*newIndex, erro
 		kind = "primary key"
 		if d.Primary() != nil || slices.ContainsFunc(others, func(o *newIndex) bool { return o.Primary }) {
 			err := d.secondPrimary()
-			if d.old == nil {
+			if d.old == nil && d.Primary() == nil { // both are written in the command
 				err = err.At(k.Position())
 			}
 			return nil, err

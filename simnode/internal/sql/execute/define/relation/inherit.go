@@ -129,6 +129,7 @@ func (d *draft) inheritChecks(parent *catalog.Table) (err error) {
 			return err
 		}
 		c.Inherited, c.Comment = true, ""
+		c.NotValid = c.NotValid && d.old != nil // a new table has no rows that could violate it
 		if d.Checks = append(d.Checks, c); !c.NotValid {
 			d.checks = append(d.checks, c.Name)
 		}

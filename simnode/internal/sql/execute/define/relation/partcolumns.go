@@ -72,7 +72,15 @@ func (d *draft) tellParts(t *catalog.Table) error {
 		if err != nil {
 			return err
 		}
-		if err := d.ChangeTable(part.OID, func(part *catalog.Table) { part.Columns, part.Storage = columns, storage }); err != nil {
+		err = d.ChangeTable(part.OID, func(part *catalog.Table) {
+			part.Columns, part.Storage, part.Indexes = columns, storage, slices.Clone(part.Indexes)
+			for i, f := range d.fills {
+				if f.cast {
+					(&draft{Command: d.Command, Table: part}).renewIndexes(i)
+				}
+			}
+		})
+		if err != nil {
 			return err
 		}
 		if rel, ok := d.Tx.RelationByOID(part.OID); ok {

@@ -76,7 +76,7 @@ func (c *Command) attachIndex(parent *catalog.Relation, name ast.TableName) erro
 		return sqlerr.New("42P17", "\"%s\" is not an index", rel.Name)
 	case !on[0].IsPart() || on[0].Parents[0] != parent.IndexOf:
 		return sqlerr.New("55000", refusal, rel.Name, parent.Name)
-	case !alike(on[0].Index(rel.OID), on[1].Index(parent.OID)):
+	case !on[0].Index(rel.OID).Alike(on[1].Index(parent.OID)):
 		return sqlerr.New("42P17", refusal, rel.Name, parent.Name).WithDetail("The index definitions do not match.")
 	}
 	return c.ChangeTable(rel.IndexOf, func(t *catalog.Table) {
@@ -87,8 +87,10 @@ func (c *Command) attachIndex(parent *catalog.Relation, name ast.TableName) erro
 
 // copyIndexes gives a partition an index for each of its parent's, unless it has one that fits.
 func (d *draft) copyIndexes(indexes []catalog.Index) error {
-	for _, ix := range indexes {
-		fits := func(have catalog.Index) bool { return have.Parent == ix.OID || have.Parent == 0 && alike(&have, &ix) }
+	for _, ix := range catalog.ByAge(indexes) {
+		fits := func(have catalog.Index) bool {
+			return have.Parent == ix.OID || have.Parent == 0 && have.Alike(&ix) && (have.Constraint || !ix.Constraint)
+		}
 		if i := slices.IndexFunc(d.Indexes, fits); i >= 0 {
 			d.Indexes[i].Parent = ix.OID
 			continue
@@ -115,6 +117,7 @@ func (d *draft) copyIndexes(indexes []catalog.Index) error {
 		if ix.OID, err = d.NextOID(); err != nil {
 			return err
 		}
+		ix.Rank = d.NextRank()
 		at := len(d.Indexes)
 		if ix.Primary {
 			at = 0
@@ -122,6 +125,24 @@ func (d *draft) copyIndexes(indexes []catalog.Index) error {
 		d.Indexes = slices.Insert(d.Indexes, at, ix)
 	}
 	return nil
+}
+
+// indexBelow returns a partition's index that one of the topmost table enforces, or the index that the
+// partition is about to get. part may be top.
+func (c *Command) indexBelow(top, part *catalog.Table, enforcer *catalog.Index) (*catalog.Index, error) {
+	for _, ix := range catalog.ByAge(part.Indexes) {
+		if found := top.Enforcer(c.Tx, part, &ix); found != nil && found.OID == enforcer.OID {
+			return &ix, nil
+		}
+	}
+	d, err := c.alter(part)
+	if err == nil {
+		err = d.copyIndexes([]catalog.Index{*enforcer})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &d.Indexes[slices.IndexFunc(d.Indexes, func(ix catalog.Index) bool { return ix.Parent == enforcer.OID })], nil
 }
 
 // buildIndexes is copyIndexes for a partition whose rows are in place, which it counts.
@@ -156,13 +177,6 @@ func (d *draft) keyNames(ix *catalog.Index) ([]string, error) {
 	return names, nil
 }
 
-// alike reports whether two indexes have the same keys and rows.
-func alike(a, b *catalog.Index) bool {
-	same := func(x, y string) bool { return x == y || x == "("+y+")" || y == "("+x+")" }
-	return a.Unique == b.Unique && a.Method == b.Method && slices.Equal(a.Columns, b.Columns) && slices.EqualFunc(a.Exprs, b.Exprs, same) &&
-		same(a.Where, b.Where) && a.NullsNotDistinct == b.NullsNotDistinct
-}
-
 // canMirror refuses a partition's key that a partial index of the topmost table can't enforce.
 func (d *draft) canMirror(ix *catalog.Index) error {
 	switch {
@@ -178,7 +192,7 @@ func (d *draft) canMirror(ix *catalog.Index) error {
 func (c *Command) mirrorKeys(top *catalog.Table) (out []catalog.Index) {
 	for _, part := range top.AllParts(c.Tx) {
 		for _, ix := range part.Indexes {
-			if !ix.Unique || ix.Parent != 0 || slices.ContainsFunc(top.Indexes, func(have catalog.Index) bool { return alike(&have, &ix) }) {
+			if !ix.Unique || ix.Parent != 0 || slices.ContainsFunc(top.Indexes, func(have catalog.Index) bool { return have.Alike(&ix) }) {
 				continue
 			}
 			_, within := part.Within(c.Tx)

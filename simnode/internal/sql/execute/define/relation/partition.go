@@ -22,7 +22,7 @@ func (d *draft) partitionBy(n *ast.PartitionBy) error {
 	}
 	p := &catalog.Partition{Strategy: n.Strategy}
 	if d.Partition != nil {
-		p.Bound, p.Bounds = d.Partition.Bound, d.Partition.Bounds
+		p.Bound, p.Bounds, p.Validated = d.Partition.Bound, d.Partition.Bounds, d.Partition.Validated
 	}
 	for _, k := range n.Keys {
 		text, oid := catalog.QuoteIdentifier(k.Column), types.OID(0)
@@ -115,7 +115,19 @@ func (d *draft) joinParent(parent *catalog.Table, n *ast.PartitionBound) error {
 		d.Partition = &catalog.Partition{}
 	}
 	d.Parents, d.Partition.Bounds, d.Partition.Bound = []uint32{parent.OID}, b, b.String()
+	for _, above := range parent.Lineage(d.Tx) {
+		for _, check := range above.Own().Checks {
+			if check.NotValid && d.meets(check.Name) {
+				d.Partition.Validated = append(d.Partition.Validated, check.OID)
+			}
+		}
+	}
 	return nil
+}
+
+// meets reports whether all rows are known to meet a check: the table is new, or has a valid check of that name.
+func (d *draft) meets(check string) bool {
+	return d.old == nil || slices.ContainsFunc(d.Checks, func(c catalog.Check) bool { return c.Name == check && !c.NotValid })
 }
 
 // noteParts writes the partitions of a table down, and lets all tables above it know.

@@ -56,14 +56,14 @@ func (d *draft) ownConstraint(a *ast.AlterCommand) bool {
 // uniqueAbove reports whether a unique index of the topmost table already enforces a partition's.
 func (d *draft) uniqueAbove(ix *newIndex) bool {
 	top, _ := d.Within(d.Tx)
-	return ix.Unique && slices.ContainsFunc(top.Indexes, func(have catalog.Index) bool { return alike(&have, &ix.Index) })
+	return ix.Unique && slices.ContainsFunc(top.Indexes, func(have catalog.Index) bool { return have.Alike(&ix.Index) })
 }
 
 // fillPart stores the rows of an attached table, and holds them against the foreign keys that it
 // gets from the tables above it.
 func (c *Command) fillPart(top, part uint32, rows []types.Row) error {
 	if err := c.insertAll(top, rows); err != nil || rows == nil {
-		return err
+		return c.duplicated(err)
 	}
 	c.Tx.NextCommand()
 	t := catalog.Tables(c.Tx, []uint32{part})[0]
