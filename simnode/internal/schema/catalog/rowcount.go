@@ -33,3 +33,18 @@ func (n RowCount) Options() []string {
 // ReplacedByBuild reports whether the build of an index that finds so many rows replaces the count.
 // As in PostgreSQL, an empty table that has never been counted stays so.
 func (n RowCount) ReplacedByBuild(rows int) bool { return rows != max(n.Rows, 0) }
+
+// ClusteredColumns returns the highest number that a column had at the table's last VACUUM FULL or CLUSTER,
+// or 0. It is kept beside the count, so that those commands don't change the table's descriptor either.
+func ClusteredColumns(r Reader, t *Table) int16 {
+	number, _ := strconv.ParseInt(Option(FindEntry(r, ClassRowCount, "", t.OID).Options, "clustered"), 10, 16)
+	return int16(number)
+}
+
+// ClusteredOption returns the option of an entry of ClassRowCount that ClusteredColumns reads.
+func ClusteredOption(number int16) string { return "clustered=" + strconv.Itoa(int(number)) }
+
+// ColumnHasMissing is pg_attribute.atthasmissing of a column.
+func (t *Table) ColumnHasMissing(r Reader, column int) bool {
+	return t.Columns[column].HasMissing && t.Number(column) > ClusteredColumns(r, t)
+}

@@ -196,6 +196,30 @@ func (v Interval) Fit(typmod int32) Interval {
 	return v
 }
 
+// Resolution returns the smallest step that Fit leaves with a type modifier, in microseconds. A month has 30 days.
+func Resolution(typmod int32) int64 {
+	const day = 24 * Hour
+	switch fields := typmod >> 16 & rangeAll; {
+	case typmod < 0:
+		return 1
+	case fields&rangeSecond != 0:
+		step := int64(1)
+		for digits := typmod & anyPrecision; digits < 6; digits++ {
+			step *= 10
+		}
+		return step
+	case fields&rangeMinute != 0:
+		return Minute
+	case fields&rangeHour != 0:
+		return Hour
+	case fields&rangeDay != 0:
+		return day
+	case fields&rangeMonth != 0:
+		return 30 * day
+	}
+	return 12 * 30 * day
+}
+
 // Round rounds microseconds to a number of digits of a second, halves away from zero.
 func Round(micros int64, digits int32) int64 {
 	if digits < 0 || digits > 5 {

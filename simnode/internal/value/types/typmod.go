@@ -7,6 +7,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
+	"github.com/anywriter/anywriter/simnode/internal/value/interval"
 )
 
 // varHeader is the size of PostgreSQL's length word; typmods of variable-length
@@ -63,6 +64,27 @@ func NumericTypmod(precision, scale int32) (int32, error) {
 func numericTypmod(typmod int32) (precision, scale int32) {
 	typmod -= varHeader
 	return typmod >> 16 & 0xffff, (typmod&0x7ff ^ 1024) - 1024
+}
+
+// TypmodKeepsValues reports whether PostgreSQL knows that each value with one type modifier fits another.
+func TypmodKeepsValues(oid OID, from, to int32) bool {
+	const maxPrecision = 6 // of a time
+	if to < 0 || from == to {
+		return true
+	}
+	switch oid {
+	case Varchar, Varbit:
+		return from >= 0 && to >= from
+	case Numeric:
+		precision, scale := numericTypmod(from)
+		newPrecision, newScale := numericTypmod(to)
+		return from >= 0 && newScale == scale && newPrecision >= precision
+	case Time, Timetz, TimestampOID, Timestamptz:
+		return to == maxPrecision || from >= 0 && to >= from
+	case IntervalOID:
+		return interval.Resolution(to) <= interval.Resolution(from)
+	}
+	return false
 }
 
 // ApplyTypmod fits a value of type oid to a type modifier: varchar(n) (22001 when

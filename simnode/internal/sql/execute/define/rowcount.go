@@ -16,6 +16,8 @@ import (
 type RowCount struct {
 	Table uint32
 	Count catalog.RowCount
+	// Clustered is the new value of catalog.ClusteredColumns.
+	Clustered int16
 }
 
 // CountRows returns the counts that ANALYZE, VACUUM, REINDEX or CLUSTER makes.
@@ -31,10 +33,18 @@ func CountRows(ctx context.Context, env *dml.Env, tx *mvcc.Txn, n *ast.Maintenan
 			return nil, err
 		}
 		if last := catalog.CountedRows(tx, rel.Table); n.Command != "REINDEX" || last.ReplacedByBuild(rows) {
-			out = append(out, RowCount{rel.OID, catalog.RowCount{Rows: rows, Build: last.Build}})
+			out = append(out, RowCount{rel.OID, catalog.RowCount{Rows: rows, Build: last.Build}, clusteredColumns(tx, n, rel.Table)})
 		}
 	}
 	return out, nil
+}
+
+// clusteredColumns returns what catalog.ClusteredColumns is after a command.
+func clusteredColumns(r catalog.Reader, n *ast.Maintenance, t *catalog.Table) int16 {
+	if rewrites := n.Full || n.Command == "CLUSTER"; rewrites && len(t.Columns) > 0 {
+		return t.Number(len(t.Columns) - 1)
+	}
+	return catalog.ClusteredColumns(r, t)
 }
 
 // maintained returns the tables that a command names, with their partitions. Without names it returns
@@ -79,10 +89,14 @@ func StoreCounts(ctx context.Context, env *dml.Env, tx *mvcc.Txn, counts []RowCo
 	c := &command{Command: relation.Command{Ctx: ctx, Env: env, Tx: tx}}
 	for _, n := range counts {
 		e := catalog.FindEntry(tx, catalog.ClassRowCount, "", n.Table)
-		if slices.Equal(e.Options, n.Count.Options()) {
+		options := n.Count.Options()
+		if n.Clustered != 0 {
+			options = append(options, catalog.ClusteredOption(n.Clustered))
+		}
+		if slices.Equal(e.Options, options) {
 			continue
 		}
-		e.OIDs, e.Options = []uint32{n.Table}, n.Count.Options()
+		e.OIDs, e.Options = []uint32{n.Table}, options
 		if err := c.storeEntry(e); err != nil {
 			return err
 		}

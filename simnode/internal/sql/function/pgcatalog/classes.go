@@ -174,7 +174,8 @@ func (s *Source) tableColumns(to *rows, t *catalog.Table) {
 			c.ACL = nil
 		}
 		s.attribute(to, t.OID, number, c, "attinhcount", inherited, "attislocal", !c.Inherited && !t.IsPart(), "attacl", s.acl(c.ACL, t.Owner),
-			"atthasdef", hasDefault(&t.Columns[i]), "attidentity", letter(c.Identity), "attgenerated", generated(c))
+			"atthasdef", hasDefault(&t.Columns[i]), "attidentity", letter(c.Identity), "attgenerated", generated(c),
+			"atthasmissing", t.ColumnHasMissing(s.Reader, i))
 	}
 	for ; next <= t.LastNumber; next++ {
 		s.dropped(to, t.OID, next)

@@ -105,29 +105,35 @@ func (d *draft) generatedValue(i int) (func(types.Row) (types.Datum, error), err
 
 // defaultValue compiles the default of a new column, nil if it is NULL.
 func (d *draft) defaultValue(c *catalog.Column) (func(types.Row) (types.Datum, error), error) {
+	x, slots, err := d.defaultOf(d.Meaning(), c)
+	if err != nil || x == nil {
+		return nil, err
+	}
+	return d.compile(x, slots)
+}
+
+// defaultOf analyses the default of a new column, nil if it is NULL.
+func (d *draft) defaultOf(m analyze.Context, c *catalog.Column) (_ tree.Expr, slots int, _ error) {
 	if c.Serial != 0 {
-		return d.compile(&tree.Nextval{T: c.Type, Sequence: c.Serial}, 0)
+		return &tree.Nextval{T: c.Type, Sequence: c.Serial}, 0, nil
 	}
 	text := c.Default
 	if rel, ok := d.Tx.RelationByOID(c.Type); ok && rel.Type != nil && rel.Type.Kind == 'd' {
 		text = cmp.Or(text, rel.Type.Default, "NULL")
 	}
 	if text == "" {
-		return nil, nil
+		return nil, 0, nil
 	}
-	m := d.Meaning()
 	e, err := analyze.ParseExpr(m, text)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	x, slots, err := analyze.Default(m, e)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	if x, err = analyze.Assign(m, x, c.Type, c.TypMod, c.Name, e); err != nil {
-		return nil, err
-	}
-	return d.compile(x, slots)
+	x, err = analyze.Assign(m, x, c.Type, c.TypMod, c.Name, e)
+	return x, slots, err
 }
 
 // converted compiles what ALTER COLUMN TYPE makes of a column, over the old row.

@@ -85,6 +85,7 @@ func inherited(c catalog.Column) catalog.Column {
 		c.Identity, c.Serial = 0, 0
 	}
 	c.Inherited, c.Num, c.Comment, c.ACL = true, 0, "", nil
+	c.HasMissing = false
 	return c
 }
 

@@ -52,6 +52,7 @@ func newPartColumn(c catalog.Column) catalog.Column {
 func partColumn(parent, own catalog.Column) catalog.Column {
 	parent.NotNull = parent.NotNull || own.NotNull
 	parent.Comment, parent.ACL, parent.Statistics, parent.Storage = own.Comment, own.ACL, own.Statistics, own.Storage
+	parent.HasMissing = own.HasMissing
 	if ownDefault(&parent) && ownDefault(&own) {
 		parent.Default, parent.Serial = own.Default, own.Serial
 	}
@@ -72,6 +73,7 @@ func (d *draft) tellParts(t *catalog.Table) error {
 		if err != nil {
 			return err
 		}
+		d.markMissing(part, columns)
 		err = d.ChangeTable(part.OID, func(part *catalog.Table) {
 			part.Columns, part.Storage, part.Indexes = columns, storage, slices.Clone(part.Indexes)
 			for i, f := range d.fills {

@@ -1,0 +1,141 @@
+package relation
+
+import (
+	"slices"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// If it can, PostgreSQL keeps the default of an added column in its catalog and leaves the rows alone, until
+// the next rewrite of the table. Migration tools read pg_attribute.atthasmissing to learn whether a change is
+// fast. The simulator always writes the rows, so it only works out what PostgreSQL would do.
+
+// planRewrite sets draft.rewritten, fill.missing and the draft's Column.HasMissing.
+func (d *draft) planRewrite() error {
+	d.rewritten = d.Kind() == catalog.KindTable && d.Unlogged != d.old.Unlogged
+	for i := range d.fills {
+		var err error
+		switch f := &d.fills[i]; {
+		case f.from < 0 && f.added != nil:
+			err = d.planAddition(f)
+		case f.cast:
+			err = d.planConversion(&d.Columns[i], *f)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	d.markMissing(d.Table, d.Columns)
+	return nil
+}
+
+// planAddition looks at the default of a new column. As in PostgreSQL, it computes one that isn't volatile
+// even if the table has no rows.
+func (d *draft) planAddition(f *fill) error {
+	m := d.Meaning()
+	m.Inline = true
+	x, slots, err := d.defaultOf(m, f.added)
+	if err != nil {
+		return err
+	}
+	if f.added.Generated != "" || d.hasDomainConstraints(f.added.Type) || x != nil && tree.Volatile(x) {
+		d.rewritten = true
+		return nil
+	}
+	if x == nil || !d.storesRows() {
+		return nil
+	}
+	value, err := d.compile(x, slots)
+	if err != nil {
+		return err
+	}
+	datum, err := value(nil)
+	if sqlerr.HasCode(err, "0A000") { // what only the simulator lacks mustn't fail the command before a row needs it
+		f.missing = true
+		return nil
+	}
+	f.missing = datum != nil
+	return err
+}
+
+// storesRows reports whether PostgreSQL has a place for rows of the table: the table itself, or a partition.
+func (d *draft) storesRows() bool {
+	if d.Kind() != catalog.KindPartitioned {
+		return true
+	}
+	return slices.ContainsFunc(d.AllParts(d.Tx), func(t *catalog.Table) bool { return t.Kind() == catalog.KindTable })
+}
+
+// planConversion looks at a column that gets another type.
+func (d *draft) planConversion(c *catalog.Column, f fill) error {
+	if f.from < 0 {
+		return nil
+	}
+	x, _, err := d.conversion(c, f)
+	if err == nil && !d.keepsBytes(x, f.from) {
+		d.rewritten = true
+	}
+	return err
+}
+
+// markMissing sets Column.HasMissing in the new columns of t, which is the draft or one of its partitions.
+func (d *draft) markMissing(t *catalog.Table, columns []catalog.Column) {
+	for i, f := range d.fills {
+		columns[i].HasMissing = (columns[i].HasMissing || f.missing) && !d.rewritten && t.Kind() == catalog.KindTable
+	}
+}
+
+// hasDomainConstraints reports whether a type is a domain that may refuse a value of its base type.
+func (d *draft) hasDomainConstraints(oid types.OID) bool {
+	rel, ok := d.Tx.RelationByOID(oid)
+	if !ok || rel.Type == nil || rel.Type.Kind != 'd' {
+		return false
+	}
+	return rel.Type.NotNull || len(rel.Type.Checks) > 0 || d.hasDomainConstraints(rel.Type.Base)
+}
+
+// keepsBytes reports whether an expression is a column of the old row, under casts that neither change nor check it.
+func (d *draft) keepsBytes(x tree.Expr, column int) bool {
+	switch x := x.(type) {
+	case *tree.Column:
+		return x.Attr == column
+	case *tree.Collate:
+		return d.keepsBytes(x.Arg, column)
+	case *tree.Cast:
+		return d.onlyRelabels(x) && d.keepsBytes(x.Arg, column)
+	}
+	return false
+}
+
+// onlyRelabels reports whether a cast takes each value as it is.
+func (d *draft) onlyRelabels(c *tree.Cast) bool {
+	values := d.Meaning().Values
+	from, to := values.BaseType(c.Arg.Type()), values.BaseType(c.To)
+	before, after := tree.TypmodOf(c.Arg), c.TypMod
+	if to != c.To {
+		after = values.User(c.To).TypMod
+	}
+	switch {
+	case d.hasDomainConstraints(c.To):
+		return false
+	case from == to:
+		return types.TypmodKeepsValues(to, before, after)
+	case from == types.TimestampOID && to == types.Timestamptz, from == types.Timestamptz && to == types.TimestampOID:
+		return isAlwaysUTC(d.Env.Location) && types.TypmodKeepsValues(to, types.NoTypmod, after)
+	}
+	cast := pgdata.FindCast(from, to)
+	return cast != nil && cast.Method == 'b' && types.TypmodKeepsValues(to, types.NoTypmod, after)
+}
+
+// isAlwaysUTC reports whether a zone has the offset 0, and has never had another one.
+func isAlwaysUTC(zone *time.Location) bool {
+	epoch := time.Unix(0, 0).In(zone)
+	_, offset := epoch.Zone()
+	start, end := epoch.ZoneBounds()
+	return offset == 0 && start.IsZero() && end.IsZero()
+}
