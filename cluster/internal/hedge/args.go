@@ -2,7 +2,6 @@ package hedge
 
 import (
 	"math/big"
-	"net/netip"
 	"reflect"
 	"slices"
 	"time"
@@ -36,33 +35,9 @@ func CopyArgs(args []any) ([]any, bool) {
 
 type copier struct{ leftBytes int }
 
-// flat reports whether an assignment copies all that can change in a value of a type.
-func flat(t reflect.Type) bool {
-	switch t.Kind() {
-	case reflect.Array:
-		return flat(t.Elem())
-	case reflect.Struct:
-		if t == reflect.TypeFor[netip.Addr]() {
-			return true
-		}
-		for i := range t.NumField() {
-			if !flat(t.Field(i).Type) {
-				return false
-			}
-		}
-		return true
-	case reflect.Pointer:
-		return t == reflect.TypeFor[*time.Location]()
-	case reflect.Slice, reflect.Map, reflect.Interface, reflect.Func, reflect.Chan, reflect.UnsafePointer:
-		return false
-	default:
-		return true
-	}
-}
-
 // unshare replaces everything that v refers to by copies.
 func (c *copier) unshare(v reflect.Value, depth int) bool {
-	if flat(v.Type()) || v.IsZero() {
+	if argtype.IsFlat(v.Type()) || v.IsZero() {
 		return true
 	}
 	depth++
@@ -85,7 +60,7 @@ func (c *copier) unshare(v reflect.Value, depth int) bool {
 			return false
 		}
 		v.Set(reflect.AppendSlice(reflect.MakeSlice(v.Type(), 0, v.Len()), v))
-		return flat(v.Type().Elem()) || c.unshareEach(v.Len(), v.Index, depth)
+		return argtype.IsFlat(v.Type().Elem()) || c.unshareEach(v.Len(), v.Index, depth)
 	case reflect.Array:
 		return c.unshareEach(v.Len(), v.Index, depth)
 	case reflect.Struct:
