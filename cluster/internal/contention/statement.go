@@ -16,6 +16,9 @@ type Statement struct {
 	Args []any
 	// Batch is set if the statement represents a batch.
 	Batch *pgx.Batch
+	// Sent, if not nil, has the texts and values that the server has got. A Valuer in Args may yield its
+	// value only once.
+	Sent interface{ Inputs() []any }
 }
 
 // hash extends prefix by the complete text and arguments. It is much slower than the hashes of
@@ -27,6 +30,10 @@ func (s *Statement) hash(seed maphash.Seed, prefix uint64) (h uint64) {
 		h = combine(seed, h, combine(seed, maphash.String(seed, sql), hashValue(seed, reflect.ValueOf(args), maxDepth)))
 	}
 	h = prefix
+	if s.Sent != nil {
+		extend(s.SQL, s.Sent.Inputs())
+		return h
+	}
 	if s.Batch == nil {
 		extend(s.SQL, s.Args)
 		return h

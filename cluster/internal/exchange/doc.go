@@ -11,6 +11,7 @@
 //
 //   - send.go (sendBundled): which messages are sent together
 //   - batch.go, request.go: batches and COPY
+//   - package argmemo: why a retry doesn't ask a Valuer again
 //   - setup.go: a wrapper's settings
 //   - pgpool.go: what changes behind Pgpool-II
 package exchange

@@ -75,7 +75,7 @@ var pureAllows = map[string][]string{
 
 // ownedImports gives the packages that alone may import something.
 var ownedImports = map[string][]string{
-	"database/sql/driver":                 {"driver", "sqltest/availability", "internal/testonly/repeater", fixtures}, // the kit needs ErrBadConn only
+	"database/sql/driver":                 {"driver", "sqltest/availability", "internal/testonly/repeater", fixtures, "cluster/internal/wire/argmemo"}, // the kit needs ErrBadConn only, and argmemo Valuer
 	"github.com/pganalyze/pg_query_go/v6": {"simnode/internal/syntax/grammar", "simnode/internal/syntax/parse", "simnode/internal/dsql/dialect"},
 	"github.com/wasilibs/go-pgquery":      {"simnode/internal/syntax/grammar"},
 	"github.com/sony/gobreaker/v2":        {"health"},
