@@ -83,7 +83,8 @@ type quietCall struct {
 	idType  idType
 	// noteBytes is the size of a further argument of a write, or 0.
 	noteBytes int
-	// conflicts is how many runs of the statement fail with 40001. Such a call writes the hot row.
+	// conflicts is how many runs of the statement fail with 40001. Such a call writes the hot row. In
+	// autocommit mode the driver retries it, and with pgx the program does.
 	conflicts int
 }
 
@@ -109,6 +110,9 @@ const (
 	namedID         idType = "an integer with Value"
 	structID        idType = "a struct with Value"
 	structPointerID idType = "a pointer to a struct with Value"
+	// The following can be read only once.
+	streamedID idType = "a Valuer that reads a stream"
+	inPlaceID  idType = "an Int64Valuer that changes its receiver"
 )
 
 // uploadBytesPerSecond is 4 Mbit/s.
@@ -222,7 +226,20 @@ func generateQuiet(seed uint64) *quietProgram {
 	for range pick(random, 1, 2, 3) {
 		g.addEpisode(g.end() + millis(random, 600, 2000, 2000, 7000, 7000, 12000) + durationUpTo(random, probeInterval))
 	}
+	if random.IntN(2) == 0 {
+		g.addOneShotArguments()
+	}
 	return g.quietProgram
+}
+
+// addOneShotArguments gives all calls IDs that can be read only once, and adds writes that the driver retries.
+func (g quietGenerator) addOneShotArguments() {
+	call := quietCall{form: inAutocommit, writes: true, conflicts: pick(g.random, 1, 2)}
+	g.activities = append(g.activities, activity{call: call, at: g.end() + time.Second, interval: time.Second / 10, count: 2})
+	oneShot := pick(g.random, streamedID, inPlaceID)
+	for i := range g.activities {
+		g.activities[i].call.idType = oneShot
+	}
 }
 
 // quietClusterKinds are an only server, a primary with standbys, several writers and a mesh.
@@ -457,6 +474,7 @@ func TestQuietProgramsHaveEachFeatureOnEachCluster(t *testing.T) {
 		string(viaPool), string(viaDatabaseSQL), "one session", "long work in a fault", "a lock in a fault", "a short deadline",
 		"a slow dial", "a slow login", string(closedPort), string(unknownHost), setRoleSQL, setSerializableSQL, setByteaEscapeSQL,
 		string(structID), string(structPointerID), "a large argument", "a conflict in " + string(inRunTx), "a conflict in " + string(inOwnRetryLoop),
+		string(streamedID), string(inPlaceID), "a conflict in " + string(inAutocommit),
 	} {
 		clusters := map[uint64]bool{}
 		for seed := uint64(1); seed <= 300; seed++ {

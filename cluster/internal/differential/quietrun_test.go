@@ -6,14 +6,17 @@ import (
 	sqldriver "database/sql/driver"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
@@ -368,16 +371,23 @@ func (r *quietRun) runForm(ctx context.Context, call *quietResult) error {
 		return call.runStatement(ctx, run)
 	}
 	switch {
-	case call.form == inAutocommit:
+	case call.form == inAutocommit && !r.onPgx:
 		return work(ctx, r.client.run)
+	case call.form == inAutocommit:
+		return call.retryConflicts(func() error { return work(ctx, r.client.run) })
 	case call.form == underConnLock:
 		return r.client.inSession(ctx, func(run runner) error { return withLock(ctx, run, work) })
 	case call.form == inRunTx && !r.onPgx:
 		return r.runTx(ctx, work)
 	}
+	return call.retryConflicts(func() error { return r.inTx(ctx, call.form == inSnapshotTx, work) })
+}
+
+// retryConflicts is the program's own retry loop.
+func (c quietCall) retryConflicts(attempt func() error) error {
 	for { // each call has a limited number of conflicts
-		err := r.inTx(ctx, call.form == inSnapshotTx, work)
-		if pgerr.Code(err) != sqlstate.SerializationFailure || call.conflicts == 0 {
+		err := attempt()
+		if pgerr.Code(err) != sqlstate.SerializationFailure || c.conflicts == 0 {
 			return err
 		}
 	}
@@ -439,6 +449,9 @@ func (r *quietRun) runTx(ctx context.Context, work quietWork) error {
 func (r *quietResult) runStatement(ctx context.Context, run runner) (err error) {
 	values := r.args()
 	id, row := r.idType.of(values[0]), r.idType.of(values[1])
+	if r.idType == streamedID || r.idType == inPlaceID {
+		id = values[0] // the server finds the call by it, also if the row is wrong
+	}
 	switch {
 	case r.noteBytes > 0:
 		_, err = run(ctx, quietUploadSQL, id, row, make([]byte, r.noteBytes))
@@ -453,7 +466,7 @@ func (r *quietResult) runStatement(ctx context.Context, run runner) (err error) 
 	return err
 }
 
-// of returns an argument with a value. It may be read any number of times.
+// of returns an argument with a value.
 func (t idType) of(n int64) any {
 	switch t {
 	case namedID:
@@ -462,6 +475,10 @@ func (t idType) of(n int64) any {
 		return structValuer{n}
 	case structPointerID:
 		return &structValuer{n}
+	case streamedID:
+		return streamValuer{strings.NewReader(strconv.FormatInt(n, 10))}
+	case inPlaceID:
+		return &inPlaceValuer{n + inPlaceOffset}
 	default:
 		return n
 	}
@@ -474,3 +491,22 @@ func (v integerValuer) Value() (sqldriver.Value, error) { return int64(v), nil }
 type structValuer struct{ n int64 }
 
 func (v structValuer) Value() (sqldriver.Value, error) { return v.n, nil }
+
+// streamValuer yields 0 once its stream is empty.
+type streamValuer struct{ stream io.Reader }
+
+func (v streamValuer) Value() (sqldriver.Value, error) {
+	text, err := io.ReadAll(v.stream)
+	n, _ := strconv.ParseInt(string(text), 10, 64)
+	return n, err
+}
+
+// inPlaceValuer subtracts inPlaceOffset each time that it is asked.
+type inPlaceValuer struct{ n int64 }
+
+const inPlaceOffset = 1 << 20
+
+func (v *inPlaceValuer) Int64Value() (pgtype.Int8, error) {
+	v.n -= inPlaceOffset
+	return pgtype.Int8{Int64: v.n, Valid: true}, nil
+}
