@@ -286,26 +286,11 @@ func TestSetNodesKeepsThePicker(t *testing.T) {
 // different identifiers. The first is the coordinator, which the catalog may not list.
 func citusNodes(t *testing.T, n int, listsCoordinator bool) []*pgtest.Server {
 	longtest.SkipBelow(t, longtest.Full)
-	var servers []*pgtest.Server
-	for range n {
-		servers = append(servers, pgtest.Start(t, pgtest.Options{Settings: map[string]string{"allow_system_table_mods": "on"}}))
-	}
-	for group, s := range servers {
-		for _, statement := range []string{
-			"update pg_extension set extname = 'citus'",
-			"alter function pg_control_system rename to control",
-			fmt.Sprintf("create function pg_catalog.pg_control_system(out system_identifier int8) language sql as 'select %d'", s.Port()),
-			fmt.Sprintf("create table pg_catalog.pg_dist_local_group as select %d as groupid", group),
-			"create table pg_catalog.pg_dist_node (groupid int, nodeport int, nodename text default '127.0.0.1', noderole text default 'primary'," +
-				" isactive bool default true, hasmetadata bool default true, metadatasynced bool default true)",
-			"create table distributed (id int)",
-		} {
-			drivertest.Control(t, s, statement)
-		}
-		for k, peer := range servers {
-			if k > 0 || listsCoordinator {
-				drivertest.Control(t, s, fmt.Sprintf("insert into pg_dist_node values (%d, %d)", k, peer.Port()))
-			}
+	servers := drivertest.StartCitus(t, n)
+	for _, s := range servers {
+		drivertest.Control(t, s, "create table distributed (id int)")
+		if !listsCoordinator {
+			drivertest.Control(t, s, "delete from pg_dist_node where groupid = 0")
 		}
 	}
 	return servers
