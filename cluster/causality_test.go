@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -179,6 +180,40 @@ func TestCausalityLeavesTheQueueOfAFullNode(t *testing.T) {
 			defer conn.Release()
 			require.NoError(b, errorOnly(conn.Exec(ctx, kvRaise)))
 			require.ErrorIs(b, b.pool.QueryRow(ctx, "select k from kv where v = 1").Scan(nil), want)
+		})
+	}
+}
+
+func TestErrBehindNamesTheLimitThatEndedTheWait(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	primary := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, primary, "create table kv as select 1 k, 0 v")
+	standby := primary.Standby(t)
+	drivertest.Control(t, standby, "select pg_wal_replay_pause()")
+	for _, c := range []struct {
+		param          string
+		deadline, took time.Duration
+		namesKey       bool
+	}{
+		{"", 10 * time.Second, time.Second, true},
+		{"&acquire_timeout=4s", 10 * time.Second, 4 * time.Second, true},
+		{"", time.Second / 2, time.Second / 2, false},
+	} {
+		virtualtime.Test(t, func(t *testing.T) {
+			db, err := sql.Open("anywriter", drivertest.Listed([]*pgtest.Server{primary, standby})+c.param)
+			require.NoError(t, err)
+			defer db.Close()
+			drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly)
+			ctx := driver.WithCausality(t.Context(), new(driver.Token))
+			require.NoError(t, errorOnly(db.ExecContext(ctx, kvRaise)))
+			ctx, cancel := context.WithTimeout(driver.WithNode(ctx, standby.Addr()), c.deadline)
+			defer cancel()
+			began := time.Now()
+			err = db.QueryRowContext(ctx, kvSum).Scan(new(int))
+			require.ErrorIs(t, err, driver.ErrBehind)
+			require.Equal(t, c.took, time.Since(began))
+			require.Equal(t, c.namesKey, strings.Contains(err.Error(), "acquire_timeout"), "%v", err)
 		})
 	}
 }

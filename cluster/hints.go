@@ -137,9 +137,9 @@ func WithCommit(ctx context.Context) context.Context {
 // and adds its own writes to the token. A token on the context that begins a
 // transaction applies to the whole transaction. A nil token switches the guarantee off.
 //
-// If its node is behind, the operation takes another one, or waits for acquire_timeout at
-// most and fails with ErrBehind. On an engine that can't give the guarantee it fails with
-// ErrNoCausality. Nothing was sent in either case.
+// If its node is behind, the operation takes another one, or waits and fails with ErrBehind. It
+// waits for acquire_timeout at most, or 1 s without that key, even if its deadline is later. On an
+// engine that can't give the guarantee it fails with ErrNoCausality. Nothing was sent in either case.
 //
 // Aurora reports no position in its log, so the operation needs the writer there. It fails at
 // once with ErrNoCausality if it is tied to a replica, or if no listed node has been a writer.

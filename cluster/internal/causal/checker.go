@@ -298,7 +298,11 @@ func (s *search) pause(ctx context.Context, interval time.Duration) error {
 		err = fmt.Errorf("%w, and the writer had no connection to spare", unsupported(s.noPosition))
 	} else {
 		s.checker.failed.Add(1)
-		err = fmt.Errorf("%w (waited %v)", ErrBehind, time.Since(s.began).Round(time.Millisecond))
+		advice := ""
+		if ctx.Err() == nil { // a longer deadline wouldn't have helped
+			advice = "; raise acquire_timeout to wait longer"
+		}
+		err = fmt.Errorf("%w (waited %v%s)", ErrBehind, time.Since(s.began).Round(time.Millisecond), advice)
 	}
 	if cause := cmp.Or(ctx.Err(), s.lastErr); cause != nil {
 		return fmt.Errorf("%w: %w", err, cause)
