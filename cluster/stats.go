@@ -80,7 +80,7 @@ type NodeStats struct {
 	// or that its replay is paused.
 	ReplicationStopped bool
 	// Reserve says that the node takes writes, but gets none: it isn't among the first max_writers,
-	// or Stats.Placement keeps all writes on another node.
+	// it is a worker of Citus, or Stats.Placement keeps all writes on another node.
 	Reserve bool
 	// Far says that the node is passed over for its distance, for reads or for writes: its probes take
 	// longer than another node's statements, and more than 1.5 times as long as that node's probes, plus 5 ms.

@@ -24,7 +24,7 @@ func (r *reporter) register(meter metric.Meter, c *cluster.Cluster) (metric.Regi
 		up       = b.level("anywriter.node.up", "{node}", "1 if the node is Up or Recovering and accepts this client.")
 		stopped  = b.level("anywriter.node.replication_stopped", "{node}", "1 if the node receives or applies no changes.")
 		lagging  = b.level("anywriter.node.lagging", "{node}", "1 if max_lag has taken the node out.")
-		reserve  = b.level("anywriter.node.reserve", "{node}", "1 if max_writers keeps the node without work.")
+		reserve  = b.level("anywriter.node.reserve", "{node}", "1 if the node takes writes, but they go to other nodes.")
 		lag      = b.age("anywriter.node.replication_lag", "How far the node's replication is behind.")
 		retries  = b.total("anywriter.node.retries", "{retry}", "Failed work that was tried again.")
 	)

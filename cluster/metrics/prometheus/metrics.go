@@ -69,7 +69,7 @@ func nodeSamples(n cluster.NodeStats) []sample {
 		lag(n),
 		one("replication_stopped", "1 if the node receives or applies no changes.", bit(n.ReplicationStopped)),
 		one("lagging", "1 if max_lag has taken the node out.", bit(n.Lagging)),
-		one("reserve", "1 if max_writers keeps the node without work.", bit(n.Reserve)),
+		one("reserve", "1 if the node takes writes, but they go to other nodes.", bit(n.Reserve)),
 		by("connections", "Connections of the node's pool.", "state", map[string]int64{
 			"idle": int64(n.Idle), "used": int64(n.InFlight),
 		}),

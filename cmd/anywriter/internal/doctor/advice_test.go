@@ -3,13 +3,16 @@ package doctor
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
@@ -50,6 +53,31 @@ func TestNoRemovalIsAdvisedForOtherIdentifiers(t *testing.T) {
 	f, _ := explain(new(cluster.IdentityError))
 	require.NotContains(t, f.Remedy, "Remove")
 	require.Contains(t, f.Remedy, "Citus")
+}
+
+// The coordinators of a product without a profile have different identifiers, and are one database.
+func TestOtherIdentifiersProveNoSeparateData(t *testing.T) {
+	f, _ := explain(new(cluster.IdentityError))
+	require.NotContains(t, f.What, "never")
+	require.Contains(t, f.What, "can't tell")
+	require.Contains(t, f.Remedy, "engine=synchronous")
+}
+
+func TestMaxWritersIsBlamedOnlyIfSet(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	citus := drivertest.Listed(drivertest.StartCitus(t, 3))
+	servers, _ := drivertest.Servers(t, 2)
+	plain := drivertest.Listed(servers)
+	for dsn, want := range map[string]string{
+		citus:                    "in reserve: it isn't the coordinator",
+		citus + "&max_writers=2": "in reserve: it isn't among the first max_writers",
+		plain + "&engine=mesh":   "in reserve: all writes go to one other node",
+	} {
+		text := diagnoseServers(t, dsn+patient)
+		assert.Contains(t, text, want)
+		assert.Equal(t, strings.Contains(dsn, "max_writers"), strings.Contains(text, "max_writers"), text)
+	}
 }
 
 func TestExposedPasswordFile(t *testing.T) {

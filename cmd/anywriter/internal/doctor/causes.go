@@ -20,7 +20,7 @@ func explain(err error) (f Finding, known bool) {
 	var name *net.DNSError
 	switch {
 	case errors.As(err, new(*cluster.IdentityError)):
-		f = problem("The nodes belong to different clusters: a write on one would never appear on the other.",
+		f = problem("The nodes identify themselves as different clusters. The driver can't tell whether a write on one appears on the other.",
 			"Find out what each server is before you change the list. If they replicate to each other, set engine=mesh, "+
 				"or engine=synchronous if each commit is decided for the whole cluster. If they are nodes of Citus or multimaster, name the database that has the extension. Only a server of another system doesn't belong in the list.")
 	case errors.As(err, new(*cluster.FenceError)):

@@ -126,9 +126,9 @@ func (e *examination) rivals(ctx context.Context, r status.Report) []Finding {
 	if !e.physical() {
 		return []Finding{problem("Several PostgreSQL servers take writes, and the driver doesn't know them as a mesh.", meshRemedy)}
 	}
-	return []Finding{problem("Several separate PostgreSQL servers take writes, so their data will diverge.",
+	return []Finding{problem("Several PostgreSQL servers take writes, and show no logical replication. Unless something else keeps them equal, their data will diverge.",
 		"List only the server that should be the primary. Back the others up before you make them its standbys: each may have commits of its own. "+
-			"If a tool replicates between them with triggers, set engine=mesh instead.")}
+			"If a tool replicates between them with triggers, set engine=mesh instead, or engine=synchronous if each commit is decided for the whole cluster.")}
 }
 
 // meshRemedy is for servers that may be members of a mesh. Rebuilding one would destroy the
