@@ -38,14 +38,28 @@ type checkedWorkload interface {
 	Stats() workload.Stats
 }
 
+// namedWorkload is a workload of a run.
+type namedWorkload struct {
+	checkedWorkload
+	name string
+	// skipped is set once the server has refused a statement that the workload needs.
+	skipped bool
+}
+
+// The names of the workloads. Only the bank shows whether transactions are atomic.
+const (
+	bankWorkload      = "bank"
+	counterWorkload   = "counter"
+	registersWorkload = "registers"
+	idsWorkload       = "ids"
+)
+
 // load is the pool under test with its workloads. It has the user's keys, except that its fence
 // table is in the run's schema. The driver doesn't gather the workloads' writes; see package spread.
 type load struct {
 	db        *sql.DB
 	cutter    cutter
-	workloads []checkedWorkload
-	// fenceTable is the zero value unless commit_fence may use a table.
-	fenceTable fence.Table
+	workloads []*namedWorkload
 
 	mu         sync.Mutex
 	operations map[string]int // by node
@@ -66,13 +80,13 @@ func withOwnFence(config cluster.Config, schema string) (_ cluster.Config, table
 // newLoad checks the configuration, and prepares a pool that connects at its first use. The
 // workloads create and read their tables through control.
 func newLoad(ctx context.Context, c Config, schema string, control *sql.DB) (*load, error) {
-	config, fenceTable := withOwnFence(c.Cluster, schema)
+	config, _ := withOwnFence(c.Cluster, schema)
 	checked, err := cluster.Open(ctx, config)
 	if err != nil {
 		return nil, err
 	}
 	checked.Close()
-	l := &load{fenceTable: fenceTable, operations: map[string]int{}, fence: Fence{Mode: config.Settings.CommitFence}}
+	l := &load{operations: map[string]int{}, fence: Fence{Mode: config.Settings.CommitFence}}
 	l.cutter.autocommitPrefix = "insert into " + schema + ".ids "
 	config.Nodes = slices.Clone(config.Nodes)
 	for i := range config.Nodes {
@@ -88,12 +102,22 @@ func newLoad(ctx context.Context, c Config, schema string, control *sql.DB) (*lo
 		}
 	}
 	// At READ COMMITTED the bank would lock rows, which keeps work on one node of some engines.
-	bank, bankErr := workload.NewBank(workload.BankConfig{Config: in("bank", sql.LevelRepeatableRead)})
-	counter, counterErr := workload.NewCounter(in("counter", sql.LevelDefault))
-	registers, registersErr := workload.NewRegisters(in("registers", sql.LevelDefault))
-	ids, idsErr := workload.NewUniqueIDs(in("ids", sql.LevelDefault), true)
-	l.workloads = []checkedWorkload{bank, counter, registers, ids}
+	bank, bankErr := workload.NewBank(workload.BankConfig{Config: in(bankWorkload, sql.LevelRepeatableRead)})
+	counter, counterErr := workload.NewCounter(in(counterWorkload, sql.LevelDefault))
+	registers, registersErr := workload.NewRegisters(in(registersWorkload, sql.LevelDefault))
+	ids, idsErr := workload.NewUniqueIDs(in(idsWorkload, sql.LevelDefault), true)
+	l.workloads = []*namedWorkload{
+		{checkedWorkload: bank, name: bankWorkload},
+		{checkedWorkload: counter, name: counterWorkload},
+		{checkedWorkload: registers, name: registersWorkload},
+		{checkedWorkload: ids, name: idsWorkload},
+	}
 	return l, errors.Join(bankErr, counterErr, registersErr, idsErr)
+}
+
+// active returns the workloads that aren't skipped.
+func (l *load) active() []*namedWorkload {
+	return slices.DeleteFunc(slices.Clone(l.workloads), func(w *namedWorkload) bool { return w.skipped })
 }
 
 // RunTx is driver.RunTx as a [workload.TxFunc].
@@ -141,7 +165,7 @@ func (l *load) run(ctx context.Context, progress func(total workload.Stats)) {
 			}
 		}
 	})
-	for _, w := range l.workloads {
+	for _, w := range l.active() {
 		clients.Go(func() { _ = w.Run(ctx) }) // ends with the duration or with ctx, whose error it returns
 	}
 	clients.Wait()
@@ -151,7 +175,7 @@ func (l *load) run(ctx context.Context, progress func(total workload.Stats)) {
 
 // total returns the elapsed time and the number of operations of all workloads.
 func (l *load) total() (total workload.Stats) {
-	for _, w := range l.workloads {
+	for _, w := range l.active() {
 		s := w.Stats()
 		total.Elapsed, total.Ops, total.OK = max(total.Elapsed, s.Elapsed), total.Ops+s.Ops, total.OK+s.OK
 	}
@@ -160,10 +184,11 @@ func (l *load) total() (total workload.Stats) {
 
 // addFacts adds what the clients were told.
 func (l *load) addFacts(f *facts) {
-	for _, w := range l.workloads {
+	for _, w := range l.active() {
 		f.histories = append(f.histories, w.History())
 		lacksTable := func(op history.Op) bool { return !op.Kind.IsRead() && isUndefined(op.Err) }
-		if f.causal && slices.ContainsFunc(w.History(), lacksTable) {
+		// A worker of Citus lacks them by design, and takes over while its coordinator is down.
+		if f.causal && !f.citus.coordinatorOnly && slices.ContainsFunc(w.History(), lacksTable) {
 			f.violate(visible, "a write has reached a server that lacks the tables")
 		}
 	}

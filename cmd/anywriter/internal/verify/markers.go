@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/sqltest/workload"
 )
@@ -180,6 +178,6 @@ func isUndefined(err error) bool { return hasCode(err, "42P01", "3F000") }
 
 // hasCode reports whether err is a server's error with one of the SQLSTATEs.
 func hasCode(err error, codes ...string) bool {
-	var server *pgconn.PgError
-	return errors.As(err, &server) && slices.Contains(codes, server.Code)
+	server := serverError(err)
+	return server != nil && slices.Contains(codes, server.Code)
 }

@@ -175,6 +175,54 @@ func TestCitusIsToldWhatWasNotChecked(t *testing.T) {
 	require.Contains(t, r.String(), "has distributed no table")
 }
 
+func TestCitusWithWorkers(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	servers := drivertest.StartCitus(t, 3)
+	coordinator, standby := servers[0], servers[0].Standby(t)
+	workersFirst := []*pgtest.Server{servers[2], servers[1], coordinator}
+	for name, c := range map[string]struct {
+		dsn      string
+		want     Result
+		compared []*pgtest.Server
+	}{
+		"listed":     {drivertest.Listed(workersFirst), Held, servers[:1]},
+		"discovered": {coordinator.DSN() + "&discover=sql&commit_fence=auto", Held, servers[:1]},
+		"standby":    {drivertest.Listed([]*pgtest.Server{servers[1], coordinator, standby}), Held, []*pgtest.Server{coordinator, standby}},
+		// These keys send work to the workers, where the run can't follow it.
+		"balancer":  {drivertest.Listed(workersFirst, "balancer=round_robin"), Unjudged, servers[:1]},
+		"read_from": {drivertest.Listed(workersFirst, "read_from=any"), Unjudged, servers[:1]},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := runOn(t, c.dsn, 10*time.Second, nil)
+			require.Equal(t, c.want, r.Result, "%v", r)
+			require.Equal(t, Held, promise(r, notLost).Result, "%v", r)
+			for _, n := range r.Nodes {
+				want := slices.ContainsFunc(c.compared, func(s *pgtest.Server) bool { return s.Addr() == n.Addr })
+				require.Equal(t, want, n.Compared, "%v", r)
+			}
+			require.Regexp(t, "NOTE: .*only the coordinator.*"+servers[1].Addr(), r.String())
+			require.Equal(t, c.want == Unjudged, strings.Contains(r.String(), "PROBLEM: your keys send work to the workers"), "%v", r)
+			requireNoSchema(t, servers...)
+		})
+	}
+}
+
+// The worker gets the tables here, but not the workloads' rows.
+func TestCitusWorkerWithTheTablesIsVerified(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	servers := drivertest.StartCitus(t, 2)
+	for i, s := range servers {
+		execAll(t, s.NeedContrib(t, "dblink"), fmt.Sprintf(meshSetup, servers[1-i].DSN()))
+	}
+	r := runOn(t, drivertest.Listed(servers), 5*time.Second, nil)
+	require.Equal(t, Broken, promise(r, notLost).Result, "%v", r)
+	require.Contains(t, promise(r, notLost).Violations[0], servers[1].Addr())
+	require.NotContains(t, r.String(), "only the coordinator")
+	requireNoSchema(t, servers...)
+}
+
 // Each of the run's pools uses the address that has answered it first. Here that is another one for
 // the first pool than for the later ones.
 func TestTwoPgpoolsBeforeOneServer(t *testing.T) {

@@ -29,11 +29,10 @@ type races struct {
 
 // createChildren creates the table for the races of the foreign key, unless the server refuses such keys.
 func (v *verifier) createChildren(ctx context.Context, writer string) error {
-	create := fmt.Sprintf("create table %s (parent int primary key references %s (id))", v.childrenTable(), v.markers.table)
-	err := v.markers.exec(ctx, writer, nil, create)
-	if hasCode(err, "0A000") {
-		v.facts.races.noForeignKeys = true
-		return nil
+	create := fmt.Sprintf("create table if not exists %s (parent int primary key references %s (id))", v.childrenTable(), v.markers.table)
+	refusal, err := v.prepare(ctx, writer, func(ctx context.Context) error { return v.markers.exec(ctx, writer, nil, create) })
+	if refusal != nil {
+		v.facts.skip(foreignKey, "the foreign key", refusal)
 	}
 	if err != nil {
 		return fmt.Errorf("creating a table with a foreign key: %w", err)
@@ -52,15 +51,25 @@ func (v *verifier) checkRaces(ctx context.Context) error {
 	if err := v.awaitWriters(ctx, r.db); err != nil {
 		return err
 	}
-	steps := []func(ctx context.Context, parent int) error{r.raceForeignKey, r.racePlainTx}
-	if v.facts.races.noForeignKeys {
-		steps = steps[1:]
+	if err := v.repeatRace(ctx, foreignKey, r.onNewRow(r.raceForeignKey)); err != nil {
+		return err
 	}
-	for _, race := range steps {
-		for range raceRounds {
-			if err := v.retry(ctx, r.onNewRow(race)); err != nil {
-				return err
+	return v.repeatRace(ctx, plainTx, r.onNewRow(r.racePlainTx))
+}
+
+// repeatRace runs the rounds of a promise's race, unless the server refuses that race.
+func (v *verifier) repeatRace(ctx context.Context, promise string, race func(ctx context.Context, writers, nodes []string) error) error {
+	for round := 0; round < raceRounds && v.facts.skipped[promise] == ""; round++ {
+		err := v.retry(ctx, func(ctx context.Context, writers, nodes []string) error {
+			err := race(ctx, writers, nodes)
+			if isUnsupported(err) {
+				v.facts.skip(promise, "a statement of the race", err)
+				return nil
 			}
+			return err
+		})
+		if err != nil {
+			return err
 		}
 	}
 	return nil

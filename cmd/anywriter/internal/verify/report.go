@@ -17,8 +17,9 @@ const jsonVersion = 1
 // Result is the verdict on a promise or on a run.
 type Result string
 
-// The results. Only a promise can be skipped, if the configuration or the engine doesn't make it.
-// Only the promise plain_tx can end in a warning, which doesn't change the result of the run.
+// The results. Only a promise can be skipped: the configuration or the engine doesn't make it, or the
+// server refuses what its check needs. Only the promise plain_tx can end in a warning. Neither changes
+// the result of the run.
 const (
 	Held     Result = "held"
 	Broken   Result = "broken"

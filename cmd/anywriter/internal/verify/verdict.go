@@ -26,6 +26,9 @@ const (
 	plainTx      = "plain_tx"
 )
 
+// fenceTable names the check of the fence's table, if the fence works without it.
+const fenceTable = "fence_table"
+
 // promiseOf returns the promise that a violated invariant breaks, or "" if the driver makes none.
 func promiseOf(invariant check.Invariant) string {
 	switch invariant {
@@ -52,6 +55,8 @@ type facts struct {
 	err error
 	// violations holds a few examples for each broken promise.
 	violations map[string][]string
+	// skipped has the cause for each check that the server has refused: a promise, a workload or fenceTable.
+	skipped map[string]string
 
 	// profile is that of the first writer.
 	profile engine.Profile
@@ -66,6 +71,7 @@ type facts struct {
 	// staleWriter is set if a read on a writer has missed a write that the writer had.
 	staleWriter bool
 	races       raceFacts
+	citus       citusFacts
 
 	// histories has the operations of each workload, and operations their number by node.
 	histories  [][]history.Op
@@ -80,8 +86,6 @@ type facts struct {
 type raceFacts struct {
 	// keysSpread is set if the user's keys ask for work on several writers.
 	keysSpread bool
-	// noForeignKeys is set if the server has refused to create a foreign key.
-	noForeignKeys bool
 	// foreignKeys counts the races for a parent, and orphans those in which both sides have committed.
 	foreignKeys, orphans int
 	// plainTxs counts the plain transactions, and conflicts those that have failed with a conflict.
@@ -96,6 +100,12 @@ func (f *facts) violate(promise, format string, args ...any) {
 	if known := f.violations[promise]; promise != "" && len(known) < maxViolations && !slices.Contains(known, text) {
 		f.violations[promise] = append(known, text)
 	}
+}
+
+// skip records that the server has refused what a check needs.
+func (f *facts) skip(check, what string, refusal error) {
+	server := serverError(refusal)
+	f.skipped[check] = fmt.Sprintf("the server refuses %s: %s (SQLSTATE %s)", what, server.Message, server.Code)
 }
 
 // addStaleRead records that a read on a writer has missed a committed write that isn't lost.
@@ -140,14 +150,21 @@ func judge(f *facts) Report {
 	loadProven := len(f.compared) > 0 && !idle && f.cuts.Commits > 0
 	switch {
 	case len(f.compared) == 0:
+	case len(f.histories) == 0:
+		problem("the server refuses every workload")
 	case idle:
 		problem("a workload had no acknowledged write")
 	case f.cuts.Commits == 0:
 		problem("no cut has hit a commit")
 	}
+	if f.citus.workersGetWork {
+		problem("your keys send work to the workers of Citus, which the run couldn't check; " +
+			"for a verdict on the coordinator, remove balancer, max_writers and read_from")
+	}
 	for _, n := range f.nodes {
 		r.Nodes = append(r.Nodes, nodeOf(f, n))
-		if len(f.compared) > 0 && !f.reached[n.Addr] && !f.reached[n.Stats.SameAs] {
+		reached := f.reached[n.Addr] || f.reached[n.Stats.SameAs]
+		if len(f.compared) > 0 && !reached && !f.citus.leavesOut(n.Stats) {
 			problem("%s was never reached", n.Addr)
 		}
 	}
@@ -161,6 +178,8 @@ func judge(f *facts) Report {
 			p.Result = Broken
 		case result == Broken:
 			p.Violations = append(p.Violations, fmt.Sprintf(detail, args...))
+		case result != Warning && f.whySkipped(name) != "":
+			p.Result, p.Detail = Skipped, f.whySkipped(name)
 		case result != Unjudged || len(f.compared) > 0:
 			p.Detail = fmt.Sprintf(detail, args...)
 		}
@@ -193,6 +212,14 @@ func judge(f *facts) Report {
 	return r
 }
 
+// whySkipped returns the server's refusal of what a promise needs, or "".
+func (f *facts) whySkipped(promise string) string {
+	if promise == atomicTx {
+		return f.skipped[bankWorkload]
+	}
+	return f.skipped[promise]
+}
+
 func heldIf(proven bool) Result {
 	if proven {
 		return Held
@@ -202,7 +229,7 @@ func heldIf(proven bool) Result {
 
 func judgeVisibility(f *facts) (Result, string) {
 	detail := fmt.Sprintf("%d reads", f.reads)
-	if !f.causal {
+	if !f.causal && len(f.reached) > 1 {
 		detail += ", which waited for replication"
 	}
 	return heldIf(f.reads > 0 && len(f.compared) > 0), detail
@@ -242,14 +269,10 @@ func judgeFence(f *facts) (Result, string) {
 // judgeForeignKey finds an orphan broken even if the user's keys have caused it: no error tells the
 // program that its data is damaged.
 func judgeForeignKey(f raceFacts) (Result, string) {
-	switch {
-	case f.noForeignKeys:
-		return Skipped, "the server has no foreign keys"
-	case f.orphans > 0:
+	if f.orphans > 0 {
 		return Broken, fmt.Sprintf("%d of %d races have left a child without its parent", f.orphans, f.foreignKeys)
-	default:
-		return heldIf(f.foreignKeys >= raceRounds), fmt.Sprintf("%d races", f.foreignKeys)
 	}
+	return heldIf(f.foreignKeys >= raceRounds), fmt.Sprintf("%d races", f.foreignKeys)
 }
 
 // judgePlainTx never finds the promise broken. A conflict is reported to the program and damages
@@ -281,14 +304,35 @@ func adviceOn(f *facts, promise string) string {
 
 // notesOf returns what a reader must know to weigh the verdict.
 func notesOf(f *facts) []string {
-	if f.profile.Name == "citus" {
-		return []string{"verify has distributed no table, so it hasn't checked transactions that span Citus's workers"}
+	notes := []string{}
+	var workers []string
+	for _, n := range f.nodes {
+		if f.citus.leavesOut(n.Stats) {
+			workers = append(workers, n.Addr)
+		}
 	}
-	return []string{}
+	if len(workers) > 0 {
+		notes = append(notes, "verify has checked only the coordinator, which gets all work by default, and any standbys of it; "+
+			"its tables don't exist on the workers "+strings.Join(workers, ", "))
+	}
+	if f.profile.Name == "citus" {
+		notes = append(notes, "verify has distributed no table, so it hasn't checked transactions that span Citus's workers")
+	}
+	for _, check := range []string{bankWorkload, counterWorkload, registersWorkload, idsWorkload, fenceTable} {
+		if cause := f.skipped[check]; cause != "" {
+			notes = append(notes, "a check was skipped, because "+cause)
+		}
+	}
+	if f.skipped[fenceDecides] != "" {
+		notes = append(notes, "commit_fence="+f.fence.Mode+" can't be used on this cluster, so the other checks ran without it")
+	}
+	return notes
 }
 
-// count adds the writes of the histories. idle reports whether a history has no acknowledged write.
+// count adds the writes of the histories. idle reports whether a history has no acknowledged write,
+// or there is no history.
 func (w *Writes) count(histories [][]history.Op) (idle bool) {
+	idle = len(histories) == 0
 	for _, ops := range histories {
 		before := w.Acknowledged
 		for _, op := range ops {

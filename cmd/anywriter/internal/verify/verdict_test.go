@@ -15,7 +15,7 @@ import (
 // completeRun returns the facts of a run on two writers that has found nothing wrong.
 func completeRun() *facts {
 	return &facts{
-		schema: "s", violations: map[string][]string{},
+		schema: "s", violations: map[string][]string{}, skipped: map[string]string{},
 		nodes:   []status.Node{{Addr: "a", Engine: "simnode", State: "Up"}, {Addr: "b", Engine: "simnode", State: "Up"}},
 		reached: map[string]bool{"a": true, "b": true}, compared: map[string]bool{"a": true, "b": true},
 		causal: true, severalWriters: true, reads: 8, contestedKeys: 3,
@@ -67,7 +67,7 @@ func TestJudge(t *testing.T) {
 		"fence gave up":            {func(f *facts) { f.fence.Unresolved = 1 }, Unjudged, "hhhhhhuhh"},
 		"fence gave up in a fault": {func(f *facts) { f.fence.Unresolved, f.nodeFailed = 1, true }, Held, "hhhhhhhhh"},
 		"orphan":                   {func(f *facts) { f.races.orphans = 1 }, Broken, "hhhhhhhbh"},
-		"no foreign keys":          {func(f *facts) { f.races.noForeignKeys, f.races.foreignKeys = true, 0 }, Held, "hhhhhhhsh"},
+		"no foreign keys":          {func(f *facts) { f.skipped[foreignKey], f.races.foreignKeys = "refused", 0 }, Held, "hhhhhhhsh"},
 		"conflict":                 {func(f *facts) { f.races.conflicts = 1 }, Held, "hhhhhhhhw"},
 		"too few races":            {func(f *facts) { f.races = raceFacts{foreignKeys: 11, plainTxs: 22} }, Unjudged, "hhhhhhhuu"},
 	} {

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
@@ -85,6 +83,7 @@ func open(ctx context.Context, c Config) (*verifier, error) {
 	connector := driver.NewConnector(controlConfig(c))
 	v := &verifier{Config: c, control: sql.OpenDB(connector)}
 	v.facts = facts{schema: schema, reached: map[string]bool{}, compared: map[string]bool{}, violations: map[string][]string{}}
+	v.facts.skipped = map[string]string{}
 	v.facts.races.keysSpread = c.Cluster.Settings.BalancerSet || c.Cluster.Settings.MaxWriters > 1
 	v.markers = markers{db: v.control, table: schema + ".markers", timeout: c.Timeout, facts: &v.facts}
 	var err error
@@ -137,6 +136,11 @@ func (v *verifier) check(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+	for _, w := range v.load.active() {
+		if refusal := refusalIn(w.History()); refusal != nil {
+			v.skipWorkload(w, refusal)
+		}
+	}
 	v.Progress("Comparing the outcomes with each node's rows.")
 	return v.retry(ctx, v.compare)
 }
@@ -158,9 +162,11 @@ func (v *verifier) connect(ctx context.Context) (writer string, err error) {
 	if stats.Discovery.Error != "" {
 		return "", fmt.Errorf("the nodes can't be discovered: %s", stats.Discovery.Error)
 	}
-	if i := slices.IndexFunc(stats.Nodes, status.WriterInUse); i >= 0 {
-		v.facts.profile, _ = engine.ByName(stats.Nodes[i].Engine)
-		return stats.Nodes[i].Addr, nil
+	nodes := coordinatorFirst(stats.Nodes)
+	if i := slices.IndexFunc(nodes, status.WriterInUse); i >= 0 {
+		v.facts.profile, _ = engine.ByName(nodes[i].Engine)
+		v.facts.citus.coordinatorOnly = nodes[i].Coordinator
+		return nodes[i].Addr, nil
 	}
 	return "", errNoWriter
 }
@@ -170,13 +176,14 @@ func inUse(n cluster.NodeStats) bool {
 	return status.Usable(n) && n.SameAs == "" && (n.Role == cluster.RoleWriter || n.Role == cluster.RoleReadOnly)
 }
 
-// liveNodes returns the nodes that are in use now, and those among them that take writes.
+// liveNodes returns the run's nodes that are in use now, and those among them that take writes.
 func (v *verifier) liveNodes() (nodes, writers []string) {
-	for _, n := range v.cluster.Stats().Nodes {
-		if inUse(n) {
-			nodes = append(nodes, n.Addr)
+	for _, n := range coordinatorFirst(v.cluster.Stats().Nodes) {
+		if !inUse(n) || v.facts.citus.leavesOut(n) {
+			continue
 		}
-		if inUse(n) && n.Role == cluster.RoleWriter {
+		nodes = append(nodes, n.Addr)
+		if n.Role == cluster.RoleWriter {
 			writers = append(writers, n.Addr)
 		}
 	}
@@ -215,13 +222,13 @@ func (v *verifier) createSchema(ctx context.Context, writer string) error {
 	if err == nil {
 		err = v.markers.exec(ctx, writer, token, "create table "+v.markers.table+" (id int primary key, updates int not null default 0)")
 	}
-	var refused *pgconn.PgError
-	if errors.As(err, &refused) && refused.Code == sqlstate.InsufficientPrivilege {
+	if hasCode(err, sqlstate.InsufficientPrivilege) {
 		return fmt.Errorf("the role needs the privilege CREATE on the database, to create a schema: %w", err)
 	}
 	if err != nil {
 		return fmt.Errorf("creating the schema: %w", err)
 	}
+	v.examineWorkers(ctx)
 	nodes, _ := v.liveNodes()
 	return v.markers.readEverywhere(ctx, writer, nodes, 0, token)
 }
@@ -266,19 +273,19 @@ func (v *verifier) checkNodes(ctx context.Context) error {
 
 // setUp creates the other tables on one node, waits until all nodes have them, and opens the load's pool.
 func (v *verifier) setUp(ctx context.Context, writer string) error {
-	if table := v.load.fenceTable; table.Name != "" {
-		for _, command := range table.Install() {
-			if err := v.markers.exec(ctx, writer, nil, command); err != nil {
-				return fmt.Errorf("creating the fence table: %w", err)
-			}
-		}
+	if err := v.setUpFence(ctx, writer); err != nil {
+		return err
 	}
 	if err := v.createChildren(ctx, writer); err != nil {
 		return err
 	}
 	for _, w := range v.load.workloads {
-		if err := v.onNode(ctx, writer, w.Setup); err != nil {
+		refusal, err := v.prepare(ctx, writer, w.Setup)
+		if err != nil {
 			return err
+		}
+		if refusal != nil {
+			v.skipWorkload(w, refusal)
 		}
 	}
 	if err := v.retry(ctx, v.markers.exchange); err != nil {
@@ -314,8 +321,11 @@ func (v *verifier) compare(ctx context.Context, writers, nodes []string) error {
 	}
 	lostAt := time.Now().Add(v.Timeout)
 	for _, node := range nodes {
-		for _, w := range v.load.workloads {
-			if err := v.compareRows(ctx, w, node, slices.Contains(writers, node), lostAt); err != nil {
+		for _, w := range v.load.active() {
+			switch err := v.compareRows(ctx, w, node, slices.Contains(writers, node), lostAt); {
+			case isUnsupported(err):
+				v.skipWorkload(w, err)
+			case err != nil:
 				return fmt.Errorf("reading the rows of %s: %w", node, err)
 			}
 		}
