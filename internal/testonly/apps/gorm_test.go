@@ -2,9 +2,15 @@ package apps_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
+	"fmt"
+	"slices"
 	"testing"
+	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/require"
 	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
@@ -26,10 +32,14 @@ type order struct {
 	What       string
 }
 
-func openGORM(t *testing.T) *gorm.DB {
-	db := open(t)
+func gormOn(t *testing.T, db *sql.DB) *gorm.DB {
 	g, err := gorm.Open(postgres.New(postgres.Config{Conn: db}), &gorm.Config{TranslateError: true, Logger: logger.Discard})
 	require.NoError(t, err)
+	return g
+}
+
+func openGORM(t *testing.T) *gorm.DB {
+	g := gormOn(t, open(t))
 	require.NoError(t, g.AutoMigrate(&customer{}, &order{}))
 	return g
 }
@@ -41,6 +51,81 @@ func TestGORM(t *testing.T) {
 	var found customer
 	require.NoError(t, g.Preload("Orders").First(&found, "email = ?", "a").Error)
 	require.Len(t, found.Orders, 2)
+}
+
+// openInZone is the recipe of docs/guides/migrating.md for a data source name with TimeZone.
+func openInZone(dsn string) (*sql.DB, error) {
+	config, err := driver.ParseConfig(dsn) // with TimeZone=Asia/Shanghai
+	if err != nil {
+		return nil, err
+	}
+	zone, err := time.LoadLocation("Asia/Shanghai")
+	if err != nil {
+		return nil, err
+	}
+	config.AfterConnect = func(_ context.Context, conn *pgx.Conn) error {
+		codec := &pgtype.TimestampCodec{ScanLocation: zone}
+		conn.TypeMap().RegisterType(&pgtype.Type{Name: "timestamp", OID: pgtype.TimestampOID, Codec: codec})
+		return nil
+	}
+	db := sql.OpenDB(driver.NewConnector(config))
+	return db, nil
+}
+
+type event struct {
+	ID      uint
+	Local   time.Time
+	Nilable sql.NullTime
+	Stamped time.Time `gorm:"default:(-)"` // the server fills it, in the session's zone
+	Zoned   time.Time
+}
+
+func (e event) instants() []time.Time {
+	return []time.Time{e.Local.UTC(), e.Nilable.Time.UTC(), e.Stamped.UTC(), e.Zoned.UTC()}
+}
+
+// GORM reads timestamp columns in the zone of the data source name, but only if it opens the DB itself.
+func TestGORMWithTimeZone(t *testing.T) {
+	url := start(t)
+	server, err := pgx.ParseConfig(url)
+	require.NoError(t, err)
+	keywords := fmt.Sprintf("host=%s port=%d user=%s dbname=%s sslmode=disable", server.Host, server.Port, server.User, server.Database)
+	noon := time.Date(2024, 3, 1, 12, 0, 0, 0, time.FixedZone("Shanghai", 8*60*60))
+	for _, dsn := range []string{
+		keywords + " TimeZone=Asia/Shanghai",
+		url + "&TimeZone=Asia/Shanghai",
+		url + "&timezone=Asia/Shanghai&default_query_exec_mode=simple_protocol",
+	} {
+		own, err := gorm.Open(postgres.Open(dsn), &gorm.Config{Logger: logger.Discard})
+		require.NoError(t, err)
+		ownDB, err := own.DB()
+		require.NoError(t, err)
+		defer ownDB.Close()
+		require.NoError(t, own.Exec(`create table if not exists events (id serial primary key, local timestamp, nilable timestamp,
+			stamped timestamp default '2024-03-01 04:00+00'::timestamptz, zoned timestamptz)`).Error)
+
+		db, err := openInZone(dsn)
+		require.NoError(t, err)
+		defer db.Close()
+		moved := gormOn(t, db)
+		roundTrip := func(writer, reader *gorm.DB) []time.Time {
+			written := event{Local: noon, Nilable: sql.NullTime{Time: noon, Valid: true}, Zoned: noon}
+			require.NoError(t, writer.Create(&written).Error)
+			require.NoError(t, moved.Exec("set lock_timeout = 1000").Error) // the zone must outlast a reset
+			var read event
+			require.NoError(t, reader.First(&read, "id = ? and local = ?", written.ID, noon).Error)
+			return slices.Concat(written.instants(), read.instants())
+		}
+		want := roundTrip(own, own)
+		require.Equal(t, want, roundTrip(own, moved), dsn)
+		require.Equal(t, want, roundTrip(moved, own), dsn)
+		require.Equal(t, want, roundTrip(moved, moved), dsn)
+
+		bare, err := sql.Open("anywriter", dsn)
+		require.NoError(t, err)
+		defer bare.Close()
+		require.NotEqual(t, want, roundTrip(own, gormOn(t, bare)), "without the hook: %s", dsn)
+	}
 }
 
 // GORM's own errors come out of its translation, whatever this driver puts around

@@ -1,6 +1,8 @@
 package apps_test
 
 import (
+	"context"
+	"database/sql"
 	"io/fs"
 	"testing"
 	"testing/fstest"
@@ -36,6 +38,45 @@ func TestGoose(t *testing.T) {
 	var found int
 	require.NoError(t, db.QueryRow("select count(*) from people").Scan(&found))
 	require.Equal(t, 1, found)
+}
+
+// goose.Up sends each statement of a NO TRANSACTION file to the DB, which resets the session in
+// between. The provider runs the file on one sql.Conn.
+func TestGooseSettingWithoutTransaction(t *testing.T) {
+	migrations := fstest.MapFS{"1_index.sql": {Data: []byte(`-- +goose NO TRANSACTION
+-- +goose Up
+set lock_timeout = '3s';
+create table seen as select current_setting('lock_timeout') as lock_timeout;
+create index concurrently on seen (lock_timeout);
+`)}}
+	seen := func(db *sql.DB) (lockTimeout string) {
+		require.NoError(t, db.QueryRow("select lock_timeout from seen").Scan(&lockTimeout))
+		return lockTimeout
+	}
+	db := open(t)
+	goose.SetBaseFS(migrations)
+	defer goose.SetBaseFS(nil)
+	require.NoError(t, goose.Up(db, "."))
+	require.Equal(t, "0", seen(db))
+
+	_, err := db.Exec("drop table seen, goose_db_version")
+	require.NoError(t, err)
+	require.NoError(t, migrateByProvider(t.Context(), db, migrations))
+	require.Equal(t, "3s", seen(db))
+}
+
+// migrateByProvider is the recipe of docs/guides/migrating.md.
+func migrateByProvider(ctx context.Context, db *sql.DB, migrations fs.FS) error {
+	locker, err := lock.NewPostgresSessionLocker()
+	if err != nil {
+		return err
+	}
+	provider, err := goose.NewProvider(goose.DialectPostgres, db, migrations, goose.WithSessionLocker(locker))
+	if err != nil {
+		return err
+	}
+	_, err = provider.Up(ctx)
+	return err
 }
 
 // golang-migrate takes one connection of the *sql.DB, and sends each file as one text.
