@@ -29,7 +29,7 @@ type Schema struct {
 
 // Files returns the schema that SQL files make, such as migrations or the output of pg_dump. A pattern
 // is a file, a glob or a folder; none stands for the root of fsys. Files recognises a folder's migration
-// tool and follows its rules, which docs/guides/migration-tools.md lists. Other files run in the natural
+// tool and follows its rules; docs/guides/migration-tools.md lists the tools. Other files run in the natural
 // order of their names. A mistake is reported with file, line and SQLSTATE. A test that fails logs the
 // tool and the files that were skipped.
 //

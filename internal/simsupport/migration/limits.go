@@ -2,7 +2,7 @@ package migration
 
 import "fmt"
 
-// The limits of one call of Read. docs/guides/migration-tools.md states them.
+// The limits of one call of Read.
 const (
 	// maxFileBytes is for all files together. Their text, and the rows that it makes, stay in memory.
 	maxFileBytes = 512 << 20
