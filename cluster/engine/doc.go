@@ -12,5 +12,5 @@
 //
 // The manual shows all [engine profiles].
 //
-// [engine profiles]: https://github.com/anywriter/anywriter/blob/main/docs/internals/engine-profiles.md
+// [engine profiles]: https://github.com/anywriter/anywriter/blob/main/docs/reference/engine-profiles.md
 package engine

@@ -20,7 +20,7 @@ func TestDocument(t *testing.T) {
 	}
 	for page, want := range map[string]string{
 		"docs/reference/engines.md":         summaryTable(),
-		"docs/internals/engine-profiles.md": profileSections(),
+		"docs/reference/engine-profiles.md": profileSections(),
 	} {
 		text, err := os.ReadFile("../../" + page)
 		require.NoError(t, err)
@@ -39,7 +39,7 @@ func summaryTable() string {
 	var b strings.Builder
 	b.WriteString("| engine | found by | commit fence | causality tokens | roles are found by |\n|---|---|---|---|---|\n")
 	for _, p := range All() {
-		fmt.Fprintf(&b, "| [`%s`](../internals/engine-profiles.md#%s) | %s | %s | %s | %s |\n",
+		fmt.Fprintf(&b, "| [`%s`](engine-profiles.md#%s) | %s | %s | %s | %s |\n",
 			p.Name, p.Name, foundBy(p.Name), summary(p.Fence), summary(p.Causality), roles(p))
 	}
 	return b.String()
@@ -107,7 +107,7 @@ func quorumErrors(p Profile) (text string) {
 
 // readGuard says how the engine's repeated and hedged reads differ from PostgreSQL's.
 func readGuard(g ReadGuard) (text string) {
-	const reads = "[repeated or hedged read](../reference/guarantees.md#hidden-writes)"
+	const reads = "[repeated or hedged read](guarantees.md#hidden-writes)"
 	const untried = "This follows the engine's documents, and hasn't been tried on a server.\n"
 	if g.Setting != "" {
 		text += fmt.Sprintf("- A %s runs in a read-only transaction, which could read the past. So the driver begins it with `%s`. %s", reads, g.Setting, untried)
@@ -226,7 +226,7 @@ func links(p Profile) string {
 		if p.Name != "postgres" && slices.Contains(postgres().Sources, s) {
 			continue
 		}
-		out = append(out, fmt.Sprintf("[%s](%s)", topics[s], strings.TrimPrefix(s, "docs/internals/")))
+		out = append(out, fmt.Sprintf("[%s](%s)", topics[s], strings.Replace(s, "docs/internals/", "../internals/", 1)))
 	}
 	return strings.Join(out, ", ")
 }
