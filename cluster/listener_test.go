@@ -123,13 +123,17 @@ func TestListenerFollowsTheWriter(t *testing.T) {
 			f.requireHeard(t, l)
 		})
 	}
-	inListenerFixture(t, "behind one endpoint", simWithRoles, func(t *testing.T, f *listenerFixture) {
-		f.open(t, f.sim.ClusterDSN())
-		l := f.listen(t)
-		require.NoError(t, f.sim.Failover(t.Context()))
-		require.Equal(t, "connected", l.Next(t))
-		f.requireHeard(t, l)
-	})
+	for name, params := range map[string]string{"behind one endpoint": "&discover=off", "found through an endpoint": ""} {
+		inListenerFixture(t, name, simWithRoles, func(t *testing.T, f *listenerFixture) {
+			f.open(t, f.sim.ClusterDSN()+params)
+			require.NoError(t, f.db.Ping())
+			virtualtime.Sleep(time.Second) // discovery replaces the endpoint, which would move the listener too
+			l := f.listen(t)
+			require.NoError(t, f.sim.Failover(t.Context()))
+			require.Equal(t, "connected", l.Next(t))
+			f.requireHeard(t, l)
+		})
+	}
 	inListenerFixture(t, "read-only, but still up", simnode.Config{}, func(t *testing.T, f *listenerFixture) {
 		f.open(t, f.sim.DSN()+"&max_writers=1")
 		l := f.listen(t)
