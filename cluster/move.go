@@ -79,6 +79,9 @@ var errOnWorker = errors.New("schema changes, locks, large objects and notificat
 // stays beyond max_conns_per_node counts in extra. yieldConn does nothing during a transaction or while
 // rows are open.
 func (s *Session) yieldConn(extra *extraConns) (moved bool) {
+	if s.lock.Turn != nil && s.openOp == nil {
+		s.endLockTurn()
+	}
 	l := &s.server.lease
 	if !l.Held() || s.tx.active() || s.openOp != nil {
 		return false

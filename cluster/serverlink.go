@@ -55,6 +55,11 @@ func (l *serverLink) releaseBroken() {
 	l.release(false)
 }
 
+// adopt takes a connection. The link must hold none.
+func (l *serverLink) adopt(lease topology.Lease) {
+	l.lease, l.conn = lease, exchange.Checkout(lease.Conn)
+}
+
 // disown forgets the connection, which has another owner now.
 func (l *serverLink) disown() { l.lease, l.conn = topology.Lease{}, nil }
 

@@ -1,6 +1,9 @@
 package topology
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
 // reset undoes the changes to the connection's server session, and has the application set up
 // again what it sets up on every connection. After false the caller must close the connection.
@@ -29,6 +32,18 @@ func (c *Conn) removeSetup(ctx context.Context) (clean bool) {
 		<-done
 	}
 	return clean
+}
+
+var errSetupStays = errors.New("the settings of another handle couldn't be removed from the connection")
+
+// AdaptSetup resets a connection that hasn't come from Acquire, unless a Request with that Setup would
+// accept it. After an error the connection is closed.
+func (c *Conn) AdaptSetup(ctx context.Context, setup string) error {
+	if r := (connRequest{setup: setup}); r.acceptsSetup(c) || c.removeSetup(ctx) {
+		return nil
+	}
+	c.Destroy()
+	return errSetupStays
 }
 
 // RecheckSession is called when the connection has got settings that other connections will get

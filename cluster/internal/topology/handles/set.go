@@ -26,6 +26,8 @@ type Set struct {
 	// proven is at most the greatest age that an open handle has proven. refresh makes it exact.
 	proven   time.Duration
 	lifetime lifetime
+	// expiredUntil is the result of ExpiredUntil.
+	expiredUntil int64
 
 	places idlePlaces
 	// crowded is set while there are more handles than known places. The next two fields are valid
@@ -195,8 +197,24 @@ func (s *Set) Close(h *Handle, returnsHidden bool, now int64) {
 		s.places = s.places.afterSurplus(c.othersIdle, now)
 	}
 	s.lifetime = s.lifetime.afterClose(c, now)
+	s.noteLimit(c, now)
 	s.updateCrowded()
 }
+
+// noteLimit updates expiredUntil after a close. On a busy DB a close for a surplus can look like an
+// expiry, so one at the end of a checkout counts only if the lifetime is confirmed.
+func (s *Set) noteLimit(c closing, now int64) {
+	switch byProgram := c.when == atReturn || c.when == whileIdle; {
+	case byProgram && s.Len() == 0:
+		s.expiredUntil = now
+	case c.cause() == expiry && (c.when == whileIdle || s.lifetime.confirmed):
+		s.expiredUntil = s.open.Front().Value.(*Handle).openedAt - 1
+	}
+}
+
+// ExpiredUntil returns the latest time all of whose handles are gone, the last one for a limit of the DB, or 0.
+// With a socket for each handle, no session of that time would be left.
+func (s *Set) ExpiredUntil() int64 { return s.expiredUntil }
 
 // refresh reads the proofs of the open handles, and returns when the latest checkout began, or 0.
 func (s *Set) refresh() (lastCheckout int64) {
