@@ -83,7 +83,7 @@ func (v *verifier) skipWorkload(w *namedWorkload, refusal error) {
 // setUpFence creates the run's fence table, if commit_fence may use one. If the server refuses all
 // that the fence could work with, the run goes on without a fence.
 func (v *verifier) setUpFence(ctx context.Context, writer string) (err error) {
-	if !v.Cluster.Settings.Fenced() {
+	if v.Cluster.Settings.CommitFence == "off" {
 		return nil
 	}
 	config, table := withOwnFence(v.Cluster, v.facts.schema)
