@@ -119,6 +119,8 @@ type sessionFacts struct {
 	hasPath bool
 	// hasTimeout and hasLock are set while setTimeoutSQL and lockSQL are in effect.
 	hasTimeout, hasLock bool
+	// hasDBLock is set from takeDBLockSQL until the lock's release.
+	hasDBLock bool
 	// tenant is the value of the last setTenantSQL, or "".
 	tenant   string
 	settings hookSettings

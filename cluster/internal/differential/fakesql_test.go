@@ -162,7 +162,7 @@ func (s *fakeSession) rollback() {
 
 func (s *fakeSession) resetAll() {
 	s.sessionReadOnly = ""
-	s.sessionFacts = sessionFacts{loggedInAt: s.loggedInAt, serverNumber: s.serverNumber, hasLock: s.hasLock}
+	s.sessionFacts = sessionFacts{loggedInAt: s.loggedInAt, serverNumber: s.serverNumber, hasLock: s.hasLock, hasDBLock: s.hasDBLock}
 }
 
 // profileStatement knows the queries of the driver's profiles for PostgreSQL and for a synchronous cluster.
@@ -208,13 +208,20 @@ func profileStatement(sql string) *fakeStatement {
 	case sql == "discard all":
 		return command("DISCARD ALL", func(s *fakeSession) {
 			s.resetAll()
-			s.hasLock = false
+			s.hasLock, s.hasDBLock = false, false
 			clear(s.prepared)
 		})
 	case sql == "reset all":
 		return command("RESET", (*fakeSession).resetAll)
 	case strings.Contains(sql, "pg_advisory_unlock_all()"):
-		return command("SELECT 0", func(s *fakeSession) { s.hasLock = false })
+		return command("SELECT 0", func(s *fakeSession) { s.hasLock, s.hasDBLock = false, false })
+	case strings.Contains(sql, "from pg_catalog.pg_locks"):
+		return &fakeStatement{tag: "SELECT 1", columns: 4, run: func(s *fakeSession, _ []int64) ([]any, string) {
+			if !s.hasDBLock {
+				return nil, ""
+			}
+			return []any{0, 2, 1, "ExclusiveLock"}, ""
+		}}
 	case slices.Contains(strings.Split(profile.Reset, "; "), sql):
 		return command("RESET", func(*fakeSession) {})
 	default:

@@ -86,7 +86,17 @@ type quietCall struct {
 	// conflicts is how many runs of the statement fail with 40001. Such a call writes the hot row. In
 	// autocommit mode the driver retries it, and with pgx the program does.
 	conflicts int
+	// dbLock is empty unless the call is an autocommit write that also takes or releases the program's lock.
+	dbLock lockAction
 }
+
+// lockAction is what a call does with the advisory lock that a program takes on its DB.
+type lockAction string
+
+const (
+	takesDBLock    lockAction = "takes a lock on the DB"
+	releasesDBLock lockAction = "releases a lock on the DB"
+)
 
 // callForm says what surrounds a call's statement.
 type callForm string
@@ -156,6 +166,7 @@ func (c quietCall) String() string {
 	add(true, " in %s", c.form)
 	add(c.hold > 0, ", and another after %v", c.hold)
 	add(c.conflicts > 0, ", %d conflicts", c.conflicts)
+	add(c.dbLock != "", ", which %s", c.dbLock)
 	add(c.timeout > 0, ", deadline %v", c.timeout)
 	add(c.idType != plainID, ", IDs as %s", c.idType)
 	return text
@@ -229,7 +240,19 @@ func generateQuiet(seed uint64) *quietProgram {
 	if random.IntN(2) == 0 {
 		g.addOneShotArguments()
 	}
+	if random.IntN(3) == 0 {
+		g.addDBLock()
+	}
 	return g.quietProgram
+}
+
+// addDBLock lets the program hold a lock from before its other work until after it, as a leader does.
+func (g quietGenerator) addDBLock() {
+	call := func(action lockAction, at time.Duration) activity {
+		return activity{call: quietCall{form: inAutocommit, writes: true, idType: plainID, dbLock: action}, at: at, count: 1}
+	}
+	lock, unlock := call(takesDBLock, 0), call(releasesDBLock, g.end()+millis(g.random, -300, 1000))
+	g.activities = slices.Concat([]activity{lock}, g.activities, []activity{unlock})
 }
 
 // addOneShotArguments gives all calls IDs that can be read only once, and adds writes that the driver retries.
@@ -452,6 +475,7 @@ func (p *quietProgram) features() map[string]bool {
 		c := a.call
 		has[string(c.form)], has[string(c.idType)] = true, true
 		note := func(name string, found bool) { has[name] = has[name] || found }
+		note(string(takesDBLock), c.dbLock != "")
 		note("a large argument", c.noteBytes > 0)
 		note("a conflict in "+string(c.form), c.conflicts > 0)
 		for _, f := range p.faults {
@@ -474,7 +498,7 @@ func TestQuietProgramsHaveEachFeatureOnEachCluster(t *testing.T) {
 		string(viaPool), string(viaDatabaseSQL), "one session", "long work in a fault", "a lock in a fault", "a short deadline",
 		"a slow dial", "a slow login", string(closedPort), string(unknownHost), setRoleSQL, setSerializableSQL, setByteaEscapeSQL,
 		string(structID), string(structPointerID), "a large argument", "a conflict in " + string(inRunTx), "a conflict in " + string(inOwnRetryLoop),
-		string(streamedID), string(inPlaceID), "a conflict in " + string(inAutocommit),
+		string(streamedID), string(inPlaceID), "a conflict in " + string(inAutocommit), string(takesDBLock),
 	} {
 		clusters := map[uint64]bool{}
 		for seed := uint64(1); seed <= 300; seed++ {

@@ -67,6 +67,7 @@ func (o *quietOracle) judge() {
 			o.add("with pgx, "+rule, want)
 		}
 		o.add(o.checkStatements(got), got)
+		o.add(o.checkDBLock(got), got)
 		if o.hasLeftBusyPrimary(got) {
 			o.needed[readLeavesBusyPrimary] = true
 			continue
@@ -112,6 +113,18 @@ func (o *quietOracle) checkStatements(r *quietResult) (rule string) {
 	default:
 		return ""
 	}
+}
+
+// checkDBLock checks that a lock on the DB lasts until its unlock, and that this runs in the lock's session.
+// pgx does that only while the program has one connection.
+func (o *quietOracle) checkDBLock(r *quietResult) (rule string) {
+	wasTaken := slices.ContainsFunc(o.driver.calls, func(lock *quietResult) bool {
+		return lock.dbLock == takesDBLock && lock.err == nil && lock.to <= r.from
+	})
+	if r.dbLock == releasesDBLock && wasTaken && (len(r.runs) != 1 || !r.runs[0].hasDBLock) {
+		return "a lock on the DB hasn't lasted until its unlock"
+	}
+	return ""
 }
 
 // checkSession checks that a call which has reached a server keeps its session, until its deadline at least.

@@ -33,6 +33,9 @@ const (
 	quietReadSQL   = "select count(*) from orders where id <> $1 and account = $2"
 	quietWriteSQL  = "insert into orders (id, account) values ($1, $2)"
 	quietUploadSQL = "insert into orders (id, account, note) values ($1, $2, $3)"
+	// takeDBLockSQL and releaseDBLockSQL are quietWriteSQL for a call with a lockAction.
+	takeDBLockSQL    = "insert into orders (id, account) select $1, $2 from pg_try_advisory_lock(2)"
+	releaseDBLockSQL = "insert into orders (id, account) select $1, $2 from pg_advisory_unlock(2)"
 
 	// takeLockSQL and releaseLockSQL always succeed, and return 1.
 	takeLockSQL    = "select pg_try_advisory_lock($1)::int"
@@ -127,7 +130,7 @@ func quietStatement(sql string) *fakeStatement {
 	switch sql {
 	case quietReadSQL:
 		statement.tag, statement.columns = "SELECT 1", 1
-	case quietWriteSQL, quietUploadSQL:
+	case quietWriteSQL, quietUploadSQL, takeDBLockSQL, releaseDBLockSQL:
 	case takeLockSQL, releaseLockSQL:
 		statement = query(1, func(s *fakeSession) []any {
 			s.hasLock = sql == takeLockSQL
@@ -143,6 +146,9 @@ func quietStatement(sql string) *fakeStatement {
 		call := h.calls[args[0]]
 		call.runs = append(call.runs, statementRun{s.sessionFacts, args})
 		h.lastUser[s] = call
+		if call.dbLock != "" {
+			s.hasDBLock = call.dbLock == takesDBLock
+		}
 		s.busyFor += call.statementTime()
 		switch {
 		case len(call.runs) <= call.conflicts:
@@ -350,7 +356,8 @@ func (r *quietRun) countFreeSessions(call *quietResult) {
 	call.freeSessions = slices.Repeat([]int{-waiting}, r.setup.servers)
 	for s, user := range h.lastUser {
 		beingReset := user.form == underConnLock && r.now()-user.to < resetRoundTrips*(roundTripTime+r.setup.farthest())
-		if open, _ := s.conn.state(); open && !user.running && !user.timedOut() && !beingReset {
+		reserved := !r.onPgx && s.hasDBLock && call.dbLock == "" // the driver runs no other work there
+		if open, _ := s.conn.state(); open && !user.running && !user.timedOut() && !beingReset && !reserved {
 			call.freeSessions[s.serverNumber]++
 			isUnproven := s.loggedInAt.Before(r.lastHandleAt) && time.Since(s.loggedInAt) > unprovenAge
 			call.hasUnprovenSession = call.hasUnprovenSession || isUnproven
@@ -453,6 +460,10 @@ func (r *quietResult) runStatement(ctx context.Context, run runner) (err error) 
 		id = values[0] // the server finds the call by it, also if the row is wrong
 	}
 	switch {
+	case r.dbLock == takesDBLock:
+		_, err = run(ctx, takeDBLockSQL, id, row)
+	case r.dbLock == releasesDBLock:
+		_, err = run(ctx, releaseDBLockSQL, id, row)
 	case r.noteBytes > 0:
 		_, err = run(ctx, quietUploadSQL, id, row, make([]byte, r.noteBytes))
 	case r.writes:
