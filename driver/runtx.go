@@ -72,6 +72,9 @@ func (o *TxOptions) retry() *cluster.RetryOptions {
 // and not append to them, and side effects belong after RunTx. fn should pass on its ctx, and must
 // not keep tx or leave a goroutine that uses it.
 //
+// fn must itself create whatever can be read only once, such as a Valuer that reads a stream, or the
+// source of a COPY. The driver can't see that the source of a *pgx.Conn's CopyFrom is used up.
+//
 // fn should return the error of a statement, wrapped or not. If fn hides the error, RunTx still
 // sees it: it retries if the transaction's first error allows that, and never reports a failed
 // transaction as committed. ROLLBACK TO a savepoint clears that error.
