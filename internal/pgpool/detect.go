@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/anywriter/anywriter/internal/isolation"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -133,7 +134,7 @@ func (a asker) ports(ctx context.Context) (own, seen string, err error) {
 	if local != nil && remote != nil {
 		own = strconv.Itoa(local.Port) + " " + strconv.Itoa(remote.Port)
 	}
-	seen, err = a.ask(ctx, portsQuery, anyCode)
+	seen, err = a.ask(ctx, isolation.Prefix(a.conn)+portsQuery, anyCode)
 	return own, seen, err
 }
 
@@ -162,6 +163,9 @@ func queryValue(ctx context.Context, conn *pgconn.PgConn, sql string, isRefusal 
 	results, err := conn.Exec(ctx, sql).ReadAll()
 	var pgErr *pgconn.PgError
 	refused := errors.As(err, &pgErr) && !conn.IsClosed() && isRefusal(pgErr.Code)
+	if len(results) == 2 { // the first is that of isolation.Prefix
+		results = results[1:]
+	}
 	switch {
 	case refused:
 		return "", nil

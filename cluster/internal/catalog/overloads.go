@@ -12,6 +12,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/internal/isolation"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -90,7 +91,7 @@ func (v *Overloads) queriedSince(since int64) bool {
 // query reads the catalog. A server that lacks it, or hides it, counts as having no overloads.
 func (v *Overloads) query(ctx context.Context, conn *pgconn.PgConn) error {
 	list := &overloadList{queriedAt: v.clock.Nanos()}
-	result := conn.ExecParams(ctx, overloadsSQL, nil, nil, nil, nil).Read()
+	result := isolation.Query(ctx, conn, overloadsSQL)
 	if result.Err != nil && !sqlstate.IsLastingRefusal(pgerr.Code(result.Err)) {
 		return result.Err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/dsn"
+	"github.com/anywriter/anywriter/internal/isolation"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -133,7 +134,7 @@ func (s *sqlSource) query(ctx context.Context, server dsn.Node, seeds Seeds, red
 				return errNoQuery(info.Profile)
 			}
 		}
-		switch result := conn.ExecParams(ctx, members.Query, nil, nil, nil, nil).Read(); {
+		switch result := isolation.Query(ctx, conn, members.Query); {
 		case pgerr.Code(result.Err) == sqlstate.InsufficientPrivilege && members.Needs != "":
 			return fmt.Errorf("%w; give the role %s, or set discover_query", result.Err, members.Needs)
 		case result.Err != nil:

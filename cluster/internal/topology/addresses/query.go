@@ -9,6 +9,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/internal/isolation"
 )
 
 // queryServer queries the identity and role of a new session's server. What the engine can't
@@ -56,7 +57,7 @@ func (r *Resolver) queryRow(ctx context.Context, conn *pgconn.PgConn, fact, quer
 	if query == "" {
 		return nil, nil
 	}
-	switch result := conn.ExecParams(ctx, query, nil, nil, nil, nil).Read(); {
+	switch result := isolation.Query(ctx, conn, query); {
 	case result.Err == nil && len(result.Rows) == 1 && len(result.Rows[0]) == columns:
 		return result.Rows[0], nil
 	case pgerr.Code(result.Err) == "" || conn.IsClosed():

@@ -3,6 +3,7 @@ package scenarios_test
 import (
 	"context"
 	"database/sql"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -230,5 +231,85 @@ func TestRefusedQueryEndsNoSessionOfAPooler(t *testing.T) {
 		}
 		require.NotContains(t, pooler.Log(), "transaction blocks not allowed")
 		require.NotContains(t, server.Log(), "SET LOCAL can only be used")
+	})
+}
+
+// A standby refuses every query of a SERIALIZABLE transaction. The program names another level.
+func TestSerializableDefaultOnAStandby(t *testing.T) {
+	primary, standby := pair(t, ownFunction, "create role strict login", "alter role strict set default_transaction_isolation = serializable",
+		"create database strict", "alter database strict set default_transaction_isolation = serializable")
+	strictServer := primary.Standby(t)
+	pooler := strictServer.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction"}})
+	execAll(t, strictServer, "alter system set default_transaction_isolation = serializable", "select pg_reload_conf()")
+	drivertest.Replicated(t, strictServer, "show default_transaction_isolation", "serializable")
+	const role = preferStandby + "&user=strict"
+	for name, c := range map[string]struct {
+		dsn    string
+		server *pgtest.Server
+		change func(*driver.Config)
+	}{
+		"role":      {dsn: listOf(role, primary, standby), server: standby},
+		"database":  {dsn: listOf(preferStandby+"&dbname=strict", primary, standby), server: standby},
+		"server":    {dsn: listOf(preferStandby, primary, strictServer), server: strictServer},
+		"DSN":       {dsn: listOf(preferStandby+"&default_transaction_isolation=serializable", primary, standby), server: standby},
+		"max_lag":   {dsn: listOf(role+"&max_lag=1h", primary, standby), server: standby},
+		"pooler":    {dsn: drivertest.WithParams(pooler.DSN(), onlyStandbys), server: strictServer},
+		"discovery": {dsn: listOf(onlyStandbys+"&user=strict&discover=sql&discover_interval=1s&discover_query="+url.PathEscape("select '"+standby.Addr()+"'"), standby), server: standby},
+		"a name with two addresses": {dsn: listOf(onlyStandbys+"&user=strict", standby), server: standby, change: func(c *driver.Config) {
+			c.Nodes[0].Conn.Host = "standbys.test"
+			c.Nodes[0].Conn.LookupFunc = func(context.Context, string) ([]string, error) {
+				return []string{standby.Addr(), "127.0.0.2:" + port(standby)}, nil
+			}
+		}},
+		"a hook that is run again": {dsn: listOf(role, primary, standby), server: standby, change: func(c *driver.Config) {
+			c.AfterConnect = func(context.Context, *pgx.Conn) error { return nil }
+		}},
+	} {
+		runWithoutStalls(t, name, func(t *testing.T) {
+			from := len(c.server.Log())
+			db := drivertest.OpenWith(t, c.dsn, func(config *driver.Config) {
+				if c.change != nil {
+					c.change(config)
+				}
+			})
+			for range 3 {
+				require.NoError(t, db.Ping())
+				pass(3 * time.Second)
+				tx, err := db.BeginTx(t.Context(), &sql.TxOptions{ReadOnly: true, Isolation: sql.LevelRepeatableRead})
+				require.NoError(t, err)
+				assert.Equal(t, port(c.server), portOf(t, tx))
+				if name != "pooler" {
+					_, err = tx.Exec("set lock_timeout = '1s'") // the session is reset afterwards
+					require.NoError(t, err)
+				}
+				require.NoError(t, tx.Commit())
+			}
+			require.NoError(t, db.Close())
+			require.NotRegexp(t, "ERROR|WARNING", c.server.Log()[from:])
+		})
+	}
+	runWithoutStalls(t, "causality", func(t *testing.T) {
+		from := len(standby.Log())
+		db := drivertest.OpenDSN(t, listOf(role, primary, standby))
+		ctx := driver.WithCausality(t.Context(), new(driver.Token))
+		_, err := db.ExecContext(ctx, "select txid_current()")
+		require.NoError(t, err)
+		drivertest.Replicated(t, standby, "select (pg_last_wal_replay_lsn() >= '"+drivertest.Control(t, primary, "select pg_current_wal_lsn()")+"')::text", "true")
+		tx, err := db.BeginTx(ctx, &sql.TxOptions{ReadOnly: true, Isolation: sql.LevelRepeatableRead})
+		require.NoError(t, err)
+		var servedBy string
+		require.NoError(t, tx.QueryRowContext(ctx, "select current_setting('port')").Scan(&servedBy))
+		require.NoError(t, tx.Commit())
+		require.NotRegexp(t, "ERROR|WARNING", standby.Log()[from:])
+	})
+	runWithoutStalls(t, "the process ID is secret", func(t *testing.T) {
+		drivertest.Control(t, primary, "revoke execute on function pg_backend_pid() from public")
+		drivertest.Replicated(t, standby, "select has_function_privilege('strict', 'pg_backend_pid()', 'execute')::text", "false")
+		tx, err := drivertest.OpenDSN(t, listOf(onlyStandbys+"&user=strict", standby)).BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
+		require.NoError(t, err)
+		var level string
+		require.NoError(t, tx.QueryRow("select current_setting($1)", "transaction_isolation").Scan(&level))
+		require.Equal(t, "repeatable read", level)
+		require.NoError(t, tx.Commit())
 	})
 }

@@ -7,8 +7,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/anywriter/anywriter/internal/isolation"
 	"github.com/anywriter/anywriter/internal/pgpool"
 	"github.com/anywriter/anywriter/internal/sqlstate"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // owner says whether the server session belongs to the connection or to a pooler. Only in the
@@ -55,7 +57,7 @@ func ownerOf(result string, login uint32) owner {
 
 // queryOwner queries the process ID in a separate flush.
 func (p *Preparer) queryOwner(ctx context.Context) error {
-	result := p.conn.ExecParams(ctx, pidSQL, nil, nil, nil, nil).Read()
+	result := isolation.Query(ctx, p.conn, pidSQL)
 	if result.Err != nil {
 		return result.Err
 	}
@@ -79,8 +81,23 @@ func (p *Preparer) queryOwnerBehindPgpool(ctx context.Context) error {
 	return pgpool.EndOwnTx(ctx, p.conn)
 }
 
-// readOwner reads the result of pidSQL, the first query of a pipeline. A server's error, such
-// as that for an unknown function, isn't returned.
+// sendOwnerQuery makes pidSQL the first request of a pipeline.
+func (p *Preparer) sendOwnerQuery(pipe *pgconn.Pipeline) {
+	queries := []string{pidSQL}
+	if isolation.MustBeNamed(p.conn) {
+		queries = []string{isolation.Begin + stmtclass.HousekeepingSuffix, pidSQL, "commit" + stmtclass.HousekeepingSuffix}
+	}
+	for _, sql := range queries {
+		pipe.SendQueryParams(sql, nil, nil, nil, nil)
+	}
+	pipe.SendPipelineSync()
+}
+
+// errOwnerTxAborted says that the server has refused pidSQL inside the transaction of sendOwnerQuery.
+var errOwnerTxAborted = errors.New("prepare: the query for the process ID has aborted its transaction")
+
+// readOwner reads the results of sendOwnerQuery. A server's error, such as that for an unknown
+// function, isn't returned.
 func (p *Preparer) readOwner(pipe *pgconn.Pipeline) error {
 	for {
 		res, err := pipe.GetResults()
@@ -91,8 +108,13 @@ func (p *Preparer) readOwner(pipe *pgconn.Pipeline) error {
 		}
 		switch res := res.(type) {
 		case *pgconn.ResultReader:
-			p.setOwner(res.Read())
+			if result := res.Read(); result.Err != nil || !isTxCommand(result.CommandTag) {
+				p.setOwner(result)
+			}
 		case *pgconn.PipelineSync:
+			if p.conn.TxStatus() == 'E' {
+				return errOwnerTxAborted
+			}
 			return nil
 		case nil:
 			if err == nil {
@@ -100,6 +122,10 @@ func (p *Preparer) readOwner(pipe *pgconn.Pipeline) error {
 			}
 		}
 	}
+}
+
+func isTxCommand(tag pgconn.CommandTag) bool {
+	return tag.String() == "BEGIN" || tag.String() == "COMMIT"
 }
 
 func (p *Preparer) setOwner(result *pgconn.Result) {

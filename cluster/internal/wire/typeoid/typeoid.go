@@ -7,6 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/anywriter/anywriter/internal/isolation"
 )
 
 // firstUserOID is the lowest OID that isn't the same on all servers (FirstNormalObjectId).
@@ -20,7 +22,7 @@ const typesSQL = "select t.oid, n.nspname || '.' || t.typname, t.typname, pg_cat
 
 // Correct registers the types of m again that have another OID on the connection's server.
 func Correct(ctx context.Context, conn *pgconn.PgConn, m *pgtype.Map) error {
-	result := conn.ExecParams(ctx, typesSQL, nil, nil, nil, nil).Read()
+	result := isolation.Query(ctx, conn, typesSQL)
 	if result.Err != nil {
 		return result.Err
 	}
