@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -260,4 +261,81 @@ func TestEndpointOfStandbys(t *testing.T) {
 		virtualtime.Sleep(time.Second)
 		requireReadsOn(t, db, second)
 	})
+}
+
+const onlyReadOnly = "target_session_attrs=read-only"
+
+// libpq and pgx judge a server at the login, before any hook.
+func TestReadOnlyTargetIgnoresHooks(t *testing.T) {
+	primary, standby := pair(t, "create role reader login", "alter role reader set default_transaction_read_only = on")
+	hooks := map[string]func(c *driver.Config, statement string){
+		"AfterConnect": func(c *driver.Config, statement string) {
+			c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error { return conn.PgConn().Exec(ctx, statement).Close() }
+		},
+		"pgconn's AfterConnect": func(c *driver.Config, statement string) {
+			for _, n := range c.Nodes {
+				n.Conn.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error { return conn.Exec(ctx, statement).Close() }
+			}
+		},
+	}
+	for name, install := range hooks {
+		open := func(t *testing.T, params, value string, servers ...*pgtest.Server) *sql.DB {
+			return drivertest.OpenWith(t, listOf(onlyReadOnly+params, servers...), func(c *driver.Config) {
+				install(c, "set default_transaction_read_only = "+value)
+			})
+		}
+		t.Run(name+" sets it, and the standby restarts", func(t *testing.T) {
+			drivertest.WithRealServers(t, func(t *testing.T, outside func(func() error)) {
+				db := open(t, "", "on", primary, standby)
+				assert.Equal(t, port(standby), portOf(t, db))
+				outside(standby.Stop)
+				_, err := db.ExecContext(within(t, 20*time.Second), "select 1")
+				assert.ErrorContains(t, err, "left out by "+onlyReadOnly)
+				outside(standby.Restart)
+				drivertest.WaitState(t, db, 1, health.Up)
+				requireReadsOn(t, db, standby)
+			})
+		})
+		t.Run(name+" sets it, and the primary becomes read-only", func(t *testing.T) {
+			drivertest.WithRealServers(t, func(t *testing.T, outside func(func() error)) {
+				db := open(t, "", "on", primary)
+				for _, value := range []string{"on", "off"} {
+					outside(func() error { return primary.Set("default_transaction_read_only", value) })
+					drivertest.Replicated(t, primary, "show default_transaction_read_only", value)
+					pass(10 * time.Second)
+					_, err := db.ExecContext(within(t, 20*time.Second), "select 1")
+					assert.Equal(t, value == "on", err == nil, "%s: %v", value, err)
+				}
+			})
+		})
+		for _, params := range []string{"&user=reader", "&default_transaction_read_only=on"} {
+			for _, value := range []string{"on", "off"} {
+				runWithoutStalls(t, name+" turns it "+value+" after "+params, func(t *testing.T) {
+					db := open(t, params, value, primary, standby)
+					db.SetMaxOpenConns(1)
+					for range 3 {
+						require.Equal(t, port(primary), portOf(t, db))
+						pass(6 * time.Second)
+					}
+				})
+			}
+		}
+	}
+}
+
+// YugabyteDB has no standbys, and its profile asks for no role. Older versions don't report the setting.
+func TestReadOnlyTargetOnAnEngineWithoutRoles(t *testing.T) {
+	server, _ := pair(t, "create role reader login", "alter role reader set default_transaction_read_only = on")
+	for params, matches := range map[string]bool{
+		"":                                   false,
+		"&default_transaction_read_only=off": false,
+		"&default_transaction_read_only=on":  true,
+		"&options=-c%20default_transaction_read_only%3Dtrue": true,
+		"&user=reader": true,
+	} {
+		runWithoutStalls(t, params, func(t *testing.T) {
+			_, err := openPlain(t, "anywriter", listOf(onlyReadOnly+"&engine=yugabyte"+params, server)).Exec("select 1")
+			require.Equal(t, matches, err == nil, err)
+		})
+	}
 }

@@ -15,6 +15,8 @@ const loginKey = "anywriter.login"
 // BeforeConnect may choose different ones for each connection. Either may be nil.
 type loginHooks struct {
 	validate, after func(context.Context, *pgconn.PgConn) error
+	// readOnlyDefault is what the server reported before after ran.
+	readOnlyDefault string
 }
 
 // saveLoginHooks makes the connection of a configuration keep its hooks for Rerun. It also
@@ -25,6 +27,8 @@ func (h Hooks) saveLoginHooks(config *pgconn.Config) {
 		return
 	}
 	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+		saved := saved // several logins may share the configuration
+		saved.readOnlyDefault = conn.ParameterStatus("default_transaction_read_only")
 		conn.CustomData()[loginKey] = saved
 		if saved.after == nil {
 			return nil
@@ -37,6 +41,13 @@ func (h Hooks) saveLoginHooks(config *pgconn.Config) {
 
 // HasLoginHooks reports whether Rerun has a hook to call for a connection.
 func HasLoginHooks(conn *pgconn.PgConn) bool { return conn.CustomData()[loginKey] != nil }
+
+// ReadOnlyDefaultAtLogin returns a connection's default_transaction_read_only before any AfterConnect. It
+// returns "" if there are no hooks, or the server doesn't report the setting.
+func ReadOnlyDefaultAtLogin(conn *pgconn.PgConn) string {
+	saved, _ := conn.CustomData()[loginKey].(loginHooks)
+	return saved.readOnlyDefault
+}
 
 // Rerun calls the hooks of a connection's login again, in the same order, after a session
 // reset. After an error the caller must close the connection. LastError doesn't report it.
