@@ -182,3 +182,29 @@ func TestParseReport(t *testing.T) {
 	_, ok = ParseReport(row[:3])
 	require.False(t, ok)
 }
+
+func TestSubscriberOfAStandby(t *testing.T) {
+	// provider has had changes since second 2 that its slot hasn't confirmed.
+	provider := func(standby bool, confirmed uint64) Peer {
+		report := func(position uint64) Report {
+			return Report{Standby: standby, Position: position, Slots: map[string]Slot{"in": {Confirmed: min(position, confirmed)}}}
+		}
+		return Peer{Server: seen(report(10), report(20), report(20), report(20)), Writer: !standby}
+	}
+	lagging := provider(true, 20)
+	lagging.Inherited = Lag{Known: true, Age: time.Minute}
+	for name, c := range map[string]struct {
+		peers []Peer
+		want  time.Duration
+	}{
+		"current":                         {[]Peer{provider(true, 20)}, 0},
+		"disabled":                        {[]Peer{provider(true, 10)}, 2 * time.Second},
+		"the standby lags":                {[]Peer{lagging}, time.Minute},
+		"an old copy of a primary's slot": {[]Peer{provider(true, 10), provider(false, 20)}, 0},
+		"a standby that lacks the change": {[]Peer{provider(true, 20), provider(false, 10)}, 2 * time.Second},
+	} {
+		l := steady(Report{Position: 10, UpstreamSlots: []string{"in"}}).Lag(c.peers)
+		require.True(t, l.Known, name)
+		require.Equal(t, c.want, l.Age, name)
+	}
+}

@@ -148,3 +148,46 @@ func TestMeshHasOneWriter(t *testing.T) {
 		}), 3)
 	})
 }
+
+func TestSubscriberOfAStandbyLags(t *testing.T) {
+	t.Parallel()
+	servers := logicalServers(t, 2)
+	primary, subscriber := servers[0], servers[1]
+	if primary.Major() < 16 {
+		t.Skipf("a standby has logical slots from PostgreSQL 16 on: set %s", pgtest.BinEnv)
+	}
+	standby := primary.Standby(t)
+	created := make(chan error, 1)
+	go func() { // ends when the primary has logged a snapshot
+		_, err := drivertest.TryControl(subscriber, "create subscription own connection '"+standby.DSN()+"' publication own with (copy_data = false)")
+		created <- err
+	}()
+	eventually(t, func(c *assert.CollectT) {
+		drivertest.Control(t, primary, "select pg_log_standby_snapshot()")
+		assert.Len(c, created, 1)
+	})
+	require.NoError(t, <-created)
+
+	list := drivertest.Listed([]*pgtest.Server{primary, standby, subscriber}, "user=app", "read_from=any", "balancer=round_robin", "max_lag=2s")
+	db := drivertest.OpenDSN(t, list)
+	stats := drivertest.ClusterOf(t, db).Stats
+	for i, c := range []struct {
+		server       *pgtest.Server
+		stop, resume string
+	}{
+		{subscriber, "alter subscription own disable", "alter subscription own enable"},
+		{standby, "select pg_wal_replay_pause()", "select pg_wal_replay_resume()"},
+		{standby, "alter system set primary_conninfo = ''", fmt.Sprintf("alter system set primary_conninfo = 'host=%s port=%d user=postgres'", primary.SocketDir(), primary.Port())},
+	} {
+		eventually(t, func(c *assert.CollectT) { assert.Contains(c, readPorts(t, db), subscriber.Port()) })
+		execAll(t, c.server, c.stop, "select pg_reload_conf()")
+		eventually(t, func(t *assert.CollectT) {
+			assert.True(t, slices.ContainsFunc(stats().Nodes, func(n cluster.NodeStats) bool { return n.ReplicationStopped }), c.stop)
+		})
+		drivertest.Control(t, primary, fmt.Sprintf("insert into ledger values (%d)", i))
+		eventually(t, func(t *assert.CollectT) { assert.True(t, stats().Nodes[2].Lagging, c.stop) })
+		require.NotContains(t, readPorts(t, db), subscriber.Port(), c.stop)
+		require.NotContains(t, readPorts(t, drivertest.OpenDSN(t, list)), subscriber.Port(), "from a program's first read on: %s", c.stop)
+		execAll(t, c.server, c.resume, "select pg_reload_conf()")
+	}
+}
