@@ -11,7 +11,7 @@ func pglogical() Profile {
 	return p
 }
 
-// extensionProgress is the Progress of pglogical and Spock. It extends the last column.
+// extensionProgress is the Progress of pglogical and Spock. It extends the last column of logicalProgress.
 func extensionProgress() string {
 	return postgresProgress(logicalProgress + " or not r and " + extensionDisconnected)
 }

@@ -92,7 +92,7 @@ func (s *fakeSession) meshProgress() []any {
 	}
 	return []any{
 		s.server.startTime(), walPosition(time.Now()), nil, nil, s.server.uptime(),
-		strings.Join(feeds, ","), strings.Join(slots, ","), "f", boolText(disconnected),
+		strings.Join(feeds, ","), strings.Join(slots, ","), "f", boolText(disconnected), s.server.lastStart(),
 	}
 }
 

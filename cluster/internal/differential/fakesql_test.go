@@ -282,11 +282,14 @@ func (s *fakeServer) progress(columns int) []any {
 	if s.standby {
 		row[2], row[3], row[4] = position, "f", nil
 	}
-	for len(row) < columns {
+	for len(row) < columns-1 {
 		row = append(row, "f")
 	}
-	return row
+	return append(row, s.lastStart())
 }
+
+// lastStart is the last column of the profile's Progress. A fake server never restarts itself.
+func (s *fakeServer) lastStart() string { return strings.TrimPrefix(s.startTime(), `\x`) }
 
 // countColumns counts the columns of a SELECT whose FROM has one item.
 func countColumns(sql string) int {
@@ -382,7 +385,7 @@ func (s *fakeSession) begin(sql string) (code string) {
 func TestFakeServerAnswersLikePostgres(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	profile, _ := engine.ByName("postgres")
-	number := regexp.MustCompile(`\\x[0-9a-f]+|\b[0-9][0-9A-F]*\b`)
+	number := regexp.MustCompile(`\\x[0-9a-f]+|\b[0-9a-f]{16}\b|\b[0-9][0-9A-F]*\b`)
 	answers := func(t *testing.T, config *pgconn.Config) (rows []string) {
 		conn, err := pgconn.ConnectConfig(t.Context(), config)
 		require.NoError(t, err)

@@ -1,6 +1,7 @@
 package instances
 
 import (
+	"os"
 	"testing"
 	"time"
 
@@ -45,6 +46,36 @@ func TestReserveRestartsWithMaxLag(t *testing.T) {
 		m.awaitReplication(t)
 	}
 	s.finish(t).assertUnharmed(t)
+}
+
+// A server whose backend is killed ends all sessions and recovers, but keeps its start time.
+func TestReserveRestartsItselfWithMaxLag(t *testing.T) {
+	const maxLag = 2 * time.Second
+	longtest.SkipBelow(t, longtest.Long)
+	t.Parallel()
+	m := startPglogical(t)
+	writer, reserve := m.members()[0], m.members()[1]
+	restart(t, m, writer) // so the reserve has the earlier start time
+	all := dsn(m.members(), "max_lag="+maxLag.String())
+	s := startService(t, m, writer, all)
+	reserve.killBackend(t)
+	longtest.Elapse(t, 2*maxLag)
+	s.start(t, 0, all)
+	longtest.Elapse(t, 3*maxLag)
+	m.awaitReplication(t)
+	s.finish(t).assertUnharmed(t)
+}
+
+// killBackend kills the process of one session.
+func (s *server) killBackend(t *testing.T) {
+	conn, err := s.admin.Conn(t.Context())
+	require.NoError(t, err)
+	defer conn.Close()
+	var pid int
+	require.NoError(t, conn.QueryRowContext(t.Context(), "select pg_backend_pid()").Scan(&pid))
+	process, err := os.FindProcess(pid)
+	require.NoError(t, err)
+	require.NoError(t, process.Kill())
 }
 
 const uptimeOrder = "writer_order=uptime"
