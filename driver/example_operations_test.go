@@ -25,7 +25,7 @@ import (
 
 // The figures of the cluster behind a *sql.DB, in the text format that Prometheus
 // reads.
-func Example_metrics() {
+func ExampleFromDB_metrics() {
 	_, db, stop := openBank(context.Background())
 	defer stop()
 	mux := http.NewServeMux()
@@ -51,7 +51,7 @@ func Example_metrics() {
 }
 
 // The same as JSON, among the other variables of the process.
-func Example_expvar() {
+func ExampleFromDB_expvar() {
 	_, db, stop := openBank(context.Background())
 	defer stop()
 
@@ -86,7 +86,7 @@ func Example_healthEndpoints() {
 }
 
 // State changes of nodes and warnings go to the application's logger.
-func Example_logger() {
+func ExampleFromDB_logger() {
 	ctx := context.Background()
 	sim, db, stop := openBank(ctx)
 	defer stop()
@@ -102,7 +102,7 @@ func Example_logger() {
 }
 
 // pgx's tracers are told of every statement, prepare and connection.
-func Example_tracing() {
+func ExampleNewConnector_tracing() {
 	sim, stop := startSimulator()
 	defer stop()
 
@@ -129,7 +129,7 @@ func Example_tracing() {
 }
 
 // Each node has a TLS configuration of its own.
-func Example_tlsPerNode() {
+func ExampleNewConnector_tlsPerNode() {
 	cfg, err := driver.ParseConfig("postgres://app@10.0.0.1,10.0.0.2/bank?sslmode=verify-full")
 	if err != nil {
 		log.Fatal(err)
@@ -151,7 +151,7 @@ func Example_tlsPerNode() {
 }
 
 // A password or token from a service is fetched for each new connection.
-func Example_token() {
+func ExampleNewConnector_token() {
 	sim, stop := startSimulator()
 	defer stop()
 	fetchToken := func(context.Context) (string, error) { return "token", nil }
@@ -174,7 +174,7 @@ func Example_token() {
 // A node is taken out of the list before its server is restarted, and put back
 // afterwards. No operation fails. On a mesh and on multimaster, this would split the writes
 // of several instances; make the server read-only there, as docs/guides/deploying.md shows.
-func Example_rollingRestart() {
+func ExampleFromDB_rollingRestart() {
 	ctx := context.Background()
 	sim, stop := startSimulator()
 	defer stop()

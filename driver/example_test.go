@@ -200,7 +200,8 @@ func balanceOf(ctx context.Context, db *sql.DB, id int) (balance int) {
 	return balance
 }
 
-func Example_transaction() {
+// The outcome of an error tells whether the transaction may have been committed.
+func ExampleRunTx_transaction() {
 	ctx := context.Background()
 	db, err := sql.Open("anywriter", "postgres://app:secret@n1,n2,n3/bank")
 	if err != nil {
@@ -219,7 +220,7 @@ func Example_transaction() {
 
 // An IAM token of Amazon RDS is made for one endpoint and one user, and admits new
 // connections for 15 minutes. So each connection gets a token of its own.
-func Example_iamToken() {
+func ExampleNewConnector_iamToken() {
 	sim, stop := startSimulator()
 	defer stop()
 	// In a program, auth is github.com/aws/aws-sdk-go-v2/feature/rds/auth.
@@ -292,7 +293,7 @@ func Example_open() {
 }
 
 // The nodes of an open DB are replaced while it is used.
-func Example_setNodes() {
+func ExampleFromDB_setNodes() {
 	ctx := context.Background()
 	db, err := sql.Open("anywriter", "postgres://app:secret@n1:5432,n2:5432,n3:5432/bank")
 	if err != nil {
@@ -316,7 +317,7 @@ func Example_setNodes() {
 }
 
 // Transactions that change the same row run one after the other.
-func Example_hotKey() {
+func ExampleRunTx_hotKey() {
 	ctx, amount := context.Background(), 10
 	db, err := sql.Open("anywriter", "postgres://app:secret@n1:5432,n2:5432,n3:5432/bank")
 	if err != nil {
@@ -337,7 +338,7 @@ func Example_hotKey() {
 }
 
 // A transaction that the application may refuse.
-func Example_withdraw() {
+func ExampleRunTx_withdraw() {
 	ctx, from, amount := context.Background(), 1, 10
 	errInsufficientFunds := errors.New("insufficient funds")
 	db, err := sql.Open("anywriter", "postgres://app:secret@n1:5432,n2:5432,n3:5432/bank")
@@ -387,7 +388,7 @@ func Example_poolSizes() {
 }
 
 // Behind a pooler in transaction mode a setting belongs to the transaction that needs it.
-func Example_pooler() {
+func ExampleRunTx_pooler() {
 	ctx := context.Background()
 
 	db, err := sql.Open("anywriter", "postgres://app:secret@bouncer1:6432,bouncer2:6432/bank")
@@ -417,7 +418,7 @@ func Example_unusedPool() {
 }
 
 // Every statement of the DB runs with the role that the hook sets.
-func Example_loginHook() {
+func ExampleNewConnector_loginHook() {
 	cfg, err := driver.ParseConfig("postgres://app:secret@n1,n2,n3/bank")
 	if err != nil {
 		log.Fatal(err)
