@@ -3,4 +3,12 @@
 //
 // It knows nothing of the protocol between nodes. The tests in this folder run SQL
 // through a whole cluster, and most compare the answers with PostgreSQL's.
+//
+// In testdata, differences.sql has the known differences with their reasons, and matrix/known.txt those
+// of one use of one type. matrix/unsupported.txt has the uses that fail with 0A000; any other 0A000
+// fails the comparison. TestDefinitionsOfAllObjects compares the pg_get functions on all objects, and
+// TestToolsDescribeSchema in internal/testonly/apps compares what ORMs make of them.
+//
+// The catalogs of version 16 are those of 15 with the difference in base/pgdata/data/16. "bash .ci/run
+// pg18" compares them with a server.
 package sql

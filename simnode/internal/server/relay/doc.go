@@ -11,4 +11,13 @@
 //
 // Open session.go first. intercept.go and follow.go make the calls of the seam, commit.go and
 // series.go end transactions, guard.go and logincheck.go refuse.
+//
+// The guard makes three checks. After each login it asks for current_database(), because a pooler's
+// alias can lead to any database. It checks a command that names a database or a role before sending
+// it. And it checks the shared catalogs before a commit that may have changed them in another way, as
+// by a DO block, REASSIGN OWNED, a grant of a role, a function or a direct write. So a block or a
+// procedure with such a command can't commit by itself (2D000).
+//
+// While a commit fault is set, or a fault may keep nodes from voting, each autocommit statement is
+// wrapped in BEGIN and COMMIT. That costs round trips, and a pipeline then runs one Sync at a time.
 package relay

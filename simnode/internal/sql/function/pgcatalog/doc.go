@@ -8,4 +8,14 @@
 //
 // Open source.go first, then form.go (how a row is put together). search.go makes only the
 // rows that a key asks for.
+//
+// A query for one object makes only that object's rows, so a migration that looks before each change
+// doesn't pay for the other tables. After a change of the schema, these still make whole catalogs:
+//
+//   - a cursor, a FOR loop, and a statement that writes or calls a volatile function, because DDL may
+//     run while they read;
+//   - any condition but = or IN on a name or an OID, and a list that is long or names a built-in
+//     object;
+//   - in table_constraints and check_constraints, a constraint_name without table_name that may be the
+//     computed name of a NOT NULL column.
 package pgcatalog
