@@ -58,6 +58,7 @@ func (s *Set) Open(now int64) *Handle {
 //
 // ownConnAt is when the connection was opened that no other handle has used, or now if there is none. The
 // new handle allows it too, unless its age shows that h had to wait for something else.
+// So up to leastMinAge of the time that a wrapper's settings take doesn't count as the connection's age.
 func (s *Set) Reopen(h *Handle, ownConnAt, now int64) *Handle {
 	s.remove(h)
 	next := s.Open(now)

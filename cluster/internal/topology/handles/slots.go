@@ -11,7 +11,8 @@ import (
 
 // LongLease is the age from which a lease no longer counts against its node's slots. With 16 slots,
 // at least 320 operations begin each second. With 25 ms, a busy server that completes 550 a second
-// got three times the connections.
+// got three times the connections. The price is that the last of 64 slow statements that begin together
+// waits for 0.15 s.
 const LongLease = 50 * time.Millisecond
 
 // FullServerPause is how long a node earns no slot after its server has refused a login for lack of room.
