@@ -36,7 +36,7 @@ func TestAddressLeavesAFrozenServer(t *testing.T) {
 					time.Sleep(time.Second)
 					if moves < time.Second && between == "hangs up" {
 						// The first call now pings the only session. A statement on it couldn't be told from a
-						// long one behind a proxy that restarts; see the limits of the probes in routing.md.
+						// long one behind a proxy that restarts; see the limits of the health checks in limits.md.
 						time.Sleep(time.Millisecond)
 					}
 
