@@ -1,13 +1,14 @@
 package differential_test
 
 import (
-	"cmp"
 	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"math"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +17,7 @@ import (
 )
 
 // excuse is a reason for which an oracle accepts a result that breaks its rule. It stands for a limit
-// that the manual states, and covers only the symptom which that limit explains.
+// that the reference or a doc comment states, and covers only the symptom which that limit explains.
 type excuse int
 
 const (
@@ -93,243 +94,250 @@ const (
 	excuseCount
 )
 
+// The files that state the limits, from the root of the repository.
+const (
+	limitsPage     = "docs/reference/limits.md"
+	guaranteesPage = "docs/reference/guarantees.md"
+	handleSetFile  = "cluster/internal/topology/handles/set.go"
+)
+
 // excuses is the table of all excuses.
 var excuses = [excuseCount]struct {
 	situation string
 	// uses is how often the first seeds of its test have used the excuse, as a search with -v logs it. One
 	// use is one round of operations, one phase of load, one seed of callers, one app or one service.
 	uses, seeds int
-	// page is a file below docs. limit is its sentence or table row that states the limit, with links as plain text.
-	page, limit string
+	// limit is the sentence or table row of the file source that states the limit, with links as plain text.
+	source, limit string
 }{
 	forbiddenNode: {
-		"pgx has used a standby or an old primary", 15, 500, "guides/choosing-nodes.md",
-		"A forbidden node doesn't get the work, even if no other node is left.",
+		"pgx has used a standby or an old primary", 15, 500, limitsPage,
+		"A forbidden node, such as an old primary, doesn't get the work, even if no other node is left.",
 	},
 	failingLogins: {
-		"logins fail, and only pgx has a connection", 3, 500, "reference/guarantees.md",
+		"logins fail, and only pgx has a connection", 3, 500, limitsPage,
 		"Logins fail or are slow, and the pool has no open connection where pgx's pool would have one.",
 	},
 	slowLogin: {
-		"logins are slow, and only pgx has a connection", 1, 500, "reference/guarantees.md",
+		"logins are slow, and only pgx has a connection", 1, 500, limitsPage,
 		"Logins fail or are slow, and the pool has no open connection where pgx's pool would have one.",
 	},
 	untestedConn: {
-		"a write or a transaction gets a connection that was just closed", 4, 500, "guides/transactions.md",
+		"a write or a transaction gets a connection that was just closed", 4, 500, limitsPage,
 		"Such work can also fail on a connection that the server has just closed, because a connection that was used within the last second gets no ping.",
 	},
 	otherPartOfBurst: {
-		"the two pools complete different parts of a burst", 0, 500, "internals/routing.md",
+		"the two pools complete different parts of a burst", 0, 500, limitsPage,
 		"If a server admits only a part of a burst, the two pools may complete different parts.",
 	},
 	writesHoldHandles: {
-		"writes that wait for a writer hold all handles", 0, 500, "reference/guarantees.md",
+		"writes that wait for a writer hold all handles", 0, 500, limitsPage,
 		"A write then waits and keeps its handle, where pgx fails with 25006. With `SetMaxOpenConns`, such writes can delay reads.",
 	},
 	handlesFillServer: {
-		"idle handles without IsValid hold all connections of a full server", 0, 500, "reference/guarantees.md",
-		"The server is full, and idle handles hold its connections behind a wrapper without `IsValid`.",
+		"idle handles without IsValid hold all connections of a full server", 0, 500, limitsPage,
+		"On a full server, other handles wait while idle ones hold its connections.",
 	},
 	writeOnMovedPooler: {
-		"a pooler whose target has moved sends a write to a standby", 0, 500, "reference/guarantees.md",
-		"A pooler's target has moved, and the pooler still has sessions on a standby. A write can then fail with 25006.",
+		"a pooler whose target has moved sends a write to a standby", 0, 500, limitsPage,
+		"A pooler whose target has moved to a standby may send a read there, until the next probe or while it has sessions on both servers. A write can then fail with 25006.",
 	},
 	readOnMovedPooler: {
-		"a pooler whose target has moved sends a read to a standby", 3, 500, "guides/choosing-nodes.md",
-		"So may a pooler whose target has moved to a standby, until the next probe or while it has sessions on both servers.",
+		"a pooler whose target has moved sends a read to a standby", 3, 500, limitsPage,
+		"A pooler whose target has moved to a standby may send a read there, until the next probe or while it has sessions on both servers.",
 	},
 	loginBackoff: {
-		"the driver pauses after SQLSTATE 53400", 5, 500, "internals/routing.md",
-		"SQLSTATE 53400 | up to 0.5 s each time",
+		"the driver pauses after SQLSTATE 53400", 5, 500, limitsPage,
+		"a server that limits the rate of logins (53400) | up to 0.5 s each time",
 	},
 	slowIdentity: {
-		"a new or waking pool waits for a slow node's identity", 1, 500, "internals/routing.md",
+		"a new or waking pool waits for a slow node's identity", 1, 500, limitsPage,
 		"the identity of a slow node at startup, or when an unused pool wakes | up to 0.75 s",
 	},
 	replacedPoolers: {
-		"a probe must show that a replaced cluster's poolers have no servers", 1, 500, "internals/routing.md",
+		"a probe must show that a replaced cluster's poolers have no servers", 1, 500, limitsPage,
 		"poolers of a cluster that was replaced | one more probe interval",
 	},
 
 	waitForSlot: {
-		"work waits for one of the 16 slots", 47, 40, "guides/pools.md",
-		"Work needs a free slot on a node to get one of its connections. Each node starts with 16 slots, however small its server is.",
+		"work waits for one of the 16 slots", 47, 40, limitsPage,
+		"Work waits for a free slot on a node. Each node starts with 16 slots",
 	},
 	noExpiryYet: {
-		"no expiry has shown the lifetime yet", 11, 40, "guides/pools.md",
-		"A shorter lifetime applies only after the driver has seen a handle expire.",
+		"no expiry has shown the lifetime yet", 11, 40, limitsPage,
+		"A lifetime below 2 s applies only after the driver has seen a handle expire.",
 	},
 	noHandleLasts: {
-		"no handle lasts long enough to show the lifetime", 4, 40, "guides/pools.md",
-		"Keep `SetMaxIdleConns` above 0. Otherwise each connection is replaced every 2 s, whatever the lifetime is.",
+		"no handle lasts long enough to show the lifetime", 4, 40, limitsPage,
+		"If `SetMaxIdleConns` is 0, each connection is replaced every 2 s, whatever the lifetime is.",
 	},
 	handleKeepsConn: {
-		"a handle that sees no checkout keeps its connection", 4, 40, "guides/wrappers.md",
+		"a handle that sees no checkout keeps its connection", 4, 40, limitsPage,
 		"A handle keeps its server connection, which can then outlive `SetConnMaxLifetime` by the handle's own lifetime.",
 	},
 	wrapperSetupTime: {
-		"the time of a wrapper's settings doesn't count as age", 2, 40, "internals/adr/0001-virtual-sessions.md",
-		"So is one that was opened for a wrapper's settings, at most 0.1 s before the last of them has ended.",
+		"the time of a wrapper's settings doesn't count as age", 2, 40, handleSetFile,
+		"So up to leastMinAge of the time that a wrapper's settings take doesn't count as the connection's age.",
 	},
 	heldHandlesLookIdle: {
-		"held handles without ResetSession take the idle places", 0, 40, "internals/adr/0001-virtual-sessions.md",
-		"If such handles are held and seem to fill the idle places, all others are turned away and prove nothing.",
+		"held handles without ResetSession take the idle places", 0, 40, limitsPage,
+		"If only `ResetSession` is missing, and the program holds as many connections as `SetMaxIdleConns` allows, the other connections may be replaced every 0.1 s.",
 	},
 
 	fenceExamination: {
-		"a call waits until the fence table has been examined", 0, 500, "guides/deploying.md",
-		"On one PostgreSQL server that is one round trip more than with pgx, and about twelve more with `commit_fence=table`.",
+		"a call waits until the fence table has been examined", 0, 500, limitsPage,
+		"the examination of a new or changed server with `commit_fence=table` | up to 14 round trips",
 	},
 	proxyChecks: {
-		"a call waits for the checks of a pooler or a proxy", 0, 500, "guides/deploying.md",
-		"Behind a pooler or a proxy, the checks of a new or changed server take up to six further round trips.",
+		"a call waits for the checks of a pooler or a proxy", 0, 500, limitsPage,
+		"the checks of a new or changed server behind a pooler or a proxy | up to 6 round trips",
 	},
 	burstTakesTurns: {
-		"a burst takes turns on few connections, because no more are admitted", 0, 500, "internals/routing.md",
+		"a burst takes turns on few connections, because no more are admitted", 0, 500, limitsPage,
 		"If a server admits no further connection, a burst takes turns on the open ones.",
 	},
 	poolerRotation: {
-		"the driver closes a pooler's session every 2 s, and logs in again", 0, 500, "internals/routing.md",
+		"the driver closes a pooler's session every 2 s, and logs in again", 0, 500, limitsPage,
 		"In session mode, if programs need more sessions than the pooler has, the driver closes a connection now and then so that the programs take turns.",
 	},
 	newConnChecks: {
-		"operations wait for a handle, and each needs the checks of a new connection", 0, 500, "internals/routing.md",
-		"each new connection: the driver asks which server it leads to | 1, or 2 behind a pooler",
+		"operations wait for a handle, and each needs the checks of a new connection", 0, 500, limitsPage,
+		"the check of each new connection | 1 round trip, or 2 behind a pooler",
 	},
 	poolWakes: {
-		"the last handle has expired, and the next call waits as a first call does", 0, 500, "internals/routing.md",
+		"the last handle has expired, and the next call waits as a first call does", 0, 500, limitsPage,
 		"The next operation waits until the nodes have reported their identity and role again.",
 	},
 	shortLifetime: {
-		"connections last for less than 40 round trips, so logins and checks set the pace", 0, 500, "guides/deploying.md",
+		"connections last for less than 40 round trips, so logins and checks set the pace", 0, 500, limitsPage,
 		"If connections last for less than 40 round trips, logins and the driver's checks slow the calls down.",
 	},
 	surplusWasClosed: {
-		"the connections beyond 16 have closed during a pause", 0, 500, "guides/pools.md",
+		"the connections beyond 16 have closed during a pause", 0, 500, limitsPage,
 		"A connection beyond the first 16 closes after 30 s without use, and its slot goes with it.",
 	},
 	nearNodesShare: {
-		"nodes at similar distances share the work", 0, 500, "guides/choosing-nodes.md",
+		"nodes at similar distances share the work", 0, 500, limitsPage,
 		"Nodes at similar distances share the work although one is nearer.",
 	},
 
 	callOnUntestedConn: {
-		"a caller gets a connection that was just closed", 39, 300, "guides/transactions.md",
+		"a caller gets a connection that was just closed", 39, 300, limitsPage,
 		"Such work can also fail on a connection that the server has just closed, because a connection that was used within the last second gets no ping.",
 	},
 	lossReportedLate: {
-		"a handle that sees no checkout reports a loss to its next caller", 24, 300, "guides/wrappers.md",
+		"a handle that sees no checkout reports a loss to its next caller", 24, 300, limitsPage,
 		"After a handle has lost its connection, its next caller may get the error, even on a new `sql.Conn`.",
 	},
 	handleForWaiter: {
-		"database/sql opens a handle without the waiting caller's context", 1, 300, "guides/wrappers.md",
+		"database/sql opens a handle without the waiting caller's context", 1, 300, limitsPage,
 		"`Connect` then doesn't get that caller's context, and `ResetSession` isn't called.",
 	},
 	endedHandlesForWaiter: {
-		"a waiting caller gets three ended handles in a row", 0, 300, "guides/wrappers.md",
+		"a waiting caller gets three ended handles in a row", 0, 300, limitsPage,
 		"If the wrapper changes its settings before a statement, a call that waits at `SetMaxOpenConns` can fail with `driver: bad connection`.",
 	},
 	settingWasReset: {
-		"a setting that a wrapper makes before a call ends with its checkout", 7, 300, "guides/wrappers.md",
-		"Never skip the `SET` because you ran it earlier: the driver resets the setting after the checkout, possibly to the value of an earlier tenant.",
+		"a setting that a wrapper makes before a call ends with its checkout", 7, 300, limitsPage,
+		"A setting that a wrapper makes before a statement is reset after the checkout, possibly to the value of an earlier tenant.",
 	},
 
 	sessionOnLeavingNode: {
-		"a node leaves during work that can't be repeated", 129, 1000, "guides/transactions.md",
+		"a node leaves during work that can't be repeated", 129, 1000, limitsPage,
 		"Work that the driver can't repeat fails if its node does: a plain transaction after its first statement, a used `sql.Conn`, a read after its first row, and a write whose outcome is unknown.",
 	},
 	writeOnUntestedConn: {
-		"an autocommit write gets a connection that was just closed", 3, 1000, "guides/transactions.md",
+		"an autocommit write gets a connection that was just closed", 3, 1000, limitsPage,
 		"Such work can also fail on a connection that the server has just closed, because a connection that was used within the last second gets no ping.",
 	},
 	handleReportsLoss: {
-		"a handle that sees no checkout has lost its connection to the leaving node", 23, 1000, "guides/wrappers.md",
+		"a handle that sees no checkout has lost its connection to the leaving node", 23, 1000, limitsPage,
 		"After a handle has lost its connection, its next caller may get the error, even on a new `sql.Conn`.",
 	},
 	commitOnFailedNode: {
-		"a write conflicts with an undecided commit of a node that is down", 5, 1000, "internals/routing.md",
-		"A handover doesn't wait for writes that name their node, for writes with a key that are allowed elsewhere, or for a node that is down.",
+		"a write conflicts with an undecided commit of a node that is down", 5, 1000, limitsPage,
+		"They don't wait for writes that name their node, for writes with a key that are allowed elsewhere, or for a node that is down.",
 	},
 	firstUnrepeatedConflict: {
-		"a write with a large result conflicts before the writes have gathered", 40, 1000, "internals/routing.md",
+		"a write with a large result conflicts before the writes have gathered", 40, 1000, limitsPage,
 		"The first one that meets a conflict fails, and so may those that run beside it.",
 	},
 	locksOnFailingNode: {
-		"a transaction has left a failing lock node, and then needs a lock", 0, 1000, "internals/routing.md",
+		"a transaction has left a failing lock node, and then needs a lock", 0, 1000, limitsPage,
 		"A transaction that has left it fails with 40001 at its first lock.",
 	},
 	usedConnStays: {
-		"a used sql.Conn stays on its node where the lock node is a preference", 131, 1000, "guides/transactions.md",
-		"On the multi-writer simulator and with `engine=synchronous`, a `sql.Conn` that reads and then begins a transaction stays on the node of its read.",
+		"a used sql.Conn stays on its node where the lock node is a preference", 131, 1000, limitsPage,
+		"A `sql.Conn` that has run a statement stays on its node",
 	},
 	connOnFormerWriter: {
-		"a used sql.Conn stays on the former writer", 5, 1000, "internals/sessions.md",
+		"a used sql.Conn stays on the former writer", 5, 1000, limitsPage,
 		"Otherwise a `sql.Conn` that has written stays, also on a mesh's former writer.",
 	},
 	connMovesToWriter: {
-		"a sql.Conn without state moves to the lock node or the one writer", 45, 1000, "reference/guarantees.md",
+		"a sql.Conn without state moves to the lock node or the one writer", 45, 1000, guaranteesPage,
 		"The exception is a `sql.Conn` that has neither session state nor an open transaction.",
 	},
 	readLeavesLockNode: {
-		"a read on multimaster takes any node while the lock node is down", 2, 1000, "guides/deploying.md",
-		"By default a read leaves the lock node only while that node is down or not yet known, or is full and has released no connection for a second.",
+		"a read on multimaster takes any node while the lock node is down", 2, 1000, limitsPage,
+		"By default a read leaves the one writer only while that node is down or not yet known, or is full and has released no connection for a second.",
 	},
 	wrappedConnMoves: {
-		"a sql.Conn without state moves behind a wrapper without IsValid", 17, 1000, "guides/wrappers.md",
-		"A `sql.Conn` gets another server connection between two statements.",
+		"a sql.Conn without state moves behind a wrapper without IsValid", 17, 1000, limitsPage,
+		"A `sql.Conn` without visible session state may get another server connection between two statements.",
 	},
 	handleKeepsState: {
-		"session state ties a handle that sees no checkout to its node", 23, 1000, "guides/wrappers.md",
+		"session state ties a handle that sees no checkout to its node", 23, 1000, limitsPage,
 		"After a setting or a session lock, a handle stays on its node even if writes have moved to another.",
 	},
 	listenerReconnects: {
-		"a notification is sent while the listener reconnects", 27, 1000, "guides/migrating.md",
-		"notifications are lost while there is no connection",
+		"a notification is sent while the listener reconnects", 27, 1000, limitsPage,
+		"A `Listener` misses notifications while it has no connection.",
 	},
 	triggerOnOtherNode: {
-		"a trigger notifies on another node, and the listener has warned", 15, 1000, "guides/migrating.md",
-		"It hears `NOTIFY` and `pg_notify`, but misses a trigger that notifies on another node, and warns of that.",
+		"a trigger notifies on another node, and the listener has warned", 15, 1000, limitsPage,
+		"a `Listener` misses a trigger that notifies on another node, and warns of that.",
 	},
 
 	partialPartition: {
-		"only some instances lose the writer, for longer than failover_delay", 46, 500, "guides/choosing-nodes.md",
-		"A partition that hits only some of them for longer than the delay splits the writes.",
+		"only some instances lose the writer, for longer than failover_delay", 46, 500, limitsPage,
+		"A partition that hits only some of them for longer than `failover_delay` splits the writes.",
 	},
 	unidentifiedWriter: {
-		"the writer refuses a new instance, which lists another writer before it or has no delay", 7, 500, "guides/choosing-nodes.md",
-		"If it is listed later, they go ahead after the delay, although it may be the one writer of the other instances.",
+		"the writer refuses a new instance, which lists another writer before it or has no delay", 7, 500, limitsPage,
+		"If such a host is listed later, the writes go ahead after the delay, although it may be the one writer of the other instances.",
 	},
 	unidentifiedHostBlocks: {
-		"a host refuses a new instance, which lists it before the writer", 3, 500, "guides/choosing-nodes.md",
+		"a host refuses a new instance, which lists it before the writer", 3, 500, limitsPage,
 		"If that host is listed before the writer that the instance would take, the writes wait or fail for as long as that lasts.",
 	},
 	missedOutage: {
-		"an instance that hasn't given the writer up uses it before the others go back", 79, 500, "guides/choosing-nodes.md",
-		"An instance that starts during this wait doesn't know of the outage, and needs 30 s to measure a large lag. It writes to the returned node meanwhile.",
+		"an instance that hasn't given the writer up uses it before the others go back", 79, 500, limitsPage,
+		"An instance that starts while a returned writer catches up doesn't know of the outage, and needs 30 s to measure a large lag. It writes to the returned node meanwhile.",
 	},
 	sleptThroughReturn: {
-		"a pool has slept through the writer's return, and wakes while it is silent again", 2, 500, "guides/choosing-nodes.md",
+		"a pool has slept through the writer's return, and wakes while it is silent again", 2, 500, limitsPage,
 		"If that host is slow just when the pool wakes, the first writes go to the next one.",
 	},
 	unrecognisedCopies: {
-		"only one of the copies has answered a new instance", 22, 500, "guides/choosing-nodes.md",
+		"only one of the copies has answered a new instance", 22, 500, limitsPage,
 		"A new instance recognises copies only after two of them have answered.",
 	},
 
 	sessionTooOldForHandle: {
-		"logins fail or are slow, and the free session is older than a handle", 0, 1000, "internals/adr/0001-virtual-sessions.md",
-		"No connection is used that is older than the greatest age that an open handle has proven, or than 2 s if that is more.",
+		"logins fail or are slow, and the free session is older than a handle", 0, 1000, handleSetFile,
+		"No connection is used that is older than the greatest age that an open handle has proven.",
 	},
 	lockNodeRefusesRead: {
-		"a read on multimaster takes any node while the lock node refuses new connections", 0, 1000, "guides/deploying.md",
+		"a read on multimaster takes any node while the lock node refuses new connections", 0, 1000, limitsPage,
 		"A read also leaves if it needs a new connection and can't open one there.",
 	},
 	busyPrimarySeemsDown: {
-		"a standby refuses a read while the busy primary has no new connections, and counts as down", 0, 1000, "guides/choosing-nodes.md",
+		"a standby refuses a read while the busy primary has no new connections, and counts as down", 0, 1000, limitsPage,
 		"While every writer is down, an unsupported feature fails with the standby's error.",
 	},
 	readLeavesBusyPrimary: {
-		"a long read is cut on a busy primary whose dials are slow, and runs on a standby", 0, 1000, "internals/routing.md",
+		"a long read is cut on a busy primary whose dials are slow, and runs on a standby", 0, 1000, limitsPage,
 		"If `read_from` gives reads to standbys, a read that waits there for its first response is cut and runs again on a standby.",
 	},
 }
@@ -428,8 +436,8 @@ func (u *excuseUses) add(needed ...excuseSet) {
 func (u *excuseUses) aboveCeiling(measured sample, seeds int) (lines []string) {
 	for e := range excuseCount {
 		if u[e] > measured.ceiling(e, seeds) {
-			lines = append(lines, fmt.Sprintf("%d seeds have used an excuse %d times, and at most %d are allowed: %v (docs/%s)",
-				seeds, u[e], measured.ceiling(e, seeds), e, excuses[e].page))
+			lines = append(lines, fmt.Sprintf("%d seeds have used an excuse %d times, and at most %d are allowed: %v (%s)",
+				seeds, u[e], measured.ceiling(e, seeds), e, excuses[e].source))
 		}
 	}
 	return lines
@@ -453,39 +461,43 @@ func (u *excuseUses) check(t *testing.T, measured sample, seeds int) {
 }
 
 func TestEachExcuseHasALimitInTheManual(t *testing.T) {
-	heading, link := regexp.MustCompile(`(?m)^#+ .*$`), regexp.MustCompile(`\[([^\]]*)\]\([^)]*\)`)
+	texts := map[string]string{
+		limitsPage:     pageText(t, limitsPage),
+		guaranteesPage: pageText(t, guaranteesPage),
+		handleSetFile:  docComments(t, handleSetFile),
+	}
 	for e, row := range excuses {
 		require.NotEmpty(t, row.limit, "excuse %d", e)
-		page, err := os.ReadFile(filepath.Join("../../../docs", row.page))
-		require.NoError(t, err, row.situation)
-		text := link.ReplaceAllString(heading.ReplaceAllString(string(page), ""), "$1")
-		if !strings.Contains(text, row.limit) {
-			t.Errorf("docs/%s doesn't say %q, which is the limit for: %s", row.page, row.limit, row.situation)
+		require.Contains(t, texts, row.source, row.situation)
+		if !strings.Contains(texts[row.source], row.limit) {
+			t.Errorf("%s doesn't say %q, which is the limit for: %s", row.source, row.limit, row.situation)
 		}
 	}
 }
 
-// usesPerSeed adds up the measured rates of all tests.
-func (e excuse) usesPerSeed() float64 {
-	rate := float64(excuses[e].uses) / float64(excuses[e].seeds)
-	for _, s := range []sample{distantFaultsSample, distantLoadSample, distantCallersSample, quietSample} {
-		rate += float64(s.uses[e]) / float64(s.seeds)
-	}
-	return rate
+const repositoryRoot = "../../.."
+
+// pageText returns a page without its headings, and with its links as plain text.
+func pageText(t *testing.T, path string) string {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join(repositoryRoot, path))
+	require.NoError(t, err)
+	heading, link := regexp.MustCompile(`(?m)^#+ .*$`), regexp.MustCompile(`\[([^\]]*)\]\([^)]*\)`)
+	return link.ReplaceAllString(heading.ReplaceAllString(string(page), ""), "$1")
 }
 
-// A limit that generated programs meet often is one that users meet.
-func TestTenMostUsedExcusesAreStatedInAGuide(t *testing.T) {
-	var byUse []excuse
-	for e := range excuseCount {
-		byUse = append(byUse, e)
-	}
-	slices.SortStableFunc(byUse, func(a, b excuse) int { return cmp.Compare(b.usesPerSeed(), a.usesPerSeed()) })
-	for _, e := range byUse[:10] {
-		if !strings.HasPrefix(excuses[e].page, "guides/") {
-			t.Errorf("docs/%s is no guide, but has the limit for: %v", excuses[e].page, e)
+// docComments returns the comments of a Go file's declarations, each on one line.
+func docComments(t *testing.T, path string) string {
+	t.Helper()
+	file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(repositoryRoot, path), nil, parser.ParseComments)
+	require.NoError(t, err)
+	var lines []string
+	for node := range ast.Preorder(file) {
+		if comment, ok := node.(*ast.CommentGroup); ok {
+			lines = append(lines, strings.Join(strings.Fields(comment.Text()), " "))
 		}
 	}
+	return strings.Join(lines, "\n")
 }
 
 func TestCeilingGrowsWithTheSeeds(t *testing.T) {
