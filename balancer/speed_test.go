@@ -53,6 +53,8 @@ func TestPickDoesNotAllocate(t *testing.T) {
 
 // BenchmarkPick measures every picker. The goal is 100 ns among 3 nodes and 1 µs among 100.
 // The peer is the least that a balancer can do: round robin by an atomic counter, as in grpc-go.
+//
+//	go test ./balancer -run '^$' -bench Pick
 func BenchmarkPick(b *testing.B) {
 	for _, n := range []int{3, 100} {
 		b.Run(fmt.Sprintf("atomic_counter/%d", n), func(b *testing.B) {

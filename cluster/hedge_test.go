@@ -103,7 +103,10 @@ func (b readBed) opened() (sockets int64) {
 	return sockets
 }
 
-// TestHedgeCutsTheTail prints the figures of docs/internals/adr/0021-hedges-and-tokens.md.
+// TestHedgeCutsTheTail prints the percentiles of reads with and without hedging, and the additional
+// statements. A read stays slow if both of its nodes stall.
+//
+//	ANYWRITER_TEST_DEPTH=long go test ./cluster -run TestHedgeCutsTheTail -v
 func TestHedgeCutsTheTail(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Long)
 	t.Parallel()
@@ -404,7 +407,9 @@ func listedBehind(t *testing.T, nodes []*pgtest.Server, pooled bool, params ...s
 	return drivertest.WithParams("postgres://postgres@"+strings.Join(addrs, ",")+"/postgres?sslmode=disable", params...)
 }
 
-// BenchmarkHedge shows what the setting costs reads that are fast.
+// BenchmarkHedge shows what the setting costs reads that are fast: a goroutine and a timer each.
+//
+//	go test ./cluster -run '^$' -bench BenchmarkHedge
 func BenchmarkHedge(b *testing.B) {
 	nodes := []*pgtest.Server{pgtest.Start(b, pgtest.Options{}), pgtest.Start(b, pgtest.Options{})}
 	for _, param := range []string{"hedge=off", "hedge=p95"} {

@@ -720,6 +720,10 @@ func hotTable(rows int, trip time.Duration, cell map[string]*hotFigures) []strin
 // 64 rows, with 0 and 2 ms of added round trip, in six ways that take turns:
 //
 //	go test ./cluster -run '^$' -bench HotKeys -benchtime 1x
+//
+// The transactions are SERIALIZABLE, on one PostgreSQL server. One needs four round trips with
+// stdlib, three with RunTx, and two with WithCommit. The yardstick "queue by key" is stdlib with a mutex
+// for each row. RunTx has conflict_affinity=off, so without a key it gives up when its budget is spent.
 func BenchmarkHotKeys(b *testing.B) {
 	lines := []string{
 		"| rows | added round trip | way | commits/s | attempts per commit | p99 | gave up | commits, queue over four trips = 1 |",

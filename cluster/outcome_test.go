@@ -41,8 +41,8 @@ func withLoser(t *testing.T, target string, test func(t *testing.T, addr string,
 }
 
 // TestLostReply loses the reply to an INSERT without arguments, again and
-// again, through pgx's stdlib and through this driver. It measures the README's figures:
-// neither writes a row twice, and this driver says that the outcome is unknown.
+// again, through pgx's stdlib and through this driver.
+// Neither writes a row twice, and this driver says that the outcome is unknown.
 func TestLostReply(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	const rounds = 40

@@ -173,14 +173,21 @@ func compare(b *testing.B, n int, gangs ...gang) []cost {
 // micros prints a duration in microseconds.
 func micros(d time.Duration) string { return fmt.Sprintf("%.2f", float64(d)/1e3) }
 
-// BenchmarkCost compares this driver with pgx's stdlib in one run and prints the
-// tables of docs/benchmarks.md and docs/internals/measurements.md:
+// BenchmarkCost compares this driver with pgx's stdlib in one run, and prints the
+// figures of "Per statement" in docs/benchmarks.md:
 //
-//	go test ./driver -run '^$' -bench 'Cost$' -benchtime 200x -v
+//	go test ./driver -run '^$' -bench 'Cost$' -benchtime 300x -v
 //
 // Both take turns in rounds of some milliseconds, at 1 and at 16 goroutines, and
 // the medians are compared: on a machine whose load changes, no other figure
-// means anything. Benchtime is the number of rounds.
+// means anything. Benchtime is the number of rounds. A time is the total divided by the
+// operations of all goroutines. CPU time is that of the process, garbage collection included.
+//
+// These commands profile an Exec. Its extra time goes into taking a server connection and
+// returning it, measuring latency and load, and counting the bytes that were sent:
+//
+//	go test ./driver -run '^$' -bench 'Cost$/canned/^Exec$/^1$' -benchtime 4000x -cpuprofile cpu.out
+//	go tool pprof -top -cum -focus 'anywriter/(driver\.|cluster)' driver.test cpu.out
 func BenchmarkCost(b *testing.B) {
 	b.Run("canned", benchCanned)
 	b.Run("loopback", benchLoopback)
@@ -419,8 +426,8 @@ func instantPools(t testing.TB) (ours, theirs []poolOp) {
 	return poolOps(c), poolOps(p)
 }
 
-// BenchmarkPool is BenchmarkCost/canned for pgx's interface. Its method is in
-// docs/internals/measurements.md:
+// BenchmarkPool is BenchmarkCost/canned for pgx's interface. So it doesn't show that a
+// transaction takes one round trip fewer than with pgxpool:
 //
 //	go test ./driver -run '^$' -bench 'Pool$' -benchtime 200x -v
 func BenchmarkPool(b *testing.B) {

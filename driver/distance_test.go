@@ -30,6 +30,14 @@ import (
 // Both drivers get the same list of hosts and new pools, and run one after the other. Benchtime is
 // the number of such rounds, of which the one with the median ratio is reported. The goals are 0.95 of
 // pgx's throughput, 1.15 times its mean time plus a millisecond, and 48 connections on the loopback.
+//
+// A relay makes the distances. Reads on several nodes use standbys with read_from=any. The inputs with
+// a lock node use independent servers with engine=synchronous, so their commits wait for no replication.
+//
+// With 500_readers, half of the extra CPU time of a call is in no single function. It is probably cache
+// misses: each waiting goroutine has a handle and a deep stack, while pgx's wait before they have a
+// connection. A hard limit of 16 connections, more idle handles, ordinary system calls and leaving out
+// the check of an idle socket each changed the ratio by no more than it varies between runs.
 func BenchmarkAtADistance(b *testing.B) {
 	lines := []string{
 		"| input | servers | pgx | anywriter | ratio | most connections, pgx | anywriter |",
@@ -448,6 +456,8 @@ func (in distantInput) runCaller(b *testing.B, db *sql.DB, row int, from, until 
 // ratios of the medians:
 //
 //	go test ./driver -run '^$' -bench TxOverLink -benchtime 20x
+//
+// A transaction saves one round trip, or two with WithCommit. The commit fence adds none.
 func BenchmarkTxOverLink(b *testing.B) {
 	dsn := drivertest.SharedDSN(b)
 	control := drivertest.OpenPgx(b)

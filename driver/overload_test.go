@@ -21,8 +21,11 @@ import (
 	"github.com/anywriter/anywriter/simnode"
 )
 
-// This is the overload of BenchmarkFleet in virtual time. Runs still differ by a few percent, because
-// database/sql gives a free handle to a random waiter.
+// This is the overload of BenchmarkFleet in virtual time, because runs on a real server vary too much to
+// compare two rules. Runs still differ by a few percent, because database/sql gives a free handle to a
+// random waiter.
+//
+//	ANYWRITER_TEST_DEPTH=full go test ./driver -run TestOverloadBesidePgx -v
 func TestOverloadBesidePgx(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()

@@ -21,6 +21,8 @@ const benchRows = 1000
 
 // BenchmarkPointRead measures prepared reads by primary key over TCP, on a cluster
 // of three nodes and on PostgreSQL in the same run.
+//
+//	go test ./simnode -run '^$' -bench 'PointRead|Update$|SerialInsert' -benchtime 6x
 func BenchmarkPointRead(b *testing.B) {
 	onBoth(b, func(b *testing.B, conn *pgx.Conn, i int64) error {
 		var v string
@@ -31,6 +33,7 @@ func BenchmarkPointRead(b *testing.B) {
 // BenchmarkUpdate measures one-row updates by primary key over TCP: a quorum
 // commit of three nodes and six storage nodes each, or PostgreSQL's commit with
 // fsync off.
+// Expect the simulator to be slower, because one process does the work of all those nodes.
 func BenchmarkUpdate(b *testing.B) {
 	onBoth(b, func(b *testing.B, conn *pgx.Conn, i int64) error {
 		// Neighbouring connections get rows far apart, so that few wait for each other.
@@ -115,6 +118,8 @@ func round(b *testing.B, conns []*pgx.Conn, op operation) float64 {
 
 // BenchmarkStart measures a cluster of three nodes from nothing to ready. The
 // parser is loaded at the first statement and not here.
+//
+//	go test ./simnode -run '^$' -bench Start -benchtime 2s
 func BenchmarkStart(b *testing.B) {
 	for b.Loop() {
 		sim, err := simnode.Start(b.Context(), simnode.Config{})

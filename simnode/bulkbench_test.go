@@ -28,6 +28,12 @@ type bulkCase struct {
 
 // BenchmarkBulk writes a million rows in one transaction, on three nodes and on
 // PostgreSQL. Meanwhile another client, on another node, updates a row every 5 ms.
+//
+//	go test ./simnode -run '^$' -bench Bulk -benchtime 1x
+//
+// The times vary much between runs, and some work is put off. If a load has rising keys and no secondary
+// index, a node puts its rows into the tree when it first reads them. A transaction decodes the rows
+// of its own load when it first reads them.
 func BenchmarkBulk(b *testing.B) {
 	const keyed = "create table bulk (id int primary key, v text, n int);"
 	insert := fmt.Sprintf("insert into bulk select i, 'value ' || i, 0 from generate_series(1, %d) i", bulkRows)

@@ -72,6 +72,13 @@ var ddlSteps = []struct{ name, sql string }{
 // on PostgreSQL. For each step it reports the time with 300 tables, and how many times that with 30
 // it is: 10 if a statement's cost doesn't depend on the other tables. The simulator's time is the
 // processor time of this process, and each database has a server of its own.
+//
+//	go test ./simnode -run '^$' -bench DDL/autocommit -benchtime 2x
+//
+// Partitions of one table do depend on each other: each new one is compared with all the others, and
+// each change rewrites the parent's list. These statements look at every object of the database: any DDL
+// once an event trigger exists, ALTER SCHEMA … RENAME, DROP EXTENSION, DROP ROLE, DROP OWNED, and SET
+// CONSTRAINTS with a name.
 func BenchmarkDDL(b *testing.B) {
 	for _, mode := range []string{"autocommit", "transaction"} {
 		b.Run(mode+"/simnode", func(b *testing.B) {

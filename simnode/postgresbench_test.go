@@ -19,6 +19,11 @@ import (
 // BenchmarkNode measures what a node in front of PostgreSQL adds to a statement, and what
 // PgBouncer and a proxy that only copies bytes add. All take turns, in an order that
 // changes: a statement's time depends on which processes the one before it has left awake.
+//
+//	go test ./simnode -run '^$' -bench 'Node$' -benchtime 2s
+//
+// Most of what a node adds is the time to wake threads. While a commit fault is set, or a fault may keep
+// nodes from voting, each statement takes three more round trips to the server.
 func BenchmarkNode(b *testing.B) {
 	server := pgtest.Start(b, pgtest.Options{})
 	sim, err := simnode.Start(b.Context(), simnode.Config{Postgres: server.DSN()})

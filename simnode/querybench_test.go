@@ -15,6 +15,9 @@ import (
 type namedQuery struct{ name, sql string }
 
 // BenchmarkTimeZones converts 100,000 rows with each way to name a zone.
+// The simulator's time is processor time, and PostgreSQL's is elapsed time.
+//
+//	go test ./simnode -run '^$' -bench 'TimeZones|JoinOfTypes' -benchtime 10x
 func BenchmarkTimeZones(b *testing.B) {
 	const setup = `create table event as
 		select timestamptz '2024-01-01 00:00Z' + i * interval '5 min' as at from generate_series(1, 100000) i`

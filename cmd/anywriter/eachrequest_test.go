@@ -58,6 +58,8 @@ func TestEachRequestOfAnExpressAPI(t *testing.T) {
 
 // BenchmarkEachRequest sweeps an API of 30 write routes with the default budget. It reports the time from
 // the command's start to the end of the shallow pass.
+//
+//	go test ./cmd/anywriter -run '^$' -bench EachRequest/jobs_1 -benchtime 1x
 func BenchmarkEachRequest(b *testing.B) {
 	const client = "sh api-tests.sh books carts events files groups issues notes orders pages tasks"
 	for _, jobs := range []int{1, 2} {

@@ -153,6 +153,10 @@ func TestServeJudgesEveryEndpoint(t *testing.T) {
 
 // BenchmarkServe searches one or two copies of a transaction: as requests to a service, and as a script
 // that starts in each run. The time includes the schema's setup and the service's start.
+// Each request starts curl, which takes a large part of a run. NODE_PATH must have express and pg, and
+// PYTHON must name a Python with Django and psycopg2.
+//
+//	go test ./cmd/anywriter -run '^$' -bench BenchmarkServe -benchtime 1x -count 3
 func BenchmarkServe(b *testing.B) {
 	const flags, endpoint = "--copies 2 --budget 20s", "transaction"
 	for _, s := range []sampleService{expressService, djangoService} {

@@ -17,6 +17,8 @@ import (
 // BenchmarkPgbench compares `anywriter sim`, in a process of its own, with PostgreSQL. The table
 // is large enough to make the cost of checkpoints visible. One iteration is a round of 3 s on each
 // server, and the medians are reported.
+//
+//	go test ./cmd/anywriter -run '^$' -bench Pgbench -benchtime 9x
 func BenchmarkPgbench(b *testing.B) {
 	server := pgtest.Start(b, pgtest.Options{})
 	binaries, err := pgtest.Find()

@@ -399,6 +399,8 @@ func TestEndOfContextEndsARun(t *testing.T) {
 }
 
 // BenchmarkRuns explores a transaction of five statements with a retry, each run with a connection of its own.
+//
+//	go test ./simnode/explore ./simnode/simtest -p 1 -run '^$' -bench 'Runs|Explore' -benchtime 1.5s
 func BenchmarkRuns(b *testing.B) {
 	idempotent := twice(script("begin", "select balance from accounts where id = 1", "update accounts set balance = 5 where id = 1",
 		"insert into entries (id, account) values (1, 1) on conflict do nothing", "commit"))

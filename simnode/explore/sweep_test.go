@@ -324,6 +324,8 @@ func TestSweepNeverPassesSilently(t *testing.T) {
 }
 
 // BenchmarkSweepMemory reports the live heap during a sweep, on a database of 20,000 rows.
+//
+//	go test ./simnode/explore -run '^$' -bench SweepMemory -benchtime 1x
 func BenchmarkSweepMemory(b *testing.B) {
 	for _, requests := range []int{1, 100, 1000} {
 		b.Run(fmt.Sprint(requests, "_requests"), func(b *testing.B) {

@@ -155,6 +155,8 @@ func describeWithXorm(t *testing.T, url string) string {
 // BenchmarkDescribeTables does what a service with xorm does at its start: it connects, and asks for
 // the columns and indexes of each table. pgx prepares the queries once, and lib/pq for each table.
 // The goal is a ratio to PostgreSQL of at most 1.5.
+//
+//	go test -C internal/testonly/apps -run '^$' -bench DescribeTables -benchtime 2x .
 func BenchmarkDescribeTables(b *testing.B) {
 	for _, tables := range []int{100, 1000} {
 		b.Run(fmt.Sprint(tables), func(b *testing.B) {

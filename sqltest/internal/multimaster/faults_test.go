@@ -23,7 +23,7 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib"
 )
 
-var withPgx = flag.Bool("multimaster.pgx", false, "also run the faults with pgx and without the fence, for docs/internals/measurements.md")
+var withPgx = flag.Bool("multimaster.pgx", false, "also run the faults with pgx and without the fence, to compare them")
 
 // faultDuration is three times as long as the nodes need to notice a silent one.
 const faultDuration = 6 * time.Second
@@ -50,6 +50,11 @@ var faults = []struct {
 
 // TestFaults runs transfers while the first node fails and returns. That node is the one that pgx
 // uses, and the lock node.
+//
+// This command compares RunTx with pgx by failed transfers, unknown ones, and the longest time without a
+// commit. The program on pgx retries conflicts, and an error of its COMMIT counts as unknown.
+//
+//	ANYWRITER_MULTIMASTER_BIN=… go test ./sqltest/internal/multimaster -run TestFaults -multimaster.pgx -v -timeout 20m
 func TestFaults(t *testing.T) {
 	for _, fault := range faults {
 		for _, program := range programs() {

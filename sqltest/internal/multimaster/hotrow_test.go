@@ -14,6 +14,9 @@ import (
 )
 
 // BenchmarkHotRow has the workers of two programs increment one row. pgx uses only the first node of the list.
+// A hot row is slow with any driver.
+//
+//	ANYWRITER_MULTIMASTER_BIN=… go test ./sqltest/internal/multimaster -run '^$' -bench HotRow -benchtime 300x -count 3
 func BenchmarkHotRow(b *testing.B) {
 	_, n := startReal(b)
 	n.exec(b, "create table counter (id int primary key, n int)", "insert into counter values (1, 0)", "grant all on counter to app")

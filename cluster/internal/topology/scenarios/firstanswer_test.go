@@ -40,6 +40,9 @@ func firstAnswer(t testing.TB, name, dsn string) (answer, whole time.Duration) {
 // BenchmarkFirstAnswer opens a DB for one query, as each test of a suite does, in turns
 // with the driver and with pgx's stdlib. It reports the lower quartiles, which other
 // work on the machine changes least. The goal is a ratio of at most 1.5.
+// Most of the difference is the query for the server's identity, which each connection runs.
+//
+//	go test ./cluster/internal/topology/scenarios -run '^$' -bench FirstAnswer
 func BenchmarkFirstAnswer(b *testing.B) {
 	_, plain, encrypted := drivertest.StartSecured(b)
 	for _, login := range []struct{ name, dsn string }{

@@ -419,7 +419,9 @@ func TestRestBehindAPooler(t *testing.T) {
 }
 
 // BenchmarkUnusedDBs reports the sessions and the processor time of 200 DBs that have each run one
-// statement. Run it with -benchtime 1x: it takes a minute for each driver.
+// statement. A DB that rests should cost about what it does with pgx. It takes a minute for each driver:
+//
+//	go test ./cluster/internal/topology/scenarios -run '^$' -bench UnusedDBs -benchtime 1x
 func BenchmarkUnusedDBs(b *testing.B) {
 	const dbs, window = 200, 20 * time.Second
 	for _, name := range []string{driver.Name, "pgx"} {

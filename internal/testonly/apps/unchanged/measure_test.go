@@ -22,6 +22,13 @@ var (
 
 // TestMeasure prints two tables in Markdown, and logs the errors behind them. It fails only if the
 // driver has left an orphan, or has lost or doubled a write.
+//
+//	ANYWRITER_MULTIMASTER_BIN=… go test -C internal/testonly/apps ./unchanged -run TestMeasure -measure -v -timeout 30m
+//
+// The three clients run at once, and all of them write on the node that fails. A request counts as in
+// flight if it had begun before the fault took effect. Patroni's restart and switchover take effect
+// late, and may meet no request. With a deadline shorter than the pause, waiting requests would fail
+// with either driver.
 func TestMeasure(t *testing.T) {
 	if !*measure {
 		t.Skip("a measurement: run it with -measure")

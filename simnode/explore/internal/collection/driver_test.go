@@ -73,6 +73,11 @@ func noEffect(err error) bool {
 
 func unknown(err error) bool { return driver.OutcomeOf(err) == driver.CommitSent }
 
+// TestDriver explores this project's driver. The program retries whatever had no effect by the driver's
+// outcome, so a wrong outcome would show as a second write. With a commit fence it also retries unknown
+// outcomes, of which there must be none. The search with the fence's table stops before it is complete.
+//
+//	ANYWRITER_TEST_DEPTH=long go test ./simnode/explore/internal/collection -run TestDriver -v
 func TestDriver(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
