@@ -35,4 +35,28 @@
 // excuses_test.go has the table of what these tests excuse, and the ceilings on its use.
 //
 // The other tests each cover one situation, most of them on real servers.
+//
+// # Rules for excuses
+//
+// An excuse depends on typed facts that the steps and the fake servers record, not on the text of the
+// log. Only TestDifferentialApps recognises two refusals and a warning by their text, because they have
+// no type. An excuse covers only the operation that has met the limit, and never an error that none of
+// the faults can cause. hiddenfailure_test.go plants a second failure beside an excused one, and
+// expects the oracles to report it.
+//
+// # What the tests can't see
+//
+// TestFakeServerAnswersLikePostgres compares the fake servers with PostgreSQL. A new query of the
+// driver must be added to fakesql_test.go. The fakes are never saturated, lose no packets, and know
+// neither TLS nor commit_fence=xid.
+//
+//   - The scenarios of TestDifferential have no frozen servers and no replication lag.
+//   - TestDifferentialQuiet has no poolers and no wrappers. Its conflicts are scripted, and its uploads
+//     share no link.
+//   - TestDifferentialApps has no frozen nodes, deadlines, foreign keys or second program, and doesn't
+//     use pgx's interface. The simulator's reads, advisory locks and notifications hold on all nodes,
+//     unlike those of a mesh or multimaster. So for those engines it checks on which node they have
+//     run.
+//   - The servers of TestInstancesAgree report lag but share one table, so it can't count lost updates.
+//     Its multimaster nodes are always online.
 package differential

@@ -6,4 +6,10 @@
 //
 // The package knows neither connections nor statements: it sees only the interface Attempt.
 // Start at hedger.go.
+//
+// Both attempts run on goroutines of their own, and the loser runs on. A cancel request names a session
+// and not a statement, so cancelling the first attempt would cost a connection for each hedge. A hedge
+// runs in a read-only transaction, because no text shows every write of a view, a policy or an
+// operator. It wins only with its last row or a full buffer, because the write may come at any row. The
+// percentile has its own window, because the histograms of Stats include writes and never forget.
 package hedge

@@ -20,4 +20,12 @@
 //
 // While a commit fault is set, or a fault may keep nodes from voting, each autocommit statement is
 // wrapped in BEGIN and COMMIT. That costs round trips, and a pipeline then runs one Sync at a time.
+//
+// Wrapping every statement would cost those round trips always. A trigger on the server would need a
+// superuser, and would change the schema under test. The wrapping doesn't cover a COPY that is sent by
+// the extended protocol together with other statements.
+//
+// The server authenticates the client, because a node that logged in on its behalf would give out the
+// server's data without a password. A session sleeps while it waits: polling the sockets would save
+// some microseconds, but would take a core from the program under test.
 package relay
