@@ -30,8 +30,6 @@
 //     has been reused.
 //   - Behind a wrapper that forwards only IsValid, a reused handle looks idle until its return. If such
 //     handles are held and seem to fill the idle places, all others are turned away and prove nothing.
-//   - A connection that was opened for a wrapper's settings is allowed like one that is younger than
-//     its handle, if the last setting has ended at most 0.1 s later.
 //   - Until a handle has expired there may be no lifetime. The prober then keeps its connection, and
 //     the pool closes its last one only after a new login. After a login that fails or is slow,
 //     connections stay in use without proof for a minute.
