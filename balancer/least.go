@@ -2,7 +2,8 @@ package balancer
 
 // LeastInFlight picks the candidate with the fewest operations in flight from
 // this client, and breaks ties at random. Use it when operations differ so much
-// in duration that their latency says little.
+// in duration that their latency says little. In a sequential program it
+// is the same as Random.
 //
 // A node that failed within the last second ranks last, however idle it is. A
 // latency outlier (see P2C) gets at most one operation a second.

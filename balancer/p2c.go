@@ -15,7 +15,8 @@ const (
 //
 // A node counts as very slow for a second after a connection failure. A latency
 // outlier, whose round-trip time is above 5 ms and more than ten times that of the
-// fastest node, gets at most one operation a second.
+// fastest node, gets at most one operation a second. A node that serves long
+// queries looks slow.
 type P2C struct{}
 
 // Name returns "p2c".

@@ -1,7 +1,8 @@
 package balancer
 
 // RoundRobin picks the candidates in turn and ignores load and latency. Use it
-// when all nodes are alike and all operations cost about the same.
+// when all nodes are alike and all operations cost about the same. If a
+// program's work repeats in the same rhythm, one node may get all its writes.
 type RoundRobin struct{}
 
 // Name returns "round_robin".

@@ -1,7 +1,7 @@
 package balancer
 
 // Zone applies P2C to the candidates in the client's zone. Use it if traffic
-// between zones costs time or money.
+// between zones costs time or money. A zone with more clients then has more load.
 //
 // An operation spills over to all zones only if each local node is unhealthy, in
 // slow start, at three quarters of its Limit or failed within the last second, or
