@@ -4,7 +4,7 @@ import "strings"
 
 // Members says how a server is asked for the nodes of its cluster.
 type Members struct {
-	// Query gives a row for each node, with the columns that docs/guides/deploying.md describes.
+	// Query gives a row for each node, with the columns that docs/guides/discovery.md describes.
 	// It is empty if the engine keeps no such list.
 	Query string
 	// Mesh is set if a server knows only itself and the nodes whose changes it receives.

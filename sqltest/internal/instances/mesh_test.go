@@ -117,7 +117,7 @@ func wakeManager(t *assert.CollectT, s *server) {
 	value[int](t, s, "select count(pg_log_backend_memory_contexts(pid)) from pg_stat_activity where application_name like 'pglogical manager%'")
 }
 
-// slotsBehindSQL is the check of docs/guides/deploying.md.
+// slotsBehindSQL is the check of docs/guides/one-writer.md.
 const slotsBehindSQL = "select count(*) from pg_replication_slots where not active or confirmed_flush_lsn < $1::pg_lsn"
 
 func (m *mesh) awaitReplication(t *testing.T) {

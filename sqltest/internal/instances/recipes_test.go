@@ -13,7 +13,7 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 )
 
-// The tests in this file follow "Moving the one writer" in docs/guides/deploying.md.
+// The tests in this file follow docs/guides/one-writer.md.
 
 // setReadOnly makes servers read-only, and waits for the transactions that may still write.
 func setReadOnly(t *testing.T, servers ...*server) {
