@@ -262,7 +262,7 @@ func TestHotRowGetsThroughBehindAnyStatement(t *testing.T) {
 // TestContentionGetsThrough prints the attempts for each commit of contended work without a key. Each
 // further program adds attempts, and so do transactions that hold the row for long.
 //
-//	ANYWRITER_TEST_DEPTH=long go test ./cluster -run TestContentionGetsThrough -v
+//	go test ./cluster -run TestContentionGetsThrough -v
 func TestContentionGetsThrough(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Long)
 	for name, do := range contendedWork() {

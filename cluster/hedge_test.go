@@ -106,7 +106,7 @@ func (b readBed) opened() (sockets int64) {
 // TestHedgeCutsTheTail prints the percentiles of reads with and without hedging, and the additional
 // statements. A read stays slow if both of its nodes stall.
 //
-//	ANYWRITER_TEST_DEPTH=long go test ./cluster -run TestHedgeCutsTheTail -v
+//	go test ./cluster -run TestHedgeCutsTheTail -v
 func TestHedgeCutsTheTail(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Long)
 	t.Parallel()

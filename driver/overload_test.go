@@ -25,7 +25,7 @@ import (
 // compare two rules. Runs still differ by a few percent, because database/sql gives a free handle to a
 // random waiter.
 //
-//	ANYWRITER_TEST_DEPTH=full go test ./driver -run TestOverloadBesidePgx -v
+//	go test ./driver -run TestOverloadBesidePgx -v
 func TestOverloadBesidePgx(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()

@@ -67,7 +67,7 @@ func restartBytes(t *testing.T, sim *simnode.Sim) int {
 
 // The live heap doesn't follow the number of updates. This command runs many more of them:
 //
-//	ANYWRITER_TEST_DEPTH=long go test ./simnode -v -run TestMemoryIsFlatOverUpdates/healthy -history 166
+//	go test ./simnode -v -run TestMemoryIsFlatOverUpdates/healthy -history 166
 func TestMemoryIsFlatOverUpdates(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Long)
 	for _, c := range []struct {

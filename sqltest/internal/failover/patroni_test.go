@@ -12,7 +12,7 @@ import (
 // It logs the failed and the unknown transfers beside those of pgx. Patroni's ttl is 8 s; its default
 // of 30 s makes a failover longer.
 //
-//	ANYWRITER_TEST_DEPTH=full go test ./sqltest/internal/failover -run TestPatroni -v
+//	go test ./sqltest/internal/failover -run TestPatroni -v
 func TestPatroni(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	p := pgtest.StartPatroni(t)
