@@ -3,7 +3,6 @@ package availability_test
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -47,7 +46,7 @@ func losses() []loss {
 		return func() { one(); two() }
 	}
 	withFence := killed
-	withFence.name, withFence.fenced = killed.name+", commit fence on", true
+	withFence.name, withFence.fenced = killed.name+fenceSuffix, true
 	apart := loss{name: "none hears another", bursts: 1, found: soon, deadline: availability.DefaultDeadline, readers: 3}
 	apart.hurt = func(s *simnode.Sim) func() {
 		at := func(n int) []simnode.Endpoint { return []simnode.Endpoint{simnode.AtNode(n)} }
@@ -230,9 +229,6 @@ func (l loss) report(who string, r *result) {
 	}
 	reads := r.reads()
 	writes := r.then.Count(availability.Failed) - reads.Count(availability.Failed)
-	reporting.Lock()
-	defer reporting.Unlock()
-	reportedLost = append(reportedLost, fmt.Sprintf("| %s | %s | %d of %d | %v | %d | %d | %d | %v | %s | %.0f %% | %.1f |",
-		l.name, who, reads.Count(availability.Failed), len(reads), round(reads.Longest().Wait()),
-		writes, r.then.Count(availability.Unknown), r.truth.Twice+r.truth.Lost, round(r.then.Longest().Wait()), again, 100*r.share, r.dialed))
+	cell := majorityCell(reads.Count(availability.Failed), writes, r.then.Count(availability.Unknown), again)
+	withoutMajority.add(l.name, who, cell)
 }

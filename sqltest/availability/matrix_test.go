@@ -141,7 +141,7 @@ func TestMatrix(t *testing.T) {
 	t.Run("fenced", func(t *testing.T) {
 		for _, f := range matrix() {
 			if f.sim != nil && (*only == "" || *only == f.name) {
-				f.name, f.bounds.fenced = f.name+", commit fence on", true
+				f.name, f.bounds.fenced = f.name+fenceSuffix, true
 				t.Run(f.name, func(t *testing.T) {
 					beside(t)
 					virtualtime.Test(t, func(t *testing.T) { onSimulator(t, f, true) })
@@ -150,6 +150,9 @@ func TestMatrix(t *testing.T) {
 		}
 	})
 	t.Run("TCP", func(t *testing.T) {
+		if *write {
+			t.Skip("the report has no table for it")
+		}
 		for _, f := range matrix() {
 			if f.sim != nil && f.inRealTime() {
 				t.Run(f.name, func(t *testing.T) { onSimulator(t, f, false) })

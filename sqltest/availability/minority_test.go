@@ -2,7 +2,6 @@ package availability_test
 
 import (
 	"errors"
-	"fmt"
 	"testing"
 	"time"
 
@@ -129,9 +128,6 @@ func (g *target) holdOutage(t *testing.T, who subject, o outage) {
 		longest, took := g.outlast(t, who, o)
 		t.Logf("round %d: ErrNoNode after %v, first success %v after the nodes were back", n, longest, took)
 		if took < time.Second {
-			reporting.Lock()
-			reportedDown = append(reportedDown, fmt.Sprintf("| %s | %s | %v | %v |", g.name, who.name, round(longest), round(took)))
-			reporting.Unlock()
 			return
 		}
 		require.Less(t, n, rounds, "the first success took %v", took)

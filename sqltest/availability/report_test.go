@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
-	"maps"
 	"os"
 	"runtime"
 	"slices"
@@ -26,9 +25,9 @@ var (
 // summary is a measurement in one line.
 func (r *result) summary() string {
 	longest := r.then.Longest()
-	return fmt.Sprintf("%d operations, %d failed, %d unknown (%d there), longest gap %v, longest wait %v (write %v: %v), "+
+	return fmt.Sprintf("%d operations, %d failed, %d unknown (%d there), %d lost or doubled, longest gap %v, longest wait %v (write %v: %v), "+
 		"p99 %v then %v, %.0f/s then %.0f/s, share %.3f, %.1f dials/s, %d cuts, %d stalls",
-		len(r.record), r.record.Count(availability.Failed), r.record.Count(availability.Unknown), r.truth.Found,
+		len(r.record), r.record.Count(availability.Failed), r.record.Count(availability.Unknown), r.truth.Found, r.truth.Lost+r.truth.Twice,
 		round(r.gap()), round(longest.Wait()), longest.Write, longest.Err,
 		round(r.unhurt.Quantile(0.99)), round(r.during.Quantile(0.99)),
 		r.record.Rate(r.well, r.hurt), r.record.Rate(r.hurt, r.healed), r.share, r.dialed, r.cuts, r.after.Stalls-r.before.Stalls)
@@ -56,111 +55,120 @@ func round(d time.Duration) time.Duration {
 	return d.Round(time.Millisecond)
 }
 
-// reported are the lines of the report, by target; reportedLost those of
-// TestMajorityLost, reportedSlow of a slow node's first moments, reportedDown those
-// of TestAllDown. Cells run in parallel and hold reporting to add to them.
-var (
-	reporting                                sync.Mutex
-	reported                                 = map[string][]string{}
-	reportedLost, reportedSlow, reportedDown []string
-)
+// table is a table of the report, with a row for each fault and a column for each driver. The log
+// has further figures of each measurement.
+type table struct {
+	mu              sync.Mutex // Cells may run in parallel.
+	faults, drivers []string
+	cells           map[[2]string]string
+}
 
-// finding is the time in which the first slow answers come: those of operations that
-// were sent before anybody could know.
-const finding = 500 * time.Millisecond
+var onServers, inVirtualTime, withoutMajority table
+
+// fenceSuffix ends the name of a fault that is measured with the commit fence.
+const fenceSuffix = ", commit fence on"
+
+// add sets a cell. A measurement with the commit fence gets a column of its own.
+func (tb *table) add(fault, driver, cell string) {
+	fault, fenced := strings.CutSuffix(fault, fenceSuffix)
+	if fenced {
+		driver += fenceSuffix
+	}
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
+	if tb.cells == nil {
+		tb.cells = map[[2]string]string{}
+	}
+	if !slices.Contains(tb.faults, fault) {
+		tb.faults = append(tb.faults, fault)
+	}
+	if !slices.Contains(tb.drivers, driver) {
+		tb.drivers = append(tb.drivers, driver)
+	}
+	tb.cells[[2]string{fault, driver}] = cell
+}
+
+// section returns the table in Markdown below its head, or nothing if the table is empty.
+func (tb *table) section(head string) string {
+	if len(tb.faults) == 0 {
+		return ""
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s\n| fault | %s |\n|---|%s\n", head, strings.Join(tb.drivers, " | "), strings.Repeat("---|", len(tb.drivers)))
+	for _, fault := range tb.faults {
+		row := []string{fault}
+		for _, driver := range tb.drivers {
+			row = append(row, tb.cells[[2]string{fault, driver}])
+		}
+		fmt.Fprintf(&b, "| %s |\n", strings.Join(row, " | "))
+	}
+	return b.String()
+}
 
 // report keeps a measurement for the report.
 func (g *target) report(f fault, who string, r *result) {
-	longest := r.then.Longest()
-	reporting.Lock()
-	defer reporting.Unlock()
-	reported[g.name] = append(reported[g.name], fmt.Sprintf("| %s | %s | %d | %d | %d | %v | %v | %.0f of %.0f | %v of %v | %.0f %% | %.1f |",
-		f.name, who, r.record.Count(availability.Failed), r.record.Count(availability.Unknown), r.truth.Twice+r.truth.Lost,
-		round(r.gap()), round(longest.Wait()), r.record.Rate(r.hurt, r.healed), r.record.Rate(r.well, r.hurt),
-		round(r.during.Quantile(0.99)), round(r.unhurt.Quantile(0.99)), 100*r.share, r.dialed))
-	if f.bounds.slow {
-		first := r.record.Between(r.hurt, r.hurt.Add(finding))
-		slow := 0
-		for _, op := range first {
-			if op.Wait() >= 100*time.Millisecond {
-				slow++
-			}
-		}
-		reportedSlow = append(reportedSlow, fmt.Sprintf("| %s | %s | %s | %.0f of %.0f | %v of %v | %d |", g.name, f.name, who,
-			r.record.Rate(r.hurt, r.hurt.Add(finding)), r.record.Rate(r.well, r.hurt), round(first.Quantile(0.99)), round(r.unhurt.Quantile(0.99)), slow))
+	tb := &onServers
+	if g.virtual {
+		tb = &inVirtualTime
 	}
+	longest := r.then.Longest()
+	cell := matrixCell(r.record.Rate(r.hurt, r.healed), r.record.Rate(r.well, r.hurt),
+		r.record.Count(availability.Failed), r.record.Count(availability.Unknown), longest.Wait())
+	tb.add(f.name, who, cell)
+}
+
+func matrixCell(rate, rateBefore float64, failed, unknown int, longest time.Duration) string {
+	return fmt.Sprintf("%.0f/%.0f, %d+%d, %.2fs", rate, rateBefore, failed, unknown, longest.Seconds())
+}
+
+func majorityCell(failedReads, failedWrites, unknown int, writesAgain string) string {
+	return fmt.Sprintf("%d, %d+%d, %s", failedReads, failedWrites, unknown, writesAgain)
 }
 
 // head says what the tables mean.
 const head = `# Fault matrix
 
-While one of three nodes fails, anywriter goes on with the other two. It writes no row twice,
-and only writes that were under way on the failed node stay unknown. pgx nearly stands still
-when its node freezes, becomes unreachable or is slow.
+While one of three nodes fails, anywriter goes on with the other two. pgx nearly stands still when its node freezes, becomes unreachable or is slow. It does about as well as anywriter when the node is killed or restarted.
 
-The tables show how a program fares while one of three nodes fails: with anywriter, with pgx and a list
-of the three hosts, and with pgx and one sql.DB for each node, used in turn. 16
-goroutines begin an operation every 5 ms each: half are INSERTs outside a transaction,
-half read one row. An operation has a deadline of 2 s, or 4 s where two nodes freeze,
-because the driver gives up the second one after 2 s at the earliest. The fault lasts
-%v, a slow node is slow for %v. Made by
+This command writes the page. With ` + "`-matrix.pgx`" + ` it measures pgx's interface of anywriter instead.
 
-    go test ./sqltest/availability -run 'TestMatrix|TestTwoOfThree|TestMajorityLost|TestAllDown' -matrix.write -v -timeout 60m
+    go test ./sqltest/availability -run 'TestMatrix|TestTwoOfThreeDown|TestMajorityLost' -matrix.write -v -timeout 60m
 
-on %s with pgx %s. Client and servers share %d cores, so compare rows of the same table only. In
-virtual time, with an operation every 20 ms, no duration depends on the machine, but
-counts may differ a little from run to run.
+Each cell is from one run, with pgx %s, on %d cores. The [benchmarks](../benchmarks.md) describe the machine, and show how much runs differ.
 
-- **failed**: operations that ended in an error and certainly had no effect: reads, and
-  writes that weren't sent or were refused.
-- **unknown**: writes whose answer was lost. pgx doesn't report that; its errors are
-  classified by their SQLSTATE, by "safe to retry", and by whether there was a connection.
-- **wrong**: rows that were written twice, and acknowledged rows that are missing.
-- **gap**: the longest time without any success. **wait**: the longest time that one
-  operation took. Both from the beginning of the fault.
-- **ok/s**: successes per second during the fault, and before it. **p99**: the 99th
-  percentile of the operations' durations, likewise.
-- **share**: the part of the operations (with pgx, of the messages) that the node gets
-  ten seconds after its return. **dials/s**: connections opened to it per second from the
-  beginning of the fault on, cancel requests included.
+Sixteen goroutines run autocommit INSERTs and reads of one row, in equal parts. An operation has a deadline of 2 s, or 4 s where two nodes freeze. pgx runs with a list of the three hosts, and with one ` + "`sql.DB`" + ` for each node.
+
+A cell such as "3000/3200, 2+5, 0.60s" has:
+
+- the successes a second during the fault, and before it. A low rate before the fault means that the machine was busy;
+- the operations that failed without effect, plus the writes whose outcome is unknown. pgx doesn't report outcomes, so the test classifies its errors;
+- the longest time that one operation took.
+
+The test fails if anywriter loses a row or writes one twice. If anywriter misses one of the test's bounds in real time, the fault is played up to three times, and the last counts.
 `
 
 // headPool is head for -matrix.pgx.
 const headPool = `# Fault matrix of pgx's interface
 
-A program fares as well with pgx's interface as with database/sql. These are the faults of the
-[fault matrix](fault-matrix.md) for a program that uses anywriter
-[in place of pgxpool](../guides/migrating.md#from-pgxpool). That page explains the load and the columns. Made by
-
-    go test ./sqltest/availability -run 'TestMatrix|TestTwoOfThree|TestMajorityLost|TestAllDown' -matrix.write -matrix.pgx -v -timeout 60m
+These are the faults of the [fault matrix](fault-matrix.md) for a program that uses anywriter [in place of pgxpool](../guides/migrating.md#from-pgxpool). That page explains the load and the cells.
 `
 
-// headSlow says what the table of a slow node's first moments means.
-const headSlow = `
-## A slow node's first %v
+const headServers = `
+## Three PostgreSQL servers
 
-anywriter avoids a slow node after its first slow answers. This is the beginning of the
-faults in the tables above. Operations that were sent to the node
-before its first slow answer are slow themselves; **slow** is the number of operations
-that took 100 ms or longer.
-
-| nodes | fault | driver | ok/s | p99 | slow |
-|---|---|---|---|---|---|
+The goroutines try 3,200 operations a second on independent servers. A fault lasts %.0f s, and added latency %.0f s.
 `
 
-// headLost says what the table of lost majorities means.
+const headVirtual = `
+## The simulator
+
+The goroutines try 800 operations a second, in virtual time. A fault lasts 10 s. With the commit fence most last only 4 s, so the rates of that column aren't comparable with the others.
+`
+
 const headLost = `
 ## The simulator without a majority
 
-With anywriter reads go on, and writes succeed soon after the majority is back.
-A commit needs a majority of the nodes: while two of three are down, for 10 s, the
-third one can read but not commit. In virtual time, with the same operations as above.
-
-- **writes in vain**: writes that failed and certainly had no effect.
-- **writes again**: the time from the return of the majority to the first successful write.
-
-| fault | driver | reads failed | longest read | writes in vain | unknown | wrong | wait | writes again | share | dials/s |
-|---|---|---|---|---|---|---|---|---|---|---|
+For 10 s no node can commit. A cell has the failed reads, the failed plus the unknown writes, and the time from the majority's return to the first successful write.
 `
 
 // headKept begins the end of the page, which is measured with a driver that this module doesn't import.
@@ -182,28 +190,11 @@ func writeReport() error {
 		path = "../../docs/internals/fault-matrix-pgx.md"
 		b.WriteString(headPool)
 	} else {
-		fmt.Fprintf(&b, head, phasesOf(&target{}, fault{}).hurt, slowTime, "Linux", pgxVersion(), runtime.NumCPU())
+		fmt.Fprintf(&b, head, pgxVersion(), runtime.NumCPU())
 	}
-	for _, name := range slices.Sorted(maps.Keys(reported)) {
-		fmt.Fprintf(&b, "\n## %s\n\n", name)
-		b.WriteString("| fault | driver | failed | unknown | wrong | gap | wait | ok/s | p99 | share | dials/s |\n|---|---|---|---|---|---|---|---|---|---|---|\n")
-		for _, l := range reported[name] {
-			b.WriteString(l + "\n")
-		}
-	}
-	fmt.Fprintf(&b, headSlow, finding)
-	for _, l := range reportedSlow {
-		b.WriteString(l + "\n")
-	}
-	b.WriteString(headLost)
-	for _, l := range reportedLost {
-		b.WriteString(l + "\n")
-	}
-	b.WriteString("\n## All nodes down\n\nAn operation without a deadline fails after a second, and the next one succeeds soon after a\nnode is back. Operations run one after the other while all nodes are down, and after one or more of them have returned.\n\n" +
-		"| nodes | driver | ErrNoNode after | first success after their return |\n|---|---|---|---|\n")
-	for _, l := range reportedDown {
-		b.WriteString(l + "\n")
-	}
+	b.WriteString(onServers.section(fmt.Sprintf(headServers, phasesOf(&target{}, fault{}).hurt.Seconds(), slowTime.Seconds())))
+	b.WriteString(inVirtualTime.section(headVirtual))
+	b.WriteString(withoutMajority.section(headLost))
 	old, _ := os.ReadFile(path) // a page that is missing has nothing to keep
 	if _, section, ok := strings.Cut(string(old), headKept); ok {
 		b.WriteString(headKept + section)
