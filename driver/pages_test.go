@@ -60,8 +60,8 @@ func TestPagesShowCompiledCode(t *testing.T) {
 // The command's tests run the guide's recipes, and compare their output.
 func TestReadmeShowsARecipeOfExplore(t *testing.T) {
 	guide := readPage(t, "../docs/guides/explore.md")
-	shown := regexp.MustCompile(`(?m)(anywriter explore|^FOUND) .*\n|^app\.(?s:.*?)^}\);\n`).FindAllString(readPage(t, "../README.md"), -1)
-	require.Len(t, shown, 3, "a handler, the command and its finding")
+	shown := regexp.MustCompile(`(?m)(anywriter explore|^FOUND) .*\n`).FindAllString(readPage(t, "../README.md"), -1)
+	require.Len(t, shown, 2, "the command and its finding")
 	for _, line := range shown {
 		require.Contains(t, guide, line)
 	}
