@@ -34,6 +34,7 @@ func hintsOf(ctx context.Context) *hints {
 // can't take the operation, or no node has the address, the operation fails. A read may go to a
 // node that takes no writes, whatever read_from says. If several working addresses lead to one server,
 // each of them names that server, and the operation runs through the one that the pool uses.
+// The node may be one that exceeds max_lag, or a logical subscriber, also for a write.
 //
 // The hint chooses the node on which a checkout begins. On the context that begins a transaction
 // it applies to the first statement. Inside a transaction, or in a session that has already run a

@@ -173,7 +173,7 @@ func ExampleNewConnector_token() {
 
 // A node is taken out of the list before its server is restarted, and put back
 // afterwards. No operation fails. On a mesh and on multimaster, this would split the writes
-// of several instances; make the server read-only there, as docs/guides/deploying.md shows.
+// of several instances; make the server read-only there, as docs/guides/one-writer.md shows.
 func ExampleFromDB_rollingRestart() {
 	ctx := context.Background()
 	sim, stop := startSimulator()

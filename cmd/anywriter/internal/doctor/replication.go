@@ -58,7 +58,8 @@ const standbyQuery = `select array[(extract(epoch from pg_postmaster_start_time(
 	when pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn() and now() - pg_last_xact_replay_timestamp() > '2 s' then 3
 	else 0 end] where pg_is_in_recovery()`
 
-// standbyStates returns the state of each physical standby that a node's address leads to.
+// standbyStates returns the state of each physical standby that a node's address leads to. It opens
+// several connections, to find each stopped server behind the address.
 func (e *examination) standbyStates(ctx context.Context, n status.Node) []standbyState {
 	if profile, _ := engine.ByName(n.Engine); n.Role != cluster.RoleReadOnly || !n.Askable() || profile.Timeline == "" {
 		return nil
