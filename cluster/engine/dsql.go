@@ -30,7 +30,7 @@ func dsql() Profile {
 		Administrator:  "admin",
 		Limits: []string{
 			"This profile is modelled on DSQL as of November 2026.",
-			"An endpoint is a single node, although many servers are behind it ([deploying.md](../guides/deploying.md#one-name-for-several-servers)). List one endpoint for each Region.",
+			"An endpoint is a single node, although many servers are behind it ([proxies.md](../guides/proxies.md#one-name-for-several-servers)). List one endpoint for each Region.",
 			"A login with an expired token is refused with 28000, or with 08006, which isn't documented. The driver then calls `Config.BeforeConnect` for a new token; the node stays up.",
 			"Logins are limited to 100 a second. After a refusal (53400) the driver waits for less than half a second before it opens another connection to the endpoint.",
 			"The driver recognises an endpoint by its host name (`*.dsql.*.on.aws`, `*.dsql-*.*.on.aws` or `*.dsql-*.*.vpce.amazonaws.com`) or by the option `amzn-cluster-id`. Otherwise it asks a server of version 16 for `version()`, which must be exactly `PostgreSQL 16`, and then for `sys.dsql_major_version()`. With `engine=dsql`, 08006 counts as an expired token even before the first login through a tunnel.",
