@@ -23,7 +23,8 @@
 //
 // Wrapping every statement would cost those round trips always. A trigger on the server would need a
 // superuser, and would change the schema under test. The wrapping doesn't cover a COPY that is sent by
-// the extended protocol together with other statements.
+// the extended protocol together with other statements. A statement that can't run in a transaction
+// is judged before it runs.
 //
 // The server authenticates the client, because a node that logged in on its behalf would give out the
 // server's data without a password. A session sleeps while it waits: polling the sockets would save
