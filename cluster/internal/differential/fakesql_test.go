@@ -216,11 +216,11 @@ func profileStatement(sql string) *fakeStatement {
 	case strings.Contains(sql, "pg_advisory_unlock_all()"):
 		return command("SELECT 0", func(s *fakeSession) { s.hasLock, s.hasDBLock = false, false })
 	case strings.Contains(sql, "from pg_catalog.pg_locks"):
-		return &fakeStatement{tag: "SELECT 1", columns: 4, run: func(s *fakeSession, _ []int64) ([]any, string) {
+		return &fakeStatement{tag: "SELECT 1", columns: 6, run: func(s *fakeSession, _ []int64) ([]any, string) {
 			if !s.hasDBLock {
 				return nil, ""
 			}
-			return []any{0, 2, 1, "ExclusiveLock"}, ""
+			return []any{1, 0, 2, 1, "ExclusiveLock", "t"}, ""
 		}}
 	case slices.Contains(strings.Split(profile.Reset, "; "), sql):
 		return command("RESET", func(*fakeSession) {})
