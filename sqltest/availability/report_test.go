@@ -168,7 +168,7 @@ The goroutines try 800 operations a second, in virtual time. A fault lasts 10 s.
 const headLost = `
 ## The simulator without a majority
 
-For 10 s no node can commit. A cell has the failed reads, the failed plus the unknown writes, and the time from the majority's return to the first successful write.
+For 10 s no node can commit. A cell has the failed reads, the failed plus the unknown writes, and the time from the majority's return to the first successful write. anywriter fails fewer writes than pgx only because each waits for longer.
 `
 
 // headKept begins the end of the page, which is measured with a driver that this module doesn't import.
