@@ -2,6 +2,7 @@ package verify
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -36,19 +37,26 @@ func coordinatorFirst(nodes []cluster.NodeStats) []cluster.NodeStats {
 
 // examineWorkers takes the workers into the run if they have the markers' table, as with
 // citus.enable_schema_based_sharding. It needn't wait, because Citus creates a table on all its
-// nodes in one transaction.
-func (v *verifier) examineWorkers(ctx context.Context) {
+// nodes in one transaction. It fails if no worker has the table and one hasn't said that it lacks it.
+func (v *verifier) examineWorkers(ctx context.Context) error {
 	facts := &v.facts.citus
 	workers := slices.DeleteFunc(v.cluster.Stats().Nodes, func(n cluster.NodeStats) bool { return !facts.leavesOut(n) || !inUse(n) })
-	hasTable := func(n cluster.NodeStats) bool {
+	var failure error
+	for _, n := range workers {
 		err := v.onNode(ctx, n.Addr, func(ctx context.Context) error {
 			return v.control.QueryRowContext(ctx, v.markers.countQuery(), 0).Scan(new(int))
 		})
-		return err == nil
+		switch {
+		case err == nil:
+			facts.coordinatorOnly = false
+			return nil
+		case !isUndefined(err):
+			failure = fmt.Errorf("looking for the run's table on the worker %s: %w", n.Addr, err)
+		}
 	}
-	if slices.ContainsFunc(workers, hasTable) {
-		facts.coordinatorOnly = false
-		return
+	if failure != nil {
+		return failure
 	}
 	facts.workersGetWork = slices.ContainsFunc(workers, func(n cluster.NodeStats) bool { return n.GetsReads || status.WriterInUse(n) })
+	return nil
 }

@@ -223,6 +223,23 @@ func TestCitusWorkerWithTheTablesIsVerified(t *testing.T) {
 	requireNoSchema(t, servers...)
 }
 
+// The worker has the table, but the query for it fails with another error than that of a missing table.
+func TestCitusWorkerThatFailsIsNotLeftOut(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	servers := drivertest.StartCitus(t, 2)
+	execAll(t, servers[0].NeedContrib(t, "dblink"), fmt.Sprintf(meshSetup, servers[1].DSN()))
+	execAll(t, servers[1], `create function public.rename_id() returns event_trigger language plpgsql as $$ declare t text; begin
+			for t in select object_identity from pg_event_trigger_ddl_commands() where object_identity like '%.markers' loop
+				execute 'alter table ' || t || ' rename id to other';
+			end loop;
+		end $$;
+		create event trigger rename_id on ddl_command_end when tag in ('CREATE TABLE') execute function rename_id()`)
+	r := runOn(t, drivertest.Listed(servers), 5*time.Second, nil)
+	require.Equal(t, Unjudged, r.Result, "%v", r)
+	require.Regexp(t, "on the worker "+servers[1].Addr()+".*42703", r.String())
+}
+
 // Each of the run's pools uses the address that has answered it first. Here that is another one for
 // the first pool than for the later ones.
 func TestTwoPgpoolsBeforeOneServer(t *testing.T) {

@@ -228,7 +228,9 @@ func (v *verifier) createSchema(ctx context.Context, writer string) error {
 	if err != nil {
 		return fmt.Errorf("creating the schema: %w", err)
 	}
-	v.examineWorkers(ctx)
+	if err := v.examineWorkers(ctx); err != nil {
+		return err
+	}
 	nodes, _ := v.liveNodes()
 	return v.markers.readEverywhere(ctx, writer, nodes, 0, token)
 }
