@@ -123,12 +123,16 @@ func (r *rig) atCommit(action faultproxy.Action) *faultproxy.Armed {
 	return r.at("commit\x00", action, 1)
 }
 
-// resolverBegin is how each lookup of the resolver begins.
-const resolverBegin = "begin isolation level read committed"
+// resolverBegin is the simple query with which each lookup of the resolver begins. A probe of a standby sends
+// the same text by the extended protocol.
+const resolverBegin = "begin isolation level read committed\x00"
 
 // holdResolver keeps the resolver's queries from the servers until release is called.
 func (r *rig) holdResolver() (release func()) {
-	held := r.at(resolverBegin, faultproxy.Hold, -1)
+	held := r.proxy.MustAdd(faultproxy.Rule{
+		Direction: faultproxy.ToServer, Type: 'Q', Action: faultproxy.Hold, Times: -1,
+		Match: func(m faultproxy.Message) bool { return bytes.HasSuffix(m.Bytes, []byte(resolverBegin)) },
+	})
 	return func() {
 		held.Remove()
 		held.Thaw()
