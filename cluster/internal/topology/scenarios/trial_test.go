@@ -34,7 +34,8 @@ func TestTrialKeepsWhatAfterConnectHasSet(t *testing.T) {
 	eventually(t, func(t *assert.CollectT) { assert.GreaterOrEqual(t, c.Stats().Nodes[0].Idle, 2) })
 	drivertest.Control(t, server, "alter role app nologin")
 	// The loss of the probes' session makes the next probe examine the fence again, on the other one.
-	const sessions = " from pg_stat_activity where usename = 'app' and query like '%pg_is_in_recovery%' and query_start > now() - interval '1 s'"
+	// Only probes run on these sessions. With a hook each ends in COMMIT, which an idle session shows.
+	const sessions = " from pg_stat_activity where usename = 'app' and query = 'commit' and query_start > now() - interval '1 s'"
 	admin, err := sql.Open("pgx", server.DSN())
 	require.NoError(t, err)
 	defer admin.Close()
