@@ -35,7 +35,7 @@ func TestTrialKeepsWhatAfterConnectHasSet(t *testing.T) {
 	drivertest.Control(t, server, "alter role app nologin")
 	// The loss of the probes' session makes the next probe examine the fence again, on the other one.
 	// Only probes run on these sessions. With a hook each ends in COMMIT, which an idle session shows.
-	const sessions = " from pg_stat_activity where usename = 'app' and query = 'commit' and query_start > now() - interval '1 s'"
+	const sessions = " from pg_stat_activity where usename = 'app' and query like 'commit%' and query_start > now() - interval '1 s'"
 	admin, err := sql.Open("pgx", server.DSN())
 	require.NoError(t, err)
 	defer admin.Close()

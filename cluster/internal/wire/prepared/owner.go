@@ -10,7 +10,6 @@ import (
 	"github.com/anywriter/anywriter/internal/isolation"
 	"github.com/anywriter/anywriter/internal/pgpool"
 	"github.com/anywriter/anywriter/internal/sqlstate"
-	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // owner says whether the server session belongs to the connection or to a pooler. Only in the
@@ -85,7 +84,7 @@ func (p *Preparer) queryOwnerBehindPgpool(ctx context.Context) error {
 func (p *Preparer) sendOwnerQuery(pipe *pgconn.Pipeline) {
 	queries := []string{pidSQL}
 	if isolation.MustBeNamed(p.conn) {
-		queries = []string{isolation.Begin + stmtclass.HousekeepingSuffix, pidSQL, "commit" + stmtclass.HousekeepingSuffix}
+		queries = []string{isolation.Begin, pidSQL, isolation.Commit}
 	}
 	for _, sql := range queries {
 		pipe.SendQueryParams(sql, nil, nil, nil, nil)

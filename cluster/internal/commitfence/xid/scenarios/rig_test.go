@@ -123,8 +123,8 @@ func (r *rig) atCommit(action faultproxy.Action) *faultproxy.Armed {
 	return r.at("commit\x00", action, 1)
 }
 
-// resolverBegin is the simple query with which each lookup of the resolver begins. A probe of a standby sends
-// the same text by the extended protocol.
+// resolverBegin is the simple query with which each lookup of the resolver begins. A probe of a standby begins
+// with the same words.
 const resolverBegin = "begin isolation level read committed\x00"
 
 // holdResolver keeps the resolver's queries from the servers until release is called.
