@@ -44,10 +44,18 @@ var probes = [...]struct {
 // HousekeepingSuffix ends a command of the driver that an application might send too.
 const HousekeepingSuffix = " /* anywriter */"
 
+// surroundsProbe reports whether a command of the driver belongs to the transaction in which it runs a probe.
+func surroundsProbe(command string) bool {
+	return command == "commit" || strings.HasSuffix(command, " isolation level read committed") || strings.HasPrefix(command, "set local ")
+}
+
 // ProbeOf recognizes a statement of the driver by its exact beginning or end. A ping has no text,
 // and Classify reports it as Empty.
 func ProbeOf(sql string) Probe {
-	if strings.HasSuffix(sql, HousekeepingSuffix) {
+	if command, marked := strings.CutSuffix(sql, HousekeepingSuffix); marked {
+		if surroundsProbe(command) {
+			return NodeProbe
+		}
 		return Housekeeping
 	}
 	for _, p := range probes {
