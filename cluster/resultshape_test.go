@@ -11,7 +11,6 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
@@ -54,15 +53,16 @@ var shapeCases = []shapeCase{
 // What a text returns may change between two executions. The value that arrives is
 // always the one that was sent, never its bytes read as another type.
 func TestResultsChangeTheirShape(t *testing.T) {
-	longtest.SkipBelow(t, longtest.Full)
 	for _, mode := range drivertest.ExecModes {
 		for _, c := range shapeCases {
 			t.Run(mode+", "+c.name, func(t *testing.T) {
-				db := drivertest.OpenShared(t, "max_conns_per_node=1", "default_query_exec_mode="+mode)
-				for i := range 9 {
-					round := i * 2 % 3 // each shape comes after each other one
-					checkShape(t, db, c, round)
-				}
+				drivertest.WithShared(t, func(t *testing.T) {
+					db := drivertest.OpenShared(t, "max_conns_per_node=1", "default_query_exec_mode="+mode)
+					for i := range 9 {
+						round := i * 2 % 3 // each shape comes after each other one
+						checkShape(t, db, c, round)
+					}
+				})
 			})
 		}
 	}

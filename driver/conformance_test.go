@@ -99,7 +99,6 @@ func TestConformanceOnSimulator(t *testing.T) {
 // frozen, cut off from the others and cut off from everybody: all in one bubble
 // of virtual time, from a seed.
 func TestBankInVirtualTime(t *testing.T) {
-	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	for _, seed := range drivertest.BankSeeds(t) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

@@ -193,7 +193,6 @@ func sickServer(t *testing.T, sick int, hurt, heal func(*pgtest.Server) error) {
 // TestSickNodeGetsNothingThenItsShare kills or freezes a node and brings it back:
 // no traffic while it is down, a third of it ten seconds after.
 func TestSickNodeGetsNothingThenItsShare(t *testing.T) {
-	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		hurt     func(*simnode.Node) simnode.Undo

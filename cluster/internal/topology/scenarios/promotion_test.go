@@ -21,6 +21,8 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
 )
 
 // waitCut waits until connections of a node have been cut, which follows the news.
@@ -454,4 +456,32 @@ func TestPromotionBesideALivingPrimary(t *testing.T) {
 	require.Equal(t, "20", drivertest.Control(t, promoted, "select count(*) from ledger where id = 2"))
 	require.Equal(t, "0", drivertest.Control(t, old, "select count(*) from ledger"))
 	drivertest.CheckIdle(t, db)
+}
+
+// Replicas get no write, before a failover and one probe interval after it. A write that a replica
+// refused would be retried on the writer, so the test counts the picks.
+func TestReplicasGetNoWrites(t *testing.T) {
+	const writes, probeInterval = 20, 250 * time.Millisecond
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true, Seed: 1})
+		db := drivertest.OpenSim(t, sim, true, "read_from=any", "balancer=round_robin")
+		defer func() { require.NoError(t, db.Close()) }()
+		_, err := db.Exec("create table ledger (id int)")
+		require.NoError(t, err)
+		requireOnlyTheWriterIsPicked := func() {
+			virtualtime.Sleep(probeInterval)
+			want := make([]int64, len(sim.Nodes()))
+			want[sim.Writer().Number()-1] = writes
+			require.Equal(t, want, picksDuring(t, db, func() {
+				for id := range writes {
+					insert(t, db, id)
+				}
+			}))
+		}
+		requireOnlyTheWriterIsPicked()
+		old := sim.Writer()
+		require.NoError(t, sim.Failover(t.Context()))
+		require.NotSame(t, old, sim.Writer())
+		requireOnlyTheWriterIsPicked()
+	})
 }
