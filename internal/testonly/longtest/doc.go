@@ -6,6 +6,6 @@
 //	long    what CI runs each night: measurements, lasting load, and many seeds
 //
 // A test that needs more than the quick depth calls [SkipBelow]. At the quick depth a DB is opened in
-// virtual time; see [CheckClock]. Only tests may import the package. The command in slowest times them.
-// Open depth.go first.
+// virtual time; see [CheckClock]. Only tests may import the package. The command in slowest times them,
+// and the one in skipped finds those that never run. Open depth.go first.
 package longtest
