@@ -64,9 +64,10 @@ type Config struct {
 	// run-time parameters in the configuration it is given, which is a copy. When
 	// a server refuses the credential (SQLSTATE 28xxx), BeforeConnect is asked
 	// again, see RefusedCredential, and the connection tried once more. Changes of
-	// the address and of how it is dialed have no effect. It must be safe for
-	// concurrent use. Its errors are *HookError; neither they nor the time it takes
-	// count against the node.
+	// the address, DialFunc, LookupFunc and DefaultQueryExecMode are ignored, with one
+	// warning. If a call takes more than 10 s, another one runs beside it, and the
+	// first success counts. It must be safe for concurrent use. Its errors are
+	// *HookError; neither they nor the time it takes count against the node.
 	BeforeConnect func(ctx context.Context, config *pgx.ConnConfig) error
 	// AfterConnect, if set, is called for every connection that operations will
 	// use, once it is open, and again each time the state of its session has been
