@@ -274,6 +274,58 @@ func TestPlainArgumentsCostNoAllocation(t *testing.T) {
 	require.NoError(t, e.Encode(new(argmemo.Memo), types, desc, args))
 }
 
+// key has the underlying type of a UUID.
+type key [16]byte
+
+func (key) String() string { return "key" }
+
+// largeArray is an argument whose elements have a method that pgx doesn't call for the parameter's type.
+type largeArray struct {
+	name string
+	oid  uint32
+	arg  any
+}
+
+func largeArrays(n int) []largeArray {
+	const rows = 10
+	one := level(1000)
+	return []largeArray{
+		{"integers", pgtype.Int8ArrayOID, slices.Repeat([]level{one}, n)},
+		{"pointers", pgtype.Int4ArrayOID, slices.Repeat([]*level{&one, nil}, n/2)},
+		{"two dimensions", pgtype.Int4ArrayOID, slices.Repeat([][]level{slices.Repeat([]level{one}, n/rows)}, rows)},
+		{"UUIDs", pgtype.UUIDArrayOID, slices.Repeat([]key{{1}}, n)},
+	}
+}
+
+func TestArrayThatPgxOnlyReadsCostsNothingForEachElement(t *testing.T) {
+	const elements, forTheArgument = 1000, 100 // allocations for the plans and a buffer that grows
+	for _, c := range largeArrays(elements) {
+		types, desc, args := pgtype.NewMap(), described(c.oid), []any{c.arg}
+		var e argmemo.Encoder
+		ofPgx := testing.AllocsPerRun(3, func() { require.NoError(t, e.Build(types, desc, args)) })
+		ours := testing.AllocsPerRun(3, func() { require.NoError(t, e.Encode(new(argmemo.Memo), types, desc, args)) })
+		assert.Less(t, ours, ofPgx+forTheArgument, c.name)
+		assert.Equal(t, sentByPgx(types, desc, c.arg), sent(&e.ExtendedQueryBuilder, nil), c.name)
+	}
+}
+
+// pgx calls String for text, and reads the number for an integer.
+func TestArrayFollowsAChangeOfItsType(t *testing.T) {
+	types, args := pgtype.NewMap(), []any{[]level{1, 2}}
+	var e argmemo.Encoder
+	var memo argmemo.Memo
+	for _, oid := range []uint32{pgtype.Int4ArrayOID, pgtype.TextArrayOID, pgtype.Int8ArrayOID} {
+		err := e.Encode(&memo, types, described(oid), args)
+		assert.Equal(t, sentByPgx(types, described(oid), args...), sent(&e.ExtendedQueryBuilder, err), oid)
+	}
+}
+
+func BenchmarkLargeArray(b *testing.B) {
+	for _, c := range largeArrays(100_000) {
+		benchmarkBesidePgx(b, c.name, c.oid, c.arg)
+	}
+}
+
 func BenchmarkEncode(b *testing.B) {
 	for _, c := range []struct {
 		name string
@@ -285,20 +337,24 @@ func BenchmarkEncode(b *testing.B) {
 		{"Valuer", pgtype.Int8OID, valuer{value: int64(7)}},
 		{"100 Valuers", pgtype.Int8ArrayOID, slices.Repeat([]valuer{{value: int64(7)}}, 100)},
 	} {
-		types, desc, args := pgtype.NewMap(), described(c.oid), []any{c.arg}
-		var e argmemo.Encoder
-		b.Run(c.name+"/pgx", func(b *testing.B) {
-			b.ReportAllocs()
-			for b.Loop() {
-				_ = e.Build(types, desc, args)
-			}
-		})
-		b.Run(c.name+"/anywriter", func(b *testing.B) {
-			b.ReportAllocs()
-			for b.Loop() {
-				var memo argmemo.Memo
-				_ = e.Encode(&memo, types, desc, args)
-			}
-		})
+		benchmarkBesidePgx(b, c.name, c.oid, c.arg)
 	}
+}
+
+func benchmarkBesidePgx(b *testing.B, name string, oid uint32, arg any) {
+	types, desc, args := pgtype.NewMap(), described(oid), []any{arg}
+	var e argmemo.Encoder
+	b.Run(name+"/pgx", func(b *testing.B) {
+		b.ReportAllocs()
+		for b.Loop() {
+			_ = e.Build(types, desc, args)
+		}
+	})
+	b.Run(name+"/anywriter", func(b *testing.B) {
+		b.ReportAllocs()
+		for b.Loop() {
+			var memo argmemo.Memo
+			_ = e.Encode(&memo, types, desc, args)
+		}
+	})
 }
