@@ -7,6 +7,7 @@ import (
 	sqldriver "database/sql/driver"
 	"errors"
 	"fmt"
+	"math/big"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -1044,4 +1045,33 @@ func TestHotRowQueuesWhateverTheTypeOfItsNewValue(t *testing.T) {
 			require.Less(t, f.longest, time.Second)
 		}, "max_writers=1")
 	})
+}
+
+// amount has the fields of shopspring's Decimal.
+type amount struct {
+	digits   *big.Int
+	exponent int32
+}
+
+func (a amount) Value() (sqldriver.Value, error) { return a.digits.String(), nil }
+
+func TestHotRowQueuesWithADecimal(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	const update = "update t set n = n - $2 where id = $1 and n >= $2"
+	opts := &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}}
+	for _, param := range []string{"max_writers=1", "max_writers=3", "default_query_exec_mode=simple_protocol"} {
+		t.Run(param, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				a.deadline = time.Second
+				f := a.run(12, 20, func(ctx context.Context, p program, _ *rand.Rand) error {
+					return driver.RunTx(ctx, p.db, opts, func(ctx context.Context, tx *sql.Tx) error {
+						_, err := tx.ExecContext(ctx, update, 1, amount{digits: big.NewInt(-1)})
+						virtualtime.Sleep(5 * time.Millisecond)
+						return err
+					})
+				})
+				require.NoError(t, f.err, "%d failed", f.failed)
+			}, param)
+		})
+	}
 }

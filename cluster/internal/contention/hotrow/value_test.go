@@ -3,6 +3,7 @@ package hotrow
 import (
 	"database/sql"
 	"database/sql/driver"
+	"fmt"
 	"math/big"
 	"net/netip"
 	"strconv"
@@ -61,6 +62,67 @@ func TestCompositesAreToldApart(t *testing.T) {
 		assert.Equal(t, featuresOf(true, "select", a), featuresOf(true, "select", same[i]), "%T", a)
 		assert.NotEqual(t, featuresOf(true, "select", a), featuresOf(true, "select", other[i]), "%T", a)
 	}
+}
+
+// These types hold a number or a time as libraries for decimals and dates do.
+type (
+	decimal struct {
+		digits   *big.Int
+		exponent int32
+	}
+	nullDecimal struct {
+		Decimal decimal
+		Valid   bool
+	}
+	fraction struct{ rat *big.Rat }
+	wei      struct{ big.Int }
+	date     struct{ time.Time }
+	instant  struct{ at time.Time }
+)
+
+func (d decimal) Value() (driver.Value, error) { return fmt.Sprint(d.digits, "e", d.exponent), nil }
+
+func wrappedValuesOf(n int64) []any {
+	d := decimal{digits: big.NewInt(n)}
+	return []any{
+		d,
+		nullDecimal{d, true},
+		sql.Null[decimal]{V: d},
+		pgx.NamedArgs{"amount": d},
+		fraction{big.NewRat(1, n)},
+		wei{*big.NewInt(n)},
+		date{time.Unix(n, 0)},
+		instant{time.Unix(n, 0)},
+	}
+}
+
+func TestWrappedNumbersAndTimesNameTheirRow(t *testing.T) {
+	const update = "update t set n = n - $1 where n >= $1"
+	same, other := wrappedValuesOf(1), wrappedValuesOf(2)
+	for i, a := range wrappedValuesOf(1) {
+		m := newTestRegistry()
+		for range toleratedBurst + 1 {
+			m.conflict(txOf(update, a), "")
+		}
+		assert.True(t, m.IsContended(txOf(update, same[i])), "%T", a)
+		assert.False(t, m.IsContended(txOf(update, other[i])), "%T", a)
+	}
+}
+
+func TestDecimalBesideALockIsNotRead(t *testing.T) {
+	type total struct {
+		mu  *sync.Mutex
+		sum *big.Int
+	}
+	assert.NotZero(t, featuresOf(true, "select", total{new(sync.Mutex), big.NewInt(1)}).opaque)
+	assert.NotZero(t, featuresOf(true, "select", &decimal{digits: big.NewInt(1)}).opaque)
+}
+
+func TestDecimalThatIsOnlyANewValueIsLeftOut(t *testing.T) {
+	const update = "update t set n = n + $1 where id = $2"
+	one, two := decimal{digits: big.NewInt(1)}, decimal{digits: big.NewInt(2)}
+	assert.Equal(t, featuresOf(false, update, &guardedID{}, 7), featuresOf(false, update, one, 7))
+	assert.Equal(t, featuresOf(true, update, one, 7), featuresOf(true, update, two, 7))
 }
 
 func TestCyclicArgument(t *testing.T) {
