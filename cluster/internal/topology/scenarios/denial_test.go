@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"net"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -92,6 +93,75 @@ func TestDenialsAreReportedAtOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The standby's denial alone would hide that the primary is down.
+func TestDenialNamesTheOtherNodes(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	primary := pgtest.Start(t, pgtest.Options{})
+	standby := primary.Standby(t)
+	conn, err := pgx.Connect(t.Context(), standby.DSN())
+	require.NoError(t, err)
+	var hba string
+	require.NoError(t, conn.QueryRow(t.Context(), "show hba_file").Scan(&hba))
+	require.NoError(t, conn.Close(t.Context()))
+	require.NoError(t, os.WriteFile(hba, []byte("local all all trust\n"), 0o600))
+	require.NoError(t, standby.Stop())
+	require.NoError(t, standby.Restart())
+
+	requireBoth := func(t *testing.T, db *sql.DB, ofPrimary string) {
+		_, execErr := db.Exec("create table t (n int)")
+		for _, err := range []error{db.Ping(), execErr} {
+			t.Log(err)
+			require.ErrorContains(t, err, "no pg_hba.conf entry")
+			require.ErrorContains(t, err, standby.Addr())
+			require.ErrorContains(t, err, primary.Addr())
+			require.ErrorContains(t, err, ofPrimary)
+		}
+	}
+	lists := []string{primary.Addr() + "," + standby.Addr(), standby.Addr() + "," + primary.Addr()}
+	open := func(t *testing.T, list, database string) *sql.DB {
+		db := sql.OpenDB(driver.NewConnector(drivertest.Config(t, "postgres://postgres@"+list+"/"+database+"?sslmode=disable")))
+		t.Cleanup(func() { require.NoError(t, db.Close()) })
+		return db
+	}
+	for _, list := range lists {
+		virtualtime.Test(t, func(t *testing.T) { requireBoth(t, open(t, list, "absent"), `database "absent" does not exist`) })
+	}
+	drivertest.WithRealServers(t, func(t *testing.T, outside func(func() error)) {
+		db := open(t, lists[0], "postgres")
+		require.NoError(t, db.Ping())
+		outside(primary.Stop)
+		drivertest.WaitState(t, db, 0, health.Down)
+		require.ErrorContains(t, db.Ping(), primary.Addr())
+	})
+	for _, list := range lists {
+		virtualtime.Test(t, func(t *testing.T) {
+			db := open(t, list, "postgres")
+			requireBoth(t, db, "connection refused")
+			err := db.Ping()
+			var op *driver.OpError
+			require.ErrorAs(t, err, &op)
+			require.Equal(t, standby.Addr(), op.Node)
+			var server *pgconn.PgError
+			require.ErrorAs(t, err, &server)
+			require.Equal(t, "28000", server.Code)
+			require.NotErrorIs(t, err, driver.ErrNoNode)
+			require.False(t, errors.As(err, new(*net.OpError)), "a program would take the denial for a network error")
+		})
+	}
+}
+
+func TestSameDenialOfAllNodesIsReportedOnce(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Roles: map[string]string{"postgres": "right"}})
+		db := drivertest.OpenSim(t, sim, true, "password=wrong")
+		defer func() { require.NoError(t, db.Close()) }()
+		err := db.Ping()
+		require.ErrorContains(t, err, "28P01")
+		require.NotContains(t, err.Error(), "\n")
+	})
 }
 
 // withoutNames makes every look-up of a name fail, without asking a resolver.
