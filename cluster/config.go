@@ -34,6 +34,9 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 
 // Config says which nodes make up a cluster and how to use them. It may hold
 // passwords. The zero value isn't valid: DSNs or Nodes must be given.
+//
+// A function that takes a Config copies it, so later changes have no effect. As in pgx, the copy
+// shares functions, tracers and pools of certificates.
 type Config struct {
 	// DSNs are data source names, each with one host or several. If Nodes is set,
 	// Open takes only the driver's own keys from them.
@@ -164,7 +167,16 @@ func ParseConfig(names ...string) (Config, error) {
 	}, nil
 }
 
-// resolve completes and validates the configuration. It also returns warnings.
+// clone returns a copy that later changes of c don't affect. See dsn.Clone for the nodes.
+func (c Config) clone() Config {
+	c.DSNs = slices.Clone(c.DSNs)
+	c.Nodes = convertSlice(dsn.Clone(convertSlice(c.Nodes, NodeConfig.toDSN)), nodeFromDSN)
+	c.Settings.Weights = slices.Clone(c.Settings.Weights)
+	c.Settings.Zones = slices.Clone(c.Settings.Zones)
+	return c
+}
+
+// resolve returns a complete and valid copy of the configuration. It also returns warnings.
 func (c Config) resolve() (Config, []string, error) {
 	if c.pgxFields == nil {
 		c.pgxFields = pgxfield.Find()
@@ -186,10 +198,10 @@ func (c Config) resolve() (Config, []string, error) {
 	case len(c.Nodes) == 0:
 		return c, nil, errors.New("anywriter: Config names no node: set DSNs or Nodes")
 	}
-	c.Nodes = slices.Clone(c.Nodes)
+	c = c.clone()
 	for i, n := range c.Nodes {
-		if n.Conn == nil {
-			return c, nil, errors.New("anywriter: Config.Nodes has an entry without Conn")
+		if err := n.toDSN().CheckConn(); err != nil {
+			return c, nil, fmt.Errorf("anywriter: Config.Nodes[%d].Conn %w", i, err)
 		}
 		c.Nodes[i] = nodeFromDSN(dsn.Presenting(n.toDSN(), dsn.ReadClientCertificates(n.toDSN())))
 	}
@@ -252,7 +264,6 @@ func (c *Config) resolveDiscovery() error {
 	}
 	if c.Resolver != nil {
 		for i := range c.Nodes {
-			c.Nodes[i].Conn = c.Nodes[i].Conn.Copy()
 			c.Nodes[i].Conn.LookupFunc = lookupWith(c.Resolver)
 		}
 	}
@@ -373,11 +384,16 @@ func database(n NodeConfig) string { return cmp.Or(n.Conn.Database, n.Conn.User)
 // NodeConfig is the address of one node and the configuration of its connections.
 // [ParseConfig] returns one for each host. A NodeConfig is comparable: == holds between copies.
 type NodeConfig struct {
-	// Name is host:port, or the path of a Unix socket. It holds no secret.
+	// Name is host:port, or the path of a Unix socket. It holds no secret. If Conn.Host or Conn.Port
+	// is changed, the driver names the node by the new address, unless Name was changed too or
+	// another node has that name.
 	Name string
 	// Conn is pgx's configuration for this host. Its Fallbacks may only name the same host
 	// with or without TLS, as sslmode requires. A Password or TLSConfig.RootCAs that
 	// ParseConfig has read from a file is read again for each login, unless it was changed.
+	//
+	// Conn must come from ParseConfig or pgx.ParseConfig. The Fallbacks follow a change of Host or
+	// Port. As in pgx, TLSConfig.ServerName doesn't, so the new address may be a tunnel.
 	Conn *pgx.ConnConfig
 
 	// parsed holds the parser's other results for the host. Its Name and Conn are empty.

@@ -267,6 +267,7 @@ func (e *entry) node(h host) (Node, error) {
 	config.ValidateConnect = nil // would ask on each new connection what the prober knows
 	n := Node{Name: address(config.Host, config.Port), Conn: config, credentials: credentials, roots: watchRootCerts(config, e.pairs)}
 	n.parsedHost = h.name
+	n.endpoint = endpoint{config.Host, config.Port}
 	n.record = newNameRecord(config, e.pairs)
 	n.captured = capturedConfig{
 		tcp: e.tcp, certFile: setting(e.pairs, "sslcert", "PGSSLCERT"), keyFile: setting(e.pairs, "sslkey", "PGSSLKEY"),

@@ -73,6 +73,7 @@ func (n Node) At(host string, port uint16, serverName string) Node {
 	}
 	n.Name, n.Conn = address(host, port), conn
 	n.parsedHost = cmp.Or(n.parsedHost, former)
+	n.endpoint = endpoint{host, port}
 	return n
 }
 

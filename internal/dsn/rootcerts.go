@@ -21,6 +21,8 @@ type rootCerts struct {
 	// parsed is the pool that pgx has read. original is a copy of it, which shows whether the
 	// application has added certificates.
 	parsed, original *x509.CertPool
+	// checked is the configuration whose authorities the check of sslmode=verify-ca reads.
+	checked *tls.Config
 }
 
 // watchRootCerts returns the file from which pgx has read the authorities of config, or nil. It
@@ -32,7 +34,7 @@ func watchRootCerts(config *pgx.ConnConfig, pairs []pair) *rootCerts {
 		return nil
 	}
 	c := all[0] // a single host has no other
-	r := &rootCerts{file: newRenewableFile(path, ""), parsed: c.RootCAs, original: c.RootCAs.Clone()}
+	r := &rootCerts{file: newRenewableFile(path, ""), parsed: c.RootCAs, original: c.RootCAs.Clone(), checked: c}
 	if verifyByPgx := c.VerifyPeerCertificate; verifyByPgx != nil {
 		c.VerifyPeerCertificate = func(chain [][]byte, verified [][]*x509.Certificate) error {
 			if c.RootCAs == nil { // the application has removed them, so the name must be verified too
@@ -44,16 +46,33 @@ func watchRootCerts(config *pgx.ConnConfig, pairs []pair) *rootCerts {
 	return r
 }
 
+// detachCheck makes clone, a copy of from, verify by its own authorities. The check of sslmode=verify-ca
+// would go on reading those of the parsed configuration, which the program may change. r may be nil.
+func (r *rootCerts) detachCheck(clone, from *tls.Config) {
+	roots := clone.RootCAs
+	switch {
+	case roots == nil:
+	case hasCheckOf[pgconn.Config](clone):
+		clone.VerifyPeerCertificate = func(chain [][]byte, _ [][]*x509.Certificate) error { return verifyChain(chain, roots) }
+	case r != nil && from == r.checked && hasCheckOf[rootCerts](clone):
+		clone.VerifyPeerCertificate = func(chain [][]byte, _ [][]*x509.Certificate) error { return verifyChain(chain, r.current(roots)) }
+	}
+}
+
 // verifiesFixedName reports whether c has the check of sslmode=verify-ca, and no authorities. pgx
 // then verifies the host name too, but a copy of c keeps verifying the name of the original.
 func verifiesFixedName(c *tls.Config) bool {
-	if c.RootCAs != nil || c.VerifyPeerCertificate == nil {
+	return c.RootCAs == nil && (hasCheckOf[pgconn.Config](c) || hasCheckOf[rootCerts](c))
+}
+
+// hasCheckOf reports whether the package of T has declared c.VerifyPeerCertificate. The application may
+// have put its own function there, and functions can't be compared.
+func hasCheckOf[T any](c *tls.Config) bool {
+	if c.VerifyPeerCertificate == nil {
 		return false
 	}
-	// The application may have put its own function there, and functions can't be compared.
 	function := runtime.FuncForPC(reflect.ValueOf(c.VerifyPeerCertificate).Pointer()).Name()
-	declaredWith := func(t reflect.Type) bool { return strings.HasPrefix(function, t.PkgPath()+".") }
-	return declaredWith(reflect.TypeFor[pgconn.Config]()) || declaredWith(reflect.TypeFor[rootCerts]())
+	return strings.HasPrefix(function, reflect.TypeFor[T]().PkgPath()+".")
 }
 
 // current returns the authorities that the file holds now, in place of the configured ones. It
