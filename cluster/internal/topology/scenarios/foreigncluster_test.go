@@ -17,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -192,6 +193,42 @@ func TestDenialBesideDeadNode(t *testing.T) {
 			require.ErrorContains(t, err, "28P01")
 			require.InDelta(t, waits.Seconds(), time.Since(began).Seconds(), 0.1)
 			require.Equal(t, waits > 0, errors.Is(err, driver.ErrNoNode))
+		})
+	}
+}
+
+// The servers are PostgreSQL with a function yb_servers. A server finds its own row only if that has its IP address.
+func TestUniversesOfYugabyte(t *testing.T) {
+	t.Parallel()
+	first, second := startPostgres(t), startPostgres(t)
+	register := func(t *testing.T, s *pgtest.Server, universe, hosts string) {
+		drivertest.Control(t, s, "create or replace function yb_servers() returns table (host text, universe_uuid text) language sql "+
+			"as $$ select unnest('{"+hosts+"}'::text[]), '"+universe+"' $$")
+	}
+	for name, c := range map[string]struct {
+		firstHosts, secondHosts, secondUniverse string
+		wantRefusal, wantDuplicate              bool
+	}{
+		"two by name":                {"a1,a2", "b1,b2", "green", true, false},
+		"two by address":             {"127.0.0.1,127.0.0.2", "127.0.0.1", "green", true, false},
+		"one of each":                {"127.0.0.1,127.0.0.2", "b1,b2", "green", true, false},
+		"one by name":                {"a1,a2", "a1,a2", "blue", false, false},
+		"two ports of one address":   {"127.0.0.1,127.0.0.1", "127.0.0.1,127.0.0.1", "blue", false, false},
+		"two ways to the one server": {"127.0.0.1,127.0.0.2", "127.0.0.1,127.0.0.2", "blue", false, true},
+	} {
+		runWithoutStalls(t, name, func(t *testing.T) {
+			register(t, first, "blue", c.firstHosts)
+			register(t, second, c.secondUniverse, c.secondHosts)
+			db := drivertest.OpenDSN(t, listOf("engine=yugabyte&discover=off", first, second))
+			_, err := db.Exec("select txid_current()")
+			if c.wantRefusal {
+				require.ErrorAs(t, err, new(*cluster.IdentityError))
+				return
+			}
+			require.NoError(t, err)
+			pass(time.Second)
+			nodes := drivertest.ClusterOf(t, db).Stats().Nodes
+			require.Equal(t, c.wantDuplicate, nodes[0].SameAs+nodes[1].SameAs != "")
 		})
 	}
 }
