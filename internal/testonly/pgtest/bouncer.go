@@ -29,6 +29,8 @@ type BouncerOptions struct {
 	// Backend is the host:port of the server, if not that of the Server itself:
 	// of a proxy in front of it, for example.
 	Backend string
+	// ConnectQuery, if set, runs in each new server session. It must contain no single quote.
+	ConnectQuery string
 }
 
 // Bouncer is a running PgBouncer. Its methods may be called from any goroutine.
@@ -117,8 +119,12 @@ func (s *Server) configure(b *Bouncer, opts BouncerOptions) error {
 		"logfile": b.path("log"), "pidfile": b.path("pid"),
 	}
 	maps.Copy(settings, opts.Settings)
+	database := fmt.Sprintf("host=%s port=%s", host, port)
+	if opts.ConnectQuery != "" {
+		database += " connect_query='" + opts.ConnectQuery + "'"
+	}
 	var ini, users strings.Builder
-	fmt.Fprintf(&ini, "[databases]\n* = host=%s port=%s\n[pgbouncer]\n", host, port)
+	fmt.Fprintf(&ini, "[databases]\n* = %s\n[pgbouncer]\n", database)
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		fmt.Fprintf(&ini, "%s = %s\n", name, settings[name])
 	}

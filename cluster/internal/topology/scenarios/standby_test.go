@@ -323,6 +323,61 @@ func TestReadOnlyTargetIgnoresHooks(t *testing.T) {
 	}
 }
 
+// PgBouncer's connect_query is a part of the login, although the server takes it for a SET like a hook's.
+func TestReadOnlyTargetBehindAPooler(t *testing.T) {
+	t.Parallel()
+	server := startPostgres(t)
+	const setDefault = "set default_transaction_read_only = "
+	start := func(t *testing.T, mode, connectQuery string) string {
+		settings := map[string]string{"pool_mode": mode, "server_reset_query": ""} // DISCARD ALL would undo connect_query
+		return drivertest.WithParams(server.Bouncer(t, pgtest.BouncerOptions{Settings: settings, ConnectQuery: connectQuery}).DSN(), onlyReadOnly)
+	}
+	requireMatches := func(t *testing.T, db *sql.DB, want bool) {
+		db.SetMaxOpenConns(1)
+		for range 2 {
+			if _, err := db.ExecContext(within(t, 2*time.Second), "select 1"); want {
+				require.NoError(t, err)
+			} else {
+				require.ErrorContains(t, err, "left out by "+onlyReadOnly)
+			}
+			pass(time.Second)
+		}
+	}
+	for _, mode := range []string{"session", "transaction"} {
+		for name, c := range map[string]struct {
+			connectQuery, hook string
+			matches            bool
+		}{
+			"connect_query":       {setDefault + "on", "select 1", true},
+			"a hook turns it off": {setDefault + "on", setDefault + "off", true},
+			"only a hook sets it": {"", setDefault + "on", false},
+		} {
+			for kind, install := range loginHooks {
+				t.Run(mode+"/"+name+"/"+kind, func(t *testing.T) {
+					dsn := start(t, mode, c.connectQuery)
+					virtualtime.Test(t, func(t *testing.T) {
+						requireMatches(t, drivertest.OpenWith(t, dsn, func(config *driver.Config) {
+							install(config, func(ctx context.Context, conn *pgconn.PgConn) error { return conn.Exec(ctx, c.hook).Close() })
+						}), c.matches)
+					})
+				})
+			}
+		}
+		t.Run(mode+"/session_reset=off", func(t *testing.T) {
+			dsn := start(t, mode, setDefault+"on") + "&session_reset=off"
+			virtualtime.Test(t, func(t *testing.T) { requireMatches(t, drivertest.OpenDSN(t, dsn), true) })
+		})
+	}
+	t.Run("the pooler reports what the server once was", func(t *testing.T) {
+		dsn := start(t, "transaction", "")
+		for _, value := range []string{"on", "off"} {
+			require.NoError(t, server.Set("default_transaction_read_only", value))
+			drivertest.Replicated(t, server, "show default_transaction_read_only", value)
+			virtualtime.Test(t, func(t *testing.T) { requireMatches(t, openWithHook(t, dsn, "select 1"), value == "on") })
+		}
+	})
+}
+
 // YugabyteDB has no standbys, and its profile asks for no role. Older versions don't report the setting.
 func TestReadOnlyTargetOnAnEngineWithoutRoles(t *testing.T) {
 	server, _ := pair(t, "create role reader login", "alter role reader set default_transaction_read_only = on")

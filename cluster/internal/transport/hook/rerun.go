@@ -15,7 +15,7 @@ const loginKey = "anywriter.login"
 // BeforeConnect may choose different ones for each connection. Either may be nil.
 type loginHooks struct {
 	validate, after func(context.Context, *pgconn.PgConn) error
-	// readOnlyDefault is what the server reported before after ran.
+	// readOnlyDefault is what the server reported before either ran.
 	readOnlyDefault string
 }
 
@@ -26,13 +26,19 @@ func (h Hooks) saveLoginHooks(config *pgconn.Config) {
 	if saved.validate == nil && saved.after == nil && h.After == nil {
 		return
 	}
-	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+	config.ValidateConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
 		saved := saved // several logins may share the configuration
 		saved.readOnlyDefault = conn.ParameterStatus("default_transaction_read_only")
 		conn.CustomData()[loginKey] = saved
-		if saved.after == nil {
+		if saved.validate == nil {
 			return nil
 		}
+		return saved.validate(ctx, conn)
+	}
+	if saved.after == nil {
+		return
+	}
+	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
 		ctx, cancel := context.WithTimeout(ctx, cmp.Or(h.Timeout, defaultTimeout))
 		defer cancel()
 		return saved.after(ctx, conn)
@@ -42,7 +48,7 @@ func (h Hooks) saveLoginHooks(config *pgconn.Config) {
 // HasLoginHooks reports whether Rerun has a hook to call for a connection.
 func HasLoginHooks(conn *pgconn.PgConn) bool { return conn.CustomData()[loginKey] != nil }
 
-// ReadOnlyDefaultAtLogin returns a connection's default_transaction_read_only before any AfterConnect. It
+// ReadOnlyDefaultAtLogin returns a connection's default_transaction_read_only before any hook has run. It
 // returns "" if there are no hooks, or the server doesn't report the setting.
 func ReadOnlyDefaultAtLogin(conn *pgconn.PgConn) string {
 	saved, _ := conn.CustomData()[loginKey].(loginHooks)
