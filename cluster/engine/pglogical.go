@@ -7,11 +7,11 @@ func pglogical() Profile {
 		"replication is asynchronous and conflicts are settled by each node for itself",
 		"https://github.com/2ndQuadrant/pglogical",
 	)
-	p.Progress = extensionProgress()
+	p.Progress, p.ProgressFallback = extensionProgress()
 	return p
 }
 
-// extensionProgress is the Progress of pglogical and Spock. It extends the last column of logicalProgress.
-func extensionProgress() string {
+// extensionProgress is postgresProgress for pglogical and Spock. It extends the last column of logicalProgress.
+func extensionProgress() (progress, fallback string) {
 	return postgresProgress(logicalProgress + " or not r and " + extensionDisconnected)
 }

@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"encoding/json"
 	"fmt"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
@@ -63,6 +65,45 @@ func TestSpockProbe(t *testing.T) {
 			}
 			require.Equal(t, want[i], shown(t, conn, spock().Probe), "%q, %s", mode, user)
 			require.Equal(t, "writer", shown(t, conn, postgres().Probe))
+		}
+	}
+}
+
+// Behind a pooler, the queries run with the settings of the program's session.
+func TestProbesUnderAProgramsSettings(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := start(t)
+	conn := connect(t, server, "postgres")
+	firstRow := func(query string) [][]byte {
+		result := conn.PgConn().ExecParams(t.Context(), query, nil, nil, nil, nil).Read()
+		require.NoError(t, result.Err, query)
+		return result.Rows[0]
+	}
+	// Earlier releases send this text, and must order the writers alike.
+	run := string(firstRow("select timestamptz_send(pg_postmaster_start_time())")[0])
+	identity := fmt.Sprintf("%s/%d/%s", firstRow("select system_identifier from pg_control_system()")[0], server.Port(), run)
+	require.NoError(t, simple(t, conn, "set bytea_output = escape; set standard_conforming_strings = off; set extra_float_digits = -15; "+
+		"set enable_seqscan = off; set enable_nestloop = off; set jit = off"))
+
+	assert.Equal(t, identity, string(firstRow(postgres().Identity)[1]))
+	progress := firstRow(postgres().Progress)
+	assert.Equal(t, run, string(progress[0]))
+	assert.Regexp(t, `\.\d\d`, string(progress[4]), "the seconds aren't rounded")
+
+	const jitAboveCost = 100_000 // the server's default
+	for _, p := range []Profile{postgres(), citus(), multimaster(), pgd(), spock(), pglogical(), pgactive(), synchronous()} {
+		for _, query := range []string{p.Probe, p.Identity, p.IdentityFallback, p.Timeline, p.History, p.Progress, p.ProgressFallback} {
+			if query == "" {
+				continue
+			}
+			var plans []struct {
+				Plan struct {
+					Cost float64 `json:"Total Cost"`
+				}
+			}
+			require.NoError(t, json.Unmarshal(firstRow("explain (format json) " + query)[0], &plans))
+			assert.Less(t, plans[0].Plan.Cost, float64(jitAboveCost), "%s: %s", p.Name, query)
 		}
 	}
 }

@@ -76,7 +76,7 @@ var byteaPattern = regexp.MustCompile(`\\x[0-9a-f]{16}`)
 
 // formatBytea rewrites the bytea values in a column's text as bytea_output demands.
 func (s *fakeSession) formatBytea(text []byte) []byte {
-	if cmp.Or(s.txSettings.byteaOutput, s.settings.byteaOutput) != "escape" {
+	if !s.portal.statement.returnsBytea || cmp.Or(s.txSettings.byteaOutput, s.settings.byteaOutput) != "escape" {
 		return text
 	}
 	return byteaPattern.ReplaceAllFunc(text, func(value []byte) (escaped []byte) {

@@ -57,6 +57,8 @@ type fakeStatement struct {
 	hasNote bool
 	// readsControlFile is set if the statement needs the privilege for pg_control_system() or a similar function.
 	readsControlFile bool
+	// returnsBytea is set if the statement leaves the format of a start time to bytea_output.
+	returnsBytea bool
 	// run returns at most one row, or the SQLSTATE of an error. A space and a message may follow that.
 	run func(s *fakeSession, args []int64) (row []any, code string)
 }
@@ -83,6 +85,7 @@ func (e *environment) parse(sql string) *fakeStatement {
 			e.setup.replication.statement(text), profileStatement(text), sessionStatement(strings.ToLower(text)))
 		if statement := e.statements[sql]; statement != nil {
 			statement.readsControlFile = strings.Contains(text, "pg_control_")
+			statement.returnsBytea = strings.Count(text, "timestamptz_send(") > strings.Count(text, "encode(pg_catalog.timestamptz_send(")
 		}
 	}
 	if e.statements[sql] == nil {

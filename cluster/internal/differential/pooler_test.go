@@ -35,6 +35,10 @@ type pooler struct {
 	answersBegin bool
 	// cutAfterBegin makes it close the client's connection after the next such answer.
 	cutAfterBegin atomic.Bool
+	// parameters are reported at each login, whatever the servers would say.
+	parameters map[string]string
+	// mixedSet says what becomes of a text with SET LOCAL and a query.
+	mixedSet mixedSetHandling
 	// maxClients limits the clients, unless it is 0. Further logins fail with fullCode.
 	maxClients int
 	fullCode   string
@@ -55,6 +59,33 @@ type pooler struct {
 	// queryWaitTimeout.
 	serverFreeCh     <-chan struct{}
 	queryWaitTimeout time.Duration
+}
+
+// mixedSetHandling is what a pooler does with a text that has SET LOCAL and a query. Versions of PgDog
+// refuse it, or split it and keep the setting for the session.
+type mixedSetHandling uint8
+
+const (
+	forwardsMixedSet mixedSetHandling = iota
+	refusesMixedSet
+	keepsMixedSet
+)
+
+// rewrite returns the message that the server gets in place of a client's.
+func (h mixedSetHandling) rewrite(m message) message {
+	if h == forwardsMixedSet || m[0] != 'Q' {
+		return m
+	}
+	text := decode[pgproto3.Query](m).String
+	switch {
+	case !strings.Contains(text, "set local ") || !strings.Contains(text, "select "):
+		return m
+	case h == refusesMixedSet:
+		text = "do $$ begin raise 'SET must not be mixed with other commands' using errcode = '58000'; end $$"
+	default:
+		text = strings.ReplaceAll(text, "set local ", "set ")
+	}
+	return encode(&pgproto3.Query{String: text})
 }
 
 var errQueryWaitTimeout = errors.New("query_wait_timeout")
@@ -142,7 +173,7 @@ func (p *pooler) serveLogin(conn net.Conn, startup *pgproto3.StartupMessage) {
 	}
 	c := &poolerClient{pooler: p, conn: conn, startup: startup, prepared: map[string]message{}, status: 'I'}
 	defer c.leave()
-	if sendLoginOK(conn, pid, nil) != nil {
+	if sendLoginOK(conn, pid, p.parameters) != nil {
 		return
 	}
 	for reader := bufio.NewReader(conn); ; {
@@ -221,6 +252,7 @@ func needsPrimary(sql string) bool {
 
 // forward sends a request to a server, and its response to the client.
 func (c *poolerClient) forward(request []message) error {
+	request[0] = c.pooler.mixedSet.rewrite(request[0])
 	texts, parsed, used := c.inspect(request)
 	toStandby := c.pooler.standby != nil && c.status == 'I' && len(texts) > 0 && !slices.ContainsFunc(texts, needsPrimary)
 	server, err := c.server(toStandby)

@@ -2,6 +2,7 @@ package differential_test
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"strconv"
 	"sync"
@@ -13,9 +14,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 const (
@@ -130,4 +135,68 @@ func TestPoolerThatAnswersBegin(t *testing.T) {
 			})
 		}
 	}
+}
+
+// replicaParameters is what PgDog reports at a login if it has asked a replica.
+var replicaParameters = map[string]string{"in_hot_standby": "on", "default_transaction_read_only": "off"}
+
+// openWithHook opens a DB with one handle, whose AfterConnect runs a statement. Its probes use that session.
+func openWithHook(t *testing.T, dsn, statement string) *sql.DB {
+	db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
+		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error { return conn.PgConn().Exec(ctx, statement).Close() }
+	})
+	db.SetMaxOpenConns(1)
+	return db
+}
+
+// requireWritesAs checks, over several rounds of all probes, that writes succeed under a role.
+func requireWritesAs(t *testing.T, db *sql.DB, want string) {
+	t.Helper()
+	for range 12 {
+		var user string
+		require.NoError(t, db.QueryRowContext(within(t, usualTimeout), insertOrder+" returning current_user").Scan(&user))
+		require.Equal(t, want, user)
+		virtualtime.Sleep(time.Second)
+		node := drivertest.ClusterOf(t, db).Stats().Nodes[0]
+		require.Equal(t, health.Up, node.State)
+		require.Equal(t, cluster.RoleWriter, node.Role)
+	}
+}
+
+func TestPoolerThatMishandlesSetLocal(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	primary := startPrimary(t)
+	drivertest.Control(t, primary, "create role tenant")
+	drivertest.Control(t, primary, "grant insert on orders to tenant")
+	standby := primary.Standby(t)
+	for kind, handling := range map[string]mixedSetHandling{"refuses it": refusesMixedSet, "keeps it": keepsMixedSet} {
+		for servers, toStandby := range map[string]serverDialer{"one server": nil, "split reads": dialTCP(standby.Addr())} {
+			proxy := &pooler{primary: dialTCP(primary.Addr()), standby: toStandby, parameters: replicaParameters, mixedSet: handling}
+			dsn := proxy.listen(t)
+			t.Run(kind+"/"+servers+"/AfterConnect", func(t *testing.T) {
+				virtualtime.Test(t, func(t *testing.T) { requireWritesAs(t, openWithHook(t, dsn, "set role tenant"), "tenant") })
+			})
+			t.Run(kind+"/"+servers+"/session_reset=off", func(t *testing.T) {
+				virtualtime.Test(t, func(t *testing.T) {
+					db := drivertest.OpenDSN(t, dsn+"&session_reset=off&max_conns_per_node=1")
+					_, err := db.Exec("set role tenant")
+					require.NoError(t, err)
+					requireWritesAs(t, db, "tenant")
+				})
+			})
+		}
+	}
+}
+
+// Behind a pooler the probes run under the hook's role, and the login's report may be that of another server.
+func TestRefusedProbeBehindAPoolerKeepsTheWriter(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	primary := startPrimary(t)
+	drivertest.Control(t, primary, "create role tenant")
+	drivertest.Control(t, primary, "grant insert on orders to tenant")
+	drivertest.Control(t, primary, "revoke execute on function pg_is_in_recovery() from public")
+	dsn := (&pooler{primary: dialTCP(primary.Addr()), parameters: replicaParameters, mixedSet: refusesMixedSet}).listen(t)
+	virtualtime.Test(t, func(t *testing.T) { requireWritesAs(t, openWithHook(t, dsn, "set role tenant"), "tenant") })
 }

@@ -179,24 +179,60 @@ func TestProbesIgnoreWhatALoginHookSets(t *testing.T) {
 	}
 }
 
+// The server compiles a plan that needs a disabled step, which takes about a second.
 func TestProbesAreNotCompiled(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	primary := pgtest.Start(t, pgtest.Options{Settings: map[string]string{
 		"jit": "on", "session_preload_libraries": "auto_explain", "auto_explain.log_min_duration": "0",
+		"jit_inline_above_cost": "-1", "jit_optimize_above_cost": "-1", // so that a failure comes soon
 	}})
-	if drivertest.Control(t, primary, "select pg_jit_available()") != "t" {
-		t.Skip("the server can't compile queries")
+	if drivertest.Control(t, primary, "select pg_jit_available()") != "true" {
+		pgtest.Missing(t, "the server can't compile queries")
 	}
-	servers := []*pgtest.Server{primary, primary.Standby(t)}
-	virtualtime.Test(t, func(t *testing.T) {
-		db := openWithHook(t, drivertest.Listed(servers), "set enable_seqscan = off")
-		drivertest.BackendPID(t, db)
-		from := len(primary.Log())
-		requireStaysUp(t, db)
-		require.Contains(t, primary.Log()[from:], "pg_replication_slots")
-		require.NotContains(t, primary.Log()[from:], "JIT:")
-	})
+	const noScans, noLoops = "set enable_seqscan = off", "set enable_nestloop = off"
+	behindPooler := func(mode string) string {
+		return primary.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": mode}}).DSN()
+	}
+	listed := drivertest.Listed([]*pgtest.Server{primary, primary.Standby(t)})
+	for name, c := range map[string]struct{ dsn, hook string }{
+		"no sequential scans":                     {listed, noScans},
+		"every query is compiled":                 {listed, "set jit_above_cost = 0"},
+		"no sequential scans in session mode":     {behindPooler("session"), noScans},
+		"no nested loops in session mode":         {behindPooler("session"), noLoops},
+		"no sequential scans in transaction mode": {behindPooler("transaction"), noScans},
+		"no nested loops in transaction mode":     {behindPooler("transaction"), noLoops},
+	} {
+		runWithoutStalls(t, name, func(t *testing.T) {
+			db := openWithHook(t, c.dsn, c.hook)
+			drivertest.BackendPID(t, db)
+			from := len(primary.Log())
+			requireStaysUp(t, db)
+			log := primary.Log()[from:]
+			require.NotZero(t, strings.Count(log, "pg_replication_slots"))
+			require.Zero(t, strings.Count(log, "JIT:"))
+		})
+	}
+}
+
+// A probe's answer names the server's run. In another format it would pass for that of another server.
+func TestProbesBehindAPoolerIgnoreByteaOutput(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"log_statement": "all"}})
+	for _, mode := range []string{"session", "transaction"} {
+		pooler := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": mode}})
+		runWithoutStalls(t, mode, func(t *testing.T) {
+			db := openWithHook(t, pooler.DSN(), "set bytea_output = escape")
+			drivertest.BackendPID(t, db)
+			from := len(server.Log())
+			requireStaysUp(t, db)
+			log := server.Log()[from:]
+			require.NotZero(t, strings.Count(log, "pg_replication_slots"))
+			assert.Zero(t, strings.Count(log, "pg_control_system"), "the server isn't identified again")
+			assert.Zero(t, strings.Count(log, "set local"))
+		})
+	}
 }
 
 // SET LOCAL ROLE doesn't undo this hook.
