@@ -103,3 +103,22 @@ func TestLagIsMeasuredWithoutArchiverStatistics(t *testing.T) {
 		require.Equal(t, port(primary), portOf(t, db))
 	})
 }
+
+// Behind a pooler, probes run under the hook's role. Writes must not depend on its privileges.
+func TestUnprivilegedRoleOfAHookBehindAPooler(t *testing.T) {
+	t.Parallel()
+	server := startPostgres(t)
+	execAll(t, server, "create role tenant", "create table ledger (id int)", "grant insert on ledger to tenant",
+		"revoke execute on function pg_control_system, pg_control_checkpoint, pg_control_recovery, pg_current_wal_flush_lsn from public")
+	for _, mode := range []string{"session", "transaction"} {
+		pooler := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": mode}})
+		runWithoutStalls(t, mode, func(t *testing.T) {
+			db := openWithHook(t, pooler.DSN()+"&pool_max_conn_lifetime=7s", "set role tenant")
+			for id := range 20 {
+				insert(t, db, id)
+				pass(time.Second)
+			}
+			requireStaysUp(t, db)
+		})
+	}
+}
