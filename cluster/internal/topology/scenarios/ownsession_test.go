@@ -3,6 +3,7 @@ package scenarios_test
 import (
 	"context"
 	"database/sql"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -258,5 +259,48 @@ func TestCloseGivesUpAFrozenOnlyServer(t *testing.T) {
 				w.cluster.Close()
 			})
 		})
+	}
+}
+
+// connect_timeout is meant for a server that resumes slowly. Close doesn't wait for that.
+func TestCloseIgnoresALongConnectTimeout(t *testing.T) {
+	limits := map[string]time.Duration{
+		"connect_timeout=60":                 dialTimeout,
+		"connect_timeout=60 dial_timeout=3s": 3 * time.Second,
+		"connect_timeout=3":                  3 * time.Second,
+	}
+	write := func(w *world) {
+		_, err := w.cluster.Exec(w.Context(), "create table t as "+sleepSQL(time.Hour)+" is null as v")
+		assert.Error(w, err)
+	}
+	ping := func(w *world) { assert.Error(w, w.cluster.Ping(w.Context())) }
+	for name, calls := range map[string]struct{ beforeFreeze, afterFreeze []func(*world) }{
+		"a write":                  {beforeFreeze: []func(*world){write}},
+		"a write and a next one":   {beforeFreeze: []func(*world){write}, afterFreeze: []func(*world){write}},
+		"calls on a frozen server": {afterFreeze: []func(*world){write, write, ping}},
+	} {
+		for _, closeAfter := range []time.Duration{time.Millisecond, 2 * time.Second} {
+			t.Run(name+", Close after "+closeAfter.String(), func(t *testing.T) {
+				eachWorld(t, limits, func(w *world, keys string, limit time.Duration) {
+					w.open("host=a " + keys)
+					w.exec("select 1")
+					var running sync.WaitGroup
+					defer running.Wait()
+					for _, call := range calls.beforeFreeze {
+						running.Go(func() { call(w) }) // ends with Close
+					}
+					pass(100 * time.Millisecond)
+					defer w.sim.Node(1).Freeze()()
+					for _, call := range calls.afterFreeze {
+						running.Go(func() { call(w) }) // ends with Close
+					}
+					pass(closeAfter)
+					began := time.Now()
+					w.cluster.Close()
+					const timeToNotice = health.Ceiling + time.Second
+					require.LessOrEqual(w, time.Since(began), limit+timeToNotice)
+				})
+			})
+		}
 	}
 }
