@@ -1,16 +1,55 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
 	"time"
 )
 
+// deadlineSlack is how long after its deadline a context may take to end. Its timer runs late on a busy machine.
+const deadlineSlack = 20 * time.Millisecond
+
+// WithoutFalseDeadline returns ctx, but hides a deadline that won't end it. A hand-written context that lets
+// work outlive its request often overrides only Done and Err, and so still reports the request's deadline. A wait
+// for its end would hang, and context.WithTimeout adds no timer to a context that reports an earlier deadline.
+func WithoutFalseDeadline(ctx context.Context) context.Context {
+	if hasFalseDeadline(ctx) {
+		return &noDeadlineContext{ctx}
+	}
+	return ctx
+}
+
+// hasFalseDeadline reports whether a context with a deadline can't end, or has outlasted the deadline.
+func hasFalseDeadline(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return false
+	}
+	return ctx.Done() == nil || time.Since(deadline) >= deadlineSlack && ctx.Err() == nil
+}
+
+// noDeadlineContext hides the deadline of its parent.
+type noDeadlineContext struct{ context.Context }
+
+// Deadline reports none.
+func (*noDeadlineContext) Deadline() (time.Time, bool) { return time.Time{}, false }
+
+// awaitDeadline waits until the deadline of ctx has ended it, or has turned out to be false. It returns an error in both cases.
+func awaitDeadline(ctx context.Context) error {
+	deadline, _ := ctx.Deadline()
+	select {
+	case <-ctx.Done():
+	case <-time.After(time.Until(deadline) + deadlineSlack):
+	}
+	return cmp.Or(ctx.Err(), context.DeadlineExceeded)
+}
+
 // Within returns a context like ctx that ends with other at the latest.
 func Within(ctx, other context.Context) (context.Context, func()) {
 	cancelDeadline := func() {}
-	if deadline, ok := other.Deadline(); ok {
+	if deadline, ok := other.Deadline(); ok && !hasFalseDeadline(other) {
 		ctx, cancelDeadline = context.WithDeadline(ctx, deadline)
 	}
 	both, cancel := context.WithCancel(ctx)

@@ -19,7 +19,7 @@ import (
 // is ctx, but also ends with the cause ErrClosed when Close is called.
 func (t *Topology) AddListener(ctx context.Context) (_ context.Context, remove func()) {
 	t.idle.listeners.Add(1)
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := context.WithCancelCause(WithoutFalseDeadline(ctx))
 	stop := context.AfterFunc(t.shutdown.accepting, func() { cancel(ErrClosed) })
 	if t.Closing() {
 		cancel(ErrClosed)
