@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	"fmt"
 	"io"
 	"math"
 	"net"
@@ -114,6 +115,82 @@ func (r refill) run(t *testing.T, driverName string) (took time.Duration) {
 		require.EqualValues(t, cancelled, f.failed.Load(), "failed calls")
 	})
 	return took
+}
+
+// The server is idle, but a new connection comes too late for the request that has asked for it. If the next
+// request has no time for its statement either, its deadline closes the connection, and the pool never refills.
+func TestSteadyRequestsRecoverFromAReset(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]steadyRequests{
+		"logins outlast the deadline":      {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns},
+		"no limit":                         {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms},
+		"logins leave too little time":     {login: 80 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns},
+		"logins take four deadlines":       {login: 400 * ms, statement: 30 * ms, timeout: 100 * ms},
+		"statements take most of the time": {login: 150 * ms, statement: 60 * ms, timeout: 100 * ms, maxOpenConns: steadyConns},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if name != "logins outlast the deadline" {
+				longtest.SkipBelow(t, longtest.Full)
+			}
+			t.Parallel()
+			failed, failedLate := c.run(t)
+			t.Logf("%d of %d requests have failed", failed, steadyCalls)
+			require.Zero(t, failedLate, "failures in the last third")
+			if c.maxOpenConns == 0 { // at its limit, database/sql gives a handle to a random waiter, however late that is
+				const loginsToRecover = 4 // usually fewer than two: some of the first connections go to late requests
+				require.LessOrEqual(t, failed, int64(loginsToRecover*c.login/c.gap()))
+			}
+		})
+	}
+}
+
+// A steady program makes steadyCalls requests. They keep steadyBusyConns of its steadyConns connections busy.
+const steadyCalls, steadyBusyConns, steadyConns = 1500, 12, 30
+
+// steadyRequests is a program whose connections are all reset once, soon after its first request.
+type steadyRequests struct {
+	login, statement, timeout time.Duration
+	maxOpenConns              int
+}
+
+// gap is the time between two requests.
+func (s steadyRequests) gap() time.Duration { return s.statement / steadyBusyConns }
+
+// run counts the failed requests, and those among the last third.
+func (s steadyRequests) run(t *testing.T) (failed, failedLate int64) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1, MaxConnections: steadyCalls})
+		f := openFleet(t, "anywriter", sim.DSN(), 1, steadyConns)
+		defer virtualtime.Sleep(s.login) // the last dials end
+		defer f.close()
+		f.network = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			longtest.Elapse(t, s.login)
+			return sim.Dial(ctx, network, addr)
+		}
+		sleepFor := func(d time.Duration) fleetCall {
+			return func(ctx context.Context, db *sql.DB, _ int) error {
+				_, err := db.ExecContext(ctx, fmt.Sprintf("select pg_sleep(%v)", d.Seconds()))
+				return err
+			}
+		}
+		db := f.instances[0]
+		db.SetMaxOpenConns(s.maxOpenConns)
+		f.eachCaller(steadyConns, func(db *sql.DB, row int) { f.call(sleepFor(2*time.Second), time.Minute, db, row) })
+		time.AfterFunc(4*s.statement, func() { sim.Node(1).Reset() })
+		var calls sync.WaitGroup
+		var failedEarly int64
+		for i := range steadyCalls {
+			if i == 2*steadyCalls/3 {
+				failedEarly = f.failed.Load()
+			}
+			calls.Go(func() { f.call(sleepFor(s.statement), s.timeout, db, 0) }) // ends with its deadline
+			virtualtime.Sleep(s.gap())
+		}
+		calls.Wait()
+		failed = f.failed.Load()
+		failedLate = failed - failedEarly
+	})
+	return failed, failedLate
 }
 
 // standInResult is what an overload has achieved, and what it has cost the servers.

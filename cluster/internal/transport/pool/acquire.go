@@ -11,8 +11,17 @@ import (
 type waiter[T any] struct {
 	elem    *list.Element // elem is nil once the waiter has left the queue.
 	granted chan *Conn[T] // granted receives a connection, or nil to open one. Close closes it.
-	// shortfall is the result of Config.Shortfall when the wait began.
+	// shortfall is the result of Config.Shortfall at beganAt, when the wait began.
 	shortfall time.Duration
+	beganAt   int64
+}
+
+// shortfallAt returns how much time the waiter lacks by now. A waiter that began without a shortfall keeps its place.
+func (w *waiter[T]) shortfallAt(now int64) time.Duration {
+	if w.shortfall == 0 {
+		return 0
+	}
+	return w.shortfall + time.Duration(now-w.beganAt)
 }
 
 // localReuseWindow is how long a released connection is preferred by its P. Under load the
@@ -179,8 +188,12 @@ func (p *Pool[T]) mayDialLocked(ahead int, now int64) (ok bool, fullErr error) {
 
 // defersLocked reports whether a caller with a shortfall leaves the pool's growth to a login that is
 // running, and isn't overdue. Its own login would come too late for it, and slow the server down.
+// A server that keeps up is spared nothing: steady requests would close the connections as fast as single logins open them.
 func (p *Pool[T]) defersLocked(shortfall time.Duration, now int64) bool {
-	return shortfall > 0 && p.constructing > len(p.unclaimed)-p.unclaimedLocked(now)
+	if shortfall <= 0 || p.config.KeepsUp() {
+		return false
+	}
+	return p.constructing > len(p.unclaimed)-p.unclaimedLocked(now)
 }
 
 // queueDefersLocked is defersLocked for the first waiter, and so for all of them.
@@ -206,12 +219,13 @@ func (p *Pool[T]) resumeDialsLocked(n int) {
 	}
 }
 
-// enqueueLocked puts a waiter ahead of those with a greater shortfall. Their deadlines would more likely
+// enqueueLocked puts a waiter ahead of those that lack more time by now. Their deadlines would more likely
 // interrupt a statement, which costs the connection.
 func (p *Pool[T]) enqueueLocked(shortfall time.Duration) *waiter[T] {
-	w := &waiter[T]{granted: make(chan *Conn[T], 1), shortfall: shortfall}
+	now := p.config.Now()
+	w := &waiter[T]{granted: make(chan *Conn[T], 1), shortfall: shortfall, beganAt: now}
 	w.elem = p.waiters.PushBack(w)
-	for e := w.elem.Prev(); e != nil && e.Value.(*waiter[T]).shortfall > shortfall; e = w.elem.Prev() {
+	for e := w.elem.Prev(); e != nil && e.Value.(*waiter[T]).shortfallAt(now) > shortfall; e = w.elem.Prev() {
 		p.waiters.MoveBefore(w.elem, e)
 	}
 	p.queued.Add(1)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // Whoever comes while somebody waits doesn't get the connection that has just been
@@ -136,6 +138,24 @@ func TestCallersWithAShortfallLogInOneAtATime(t *testing.T) {
 	}
 }
 
+func TestCallersWithAShortfallLogInAtOnceIfTheServerKeepsUp(t *testing.T) {
+	const callers, login = 3, 100 * time.Millisecond
+	configure := func(c *Config[int]) {
+		withShortfalls(callers)(c)
+		c.KeepsUp = func() bool { return true }
+	}
+	inBubble(t, &server{delay: login}, configure, func(t *testing.T, p *Pool[int]) {
+		began, got := time.Now(), make(chan *Conn[int])
+		for range callers {
+			go func() { got <- acquireLacking(p, 1, time.Minute) }() // ends with its login
+		}
+		for range callers {
+			defer p.Release(<-got, nanos())
+		}
+		require.Equal(t, login, time.Since(began))
+	})
+}
+
 func TestClosedConnectionsAreReplacedOneAtATimeForAShortfall(t *testing.T) {
 	const conns, login = 2, 100 * time.Millisecond
 	inBubble(t, &server{delay: login}, withShortfalls(conns), func(t *testing.T, p *Pool[int]) {
@@ -180,5 +200,25 @@ func TestWaitersAreServedByRisingShortfall(t *testing.T) {
 		p.Release(held, nanos())
 		waiters.Wait()
 		require.Equal(t, []int{1, 3, 2, 0}, served)
+	})
+}
+
+func TestShortfallGrowsWhileACallerWaits(t *testing.T) {
+	inBubble(t, &server{}, withShortfalls(1), func(t *testing.T, p *Pool[int]) {
+		const ms = time.Millisecond
+		held, shortfalls := acquireLacking(p, 0, time.Minute), []time.Duration{0, 50 * ms, 50 * ms, 0, 99 * ms}
+		var served []int
+		var waiters sync.WaitGroup
+		for i, shortfall := range shortfalls {
+			waiters.Go(func() { // ends with its turn
+				c := acquireLacking(p, shortfall, time.Minute)
+				served = append(served, i)
+				p.Release(c, nanos())
+			})
+			virtualtime.Sleep(10 * ms)
+		}
+		p.Release(held, nanos())
+		waiters.Wait()
+		require.Equal(t, []int{0, 3, 2, 1, 4}, served)
 	})
 }

@@ -17,7 +17,7 @@ import (
 // ErrClosed is the error of a pool after Close.
 var ErrClosed = errors.New("the pool is closed")
 
-// Config configures a Pool. Limiter, MinIdleConns, ShouldShrink, OpenTime, Shortfall,
+// Config configures a Pool. Limiter, MinIdleConns, ShouldShrink, OpenTime, Shortfall, KeepsUp,
 // RoundTrip, WarmupDelay and MaxConnLifetimeJitter are optional.
 type Config[T any] struct {
 	// Constructor opens a connection, on its own goroutine. Its context has the values of the
@@ -39,6 +39,9 @@ type Config[T any] struct {
 	// Shortfall returns how much time a caller of Acquire lacks to work on a new connection, or 0. A caller
 	// that lacks some opens no connection beside another, and waits behind the callers that lack less.
 	Shortfall func(context.Context) time.Duration
+	// KeepsUp reports whether the server keeps up with its logins. A caller with a shortfall then opens
+	// a connection like any other. It must neither block nor lock the pool.
+	KeepsUp func() bool
 	// RoundTrip returns the time of one round trip to the server, or 0. It must not block.
 	RoundTrip func() time.Duration
 	// WarmupDelay is the time from Start until the pool opens connections for MinIdleConns.
@@ -114,6 +117,9 @@ func New[T any](config Config[T]) *Pool[T] {
 	}
 	if config.Shortfall == nil {
 		config.Shortfall = func(context.Context) time.Duration { return 0 }
+	}
+	if config.KeepsUp == nil {
+		config.KeepsUp = func() bool { return false }
 	}
 	if config.RoundTrip == nil {
 		config.RoundTrip = func() time.Duration { return 0 }
