@@ -127,11 +127,3 @@ func (c change) movesLogin(address *attempt, attempts []*attempt) bool {
 }
 
 var errNotParsed = errors.New("it has replaced the configuration with one that doesn't come from pgx.ParseConfig")
-
-// isParsed reports whether pgx.ParseConfig has made a configuration. pgx panics on any other.
-func isParsed(config *pgx.ConnConfig) bool {
-	// ConnString returns Connect2String only if the configuration wasn't parsed.
-	marked := *config
-	marked.Connect2String = config.ConnString() + "."
-	return marked.ConnString() == config.ConnString() && config.BuildFrontend != nil && config.BuildContextWatcherHandler != nil
-}
