@@ -24,6 +24,9 @@ const seam = "simnode/hook"
 // virtualTime is the package through which tests enter testing/synctest.
 const virtualTime = "internal/testonly/virtualtime"
 
+// pgxSuite runs pgx's own tests, and is for tests only.
+const pgxSuite = "internal/testonly/pgxsuite"
+
 // forbidden says what the files of a package may not import, tests apart. A
 // pattern that ends in "/..." covers the package and everything below it.
 var forbidden = []struct {
@@ -119,9 +122,9 @@ func forbiddenImport(from, path string) string {
 	}
 	local = strings.TrimPrefix(local, "/")
 	switch {
-	case from == fixtures, from == simFixtures, from == virtualTime:
+	case from == fixtures, from == simFixtures, from == virtualTime, from == pgxSuite:
 		return ""
-	case local == fixtures, local == simFixtures, local == virtualTime, local == "internal/testonly/longtest", local == "internal/testonly/repeater":
+	case local == fixtures, local == simFixtures, local == virtualTime, local == pgxSuite, local == "internal/testonly/longtest", local == "internal/testonly/repeater":
 		return "only tests may"
 	case from == testPackage && (local == "driver" || local == "cluster"), local == seam && covers("simnode/...", from):
 		return ""
