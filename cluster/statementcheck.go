@@ -51,7 +51,7 @@ func (k statementCheck) replicaMayLag(ctx context.Context) bool {
 }
 
 // attempt has the server of the session describe a statement, unless the connection
-// has it already.
+// has accepted its text before.
 func (k statementCheck) attempt(ctx context.Context) error {
 	s, o := k.session, k.op
 	o.attempts++
@@ -60,7 +60,7 @@ func (k statementCheck) attempt(ctx context.Context) error {
 		return s.reportUnsent(ctx, o, err)
 	}
 	conn := s.server.conn
-	if conn.PG.TxStatus() == 'E' || conn.Stmts.Get(o.SQL) != nil {
+	if _, accepted := conn.Stmts.Accepted(o.SQL); accepted || conn.PG.TxStatus() == 'E' {
 		return nil // the server checks no statement in a failed transaction
 	}
 	o.Reset()

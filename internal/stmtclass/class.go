@@ -240,6 +240,11 @@ type Info struct {
 	// or MERGE, with or without WITH: it runs inside the transaction that it
 	// finds and can't end it, so other commands can be given the same fate.
 	DML bool
+	// MayReturnRows is true if any of the commands is a query, has RETURNING, or is EXPLAIN, CALL or
+	// EXECUTE. Commands that read no table, such as SHOW and FETCH, don't count.
+	MayReturnRows bool
+	// HasParameters is true if a placeholder such as $1 stands in the text, outside of strings.
+	HasParameters bool
 	// Why says what the class was decided by; Word returns the word that it
 	// refers to.
 	Why Why

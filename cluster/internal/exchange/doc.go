@@ -10,6 +10,7 @@
 // Where to look:
 //
 //   - send.go (sendBundled): which messages are sent together
+//   - literal.go: an Exec without arguments
 //   - batch.go, request.go: batches and COPY
 //   - package argmemo: why a retry doesn't ask a Valuer again
 //   - setup.go: a wrapper's settings
