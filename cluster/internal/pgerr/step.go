@@ -12,9 +12,12 @@ const (
 )
 
 // Wrap adds the step to an error of the server. It returns other errors, and nil, unchanged.
-func (s Step) Wrap(err error) error {
+func (s Step) Wrap(err error) error { return s.WrapAs(err, nil) }
+
+// WrapAs is Wrap for a step for which pgx has a type of error. errors.As calls as, which may be nil.
+func (s Step) WrapAs(err error, as func(refusal *pgconn.PgError, target any) bool) error {
 	if refusal, ok := Verbatim(err).(*pgconn.PgError); ok {
-		return &stepError{s, refusal}
+		return &stepError{s, refusal, as}
 	}
 	return err
 }
@@ -22,7 +25,11 @@ func (s Step) Wrap(err error) error {
 type stepError struct {
 	step Step
 	err  *pgconn.PgError
+	as   func(*pgconn.PgError, any) bool
 }
+
+// As serves errors.As.
+func (e *stepError) As(target any) bool { return e.as != nil && e.as(e.err, target) }
 
 // Error returns the same text as pgx.
 func (e *stepError) Error() string { return string(e.step) + ": " + e.err.Error() }

@@ -32,6 +32,8 @@ type server struct {
 	response bytes.Reader
 	// err is the error of a read after the response.
 	err error
+	// mode, if not zero, is the connection's exec mode.
+	mode pgx.QueryExecMode
 }
 
 // connect logs in. tracer may be nil.
@@ -40,7 +42,7 @@ func (s *server) connect(tracer pgx.QueryTracer) (*pgx.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	config.Tracer = tracer
+	config.Tracer, config.DefaultQueryExecMode = tracer, cmp.Or(s.mode, config.DefaultQueryExecMode)
 	config.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
 	config.DialFunc = func(context.Context, string, string) (net.Conn, error) {
 		unused, _ := net.Pipe()
