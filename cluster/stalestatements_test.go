@@ -5,7 +5,9 @@ import (
 	"database/sql"
 	"fmt"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
@@ -219,5 +221,82 @@ func TestParameterTypeChanges(t *testing.T) {
 		require.NoError(t, err)
 		_ = insert(true)
 		require.NoError(t, insert(true))
+	})
+}
+
+// An outdated parameter type can cause any error that depends on a value. As with pgx, only one call fails.
+func TestFailedStatementIsDescribedAgain(t *testing.T) {
+	const insert = "insert into widened values ($1)"
+	noon := time.Date(2024, time.May, 6, 12, 0, 0, 0, time.UTC)
+	for name, c := range map[string]struct {
+		column, change string
+		before, after  any
+	}{
+		"out of range":  {"int", "alter v type bigint", "1", "3000000000"},
+		"duplicate key": {"date unique", "alter v type timestamp", noon, noon},
+		"check":         {"date", "alter v type timestamp, add check (v::time > '06:00') not valid", noon, noon},
+	} {
+		t.Run(name, func(t *testing.T) {
+			drivertest.WithShared(t, func(t *testing.T) {
+				control := drivertest.OpenPgx(t)
+				for _, mode := range []string{"cache_statement", "cache_describe"} {
+					for how, run := range map[string]func(*sql.DB, any) error{
+						"Exec":  func(db *sql.DB, v any) error { return errorOnly(db.Exec(insert, v)) },
+						"Query": func(db *sql.DB, v any) error { return db.QueryRow(insert+" returning 1", v).Scan(new(int)) },
+						"batch": func(db *sql.DB, v any) error {
+							return drivertest.ClusterOf(t, db).SendBatch(t.Context(), batchOf(insert, v)).Close()
+						},
+						"transaction": func(db *sql.DB, v any) error {
+							return driver.RunTx(t.Context(), db, nil, func(_ context.Context, tx *sql.Tx) error { return errorOnly(tx.Exec(insert, v)) })
+						},
+					} {
+						db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1", "default_query_exec_mode="+mode)
+						execOK(t, control, "drop table if exists widened; create table widened (v "+c.column+")")
+						require.NoError(t, run(db, c.before))
+						execOK(t, control, "alter table widened "+c.change)
+						require.Error(t, run(db, c.after), "%s, %s", mode, how)
+						require.NoError(t, run(db, c.after), "%s, %s", mode, how)
+						require.NoError(t, db.Close())
+					}
+				}
+			})
+		})
+	}
+}
+
+// A Stmt survives a duplicate key, as with pgx, but not a value that its types refuse.
+func TestStmtIsDescribedAgainOnlyAfterABadValue(t *testing.T) {
+	withCountedTrips(t, "prepare=eager", func(t *testing.T, db *sql.DB, trips func(func()) int) {
+		execOK(t, db, "drop table if exists widened_key; create table widened_key (v int unique)")
+		stmt, err := db.Prepare("insert into widened_key values ($1)")
+		require.NoError(t, err)
+		defer stmt.Close()
+		require.NoError(t, errorOnly(stmt.Exec("1")))
+		for range 2 {
+			require.Equal(t, 1, trips(func() { drivertest.RequireState(t, errorOnly(stmt.Exec("1")), "23505") }))
+		}
+		execOK(t, db, "alter table widened_key alter v type bigint")
+		drivertest.RequireState(t, errorOnly(stmt.Exec("3000000000")), "22003")
+		require.NoError(t, errorOnly(stmt.Exec("3000000000")))
+	})
+}
+
+// The errors of a function have the codes of an outdated statement, but another description can't help.
+func TestFailingFunctionRunsOnce(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
+		execOK(t, db, `drop sequence if exists failing_runs; create sequence failing_runs;
+			create or replace function failing(command text) returns int language plpgsql as $$
+			begin perform nextval('failing_runs'); execute command; return 1; end $$`)
+		raise := func(code string) string { return "do 'begin raise using errcode = ''" + code + "''; end'" }
+		for code, command := range map[string]string{
+			"42501": raise("42501"), "XX000": raise("XX000"), "26000": raise("26000"), "0A000": raise("0A000"),
+			"42P05": raise("42P05"), "42P01": "table no_such_table", "22P02": "select 'x'::int",
+		} {
+			execOK(t, db, "select failing($1)", "select 1") // the statement is cached
+			before := valueIn[int](t, db, "select last_value from failing_runs")
+			drivertest.RequireState(t, errorOnly(db.Exec("select failing($1)", command)), code)
+			assert.Equal(t, before+1, valueIn[int](t, db, "select last_value from failing_runs"), code)
+		}
 	})
 }

@@ -85,6 +85,28 @@ func suggestsOutdatedTypes(v sqlstate.Verdict, code string) bool {
 	return class == sqlstate.ClassSyntaxErrorOrAccessRuleViolation || class == sqlstate.ClassInternalError
 }
 
+// recursWithNewTypes reports whether an error has the code of an outdated statement, but another cause: a
+// missing privilege, or a failure of a function. A second run would only repeat the effects that no
+// rollback undoes, such as those of nextval. e may be nil.
+func recursWithNewTypes(e *pgconn.PgError) bool {
+	switch {
+	case e == nil:
+		return false
+	case e.Code == sqlstate.InsufficientPrivilege, isLocalRaise(e):
+		return true
+	default: // some engines report an outdated catalog as an internal error, also inside functions
+		return sqlstate.ClassOf(e.Code) != sqlstate.ClassInternalError && isFromFunctionBody(e)
+	}
+}
+
+// isFromFunctionBody is isFromFunction without the errors in a parameter's value, whose context names its
+// placeholder. In every locale, the context of a function names its language.
+func isFromFunctionBody(e *pgconn.PgError) bool {
+	outermost := e.Where[strings.LastIndexByte(e.Where, '\n')+1:]
+	namesLanguage := strings.Contains(outermost, "SQL") || strings.Contains(outermost, "PL/")
+	return isFromFunction(e) && namesLanguage && !strings.Contains(outermost, "$")
+}
+
 // suggestsChangedColumns reports whether the result of a cached statement may have other
 // columns now. The code is also that of every unsupported feature. e may be nil.
 func suggestsChangedColumns(e *pgconn.PgError) bool {
