@@ -64,6 +64,7 @@ func (k statementCheck) attempt(ctx context.Context) error {
 		return nil // the server checks no statement in a failed transaction
 	}
 	o.Reset()
+	o.Stmt = stmtOf(ctx)
 	o.Conn, o.Result.Started = conn, s.cluster.clock.Nanos()
 	if conn.PG.TxStatus() != 'I' {
 		o.Tx.Scope = decision.InTx

@@ -114,11 +114,13 @@ func preparesOf(t *testing.T, params ...string) (*sql.DB, func() int) {
 	}
 }
 
-// What Prepare has asked the first execution on the connection needn't ask again.
+// What Prepare has asked the first execution on the connection needn't ask again. As in pgx, each sql.Stmt
+// is prepared once.
 func TestPrepareCostsNothingLater(t *testing.T) {
 	drivertest.WithShared(t, func(t *testing.T) {
 		db, prepares := preparesOf(t, "max_conns_per_node=1", "acquire_timeout=20s")
-		for range 3 {
+		const stmts = 3
+		for range stmts {
 			stmt, err := db.Prepare("select $1::int + 41")
 			require.NoError(t, err)
 			one, err := db.Conn(t.Context())
@@ -129,7 +131,7 @@ func TestPrepareCostsNothingLater(t *testing.T) {
 			require.NoError(t, one.Close())
 			require.NoError(t, stmt.Close())
 		}
-		require.Equal(t, 1, prepares())
+		require.Equal(t, stmts, prepares())
 	})
 }
 
