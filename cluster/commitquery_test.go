@@ -45,6 +45,13 @@ func TestCommitQueryMayLeaveATransactionOpen(t *testing.T) {
 					mustExec(t, c, insertChained, 5)
 					require.NoError(t, begin(t, c).Commit(t.Context()))
 
+					tx, err := c.BeginTx(t.Context(), pgx.TxOptions{CommitQuery: "commit and chain"})
+					require.NoError(t, err)
+					require.Error(t, errorOnly(tx.Exec(t.Context(), "select 1/0")))
+					require.ErrorIs(t, tx.Commit(t.Context()), pgx.ErrTxCommitRollback)
+					mustExec(t, c, insertChained, -3)
+					mustExec(t, c, "rollback")
+
 					commitBy(t, c, chain, 6)
 				})
 				commitBy(t, p, chain, 7)
