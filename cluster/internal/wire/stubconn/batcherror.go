@@ -2,7 +2,6 @@ package stubconn
 
 import (
 	"context"
-	"database/sql/driver"
 	"errors"
 
 	"github.com/jackc/pgx/v5"
@@ -37,8 +36,8 @@ func BatchUnencodable(sql string, cause error) (pgx.ErrPreprocessingBatch, bool)
 // argument is a value whose encoding fails with the function's error.
 type argument func() error
 
-// Value implements driver.Valuer.
-func (a argument) Value() (driver.Value, error) { return nil, a() }
+// TextValue implements pgtype.TextValuer.
+func (a argument) TextValue() (pgtype.Text, error) { return pgtype.Text{}, a() }
 
 // GoString stands for the argument in pgx's message.
 func (argument) GoString() string { return "an argument" }
