@@ -7,7 +7,6 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/internal/stmtclass"
-	"github.com/anywriter/anywriter/internal/stmtlife"
 )
 
 // schemaTracker remembers the pool's latest schema change on an engine with a SchemaDelay, so that
@@ -19,8 +18,6 @@ type schemaTracker struct {
 	// DROP TABLE doesn't show that its table is one. A program that drops one in each request
 	// would otherwise use a single node for ever.
 	temporary *prepared.Texts
-	// stmts lets each new sql.Stmt see the present schema, on any engine.
-	stmts stmtlife.Registry
 }
 
 // schemaChange is immutable.

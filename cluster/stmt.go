@@ -11,7 +11,7 @@ import (
 // This file has the functions of driverAPI for a sql.Stmt.
 
 // Stmts returns the registry of a cluster's sql.Stmts.
-func (driverAPI) Stmts(c *Cluster) *stmtlife.Registry { return &c.schema.stmts }
+func (driverAPI) Stmts(c *Cluster) *stmtlife.Registry { return &c.stmts }
 
 // stmtKey is the context's key for the sql.Stmt that Session.Prepare checks.
 type stmtKey struct{}
