@@ -294,6 +294,10 @@ func largeArrays(n int) []largeArray {
 		{"pointers", pgtype.Int4ArrayOID, slices.Repeat([]*level{&one, nil}, n/2)},
 		{"two dimensions", pgtype.Int4ArrayOID, slices.Repeat([][]level{slices.Repeat([]level{one}, n/rows)}, rows)},
 		{"UUIDs", pgtype.UUIDArrayOID, slices.Repeat([]key{{1}}, n)},
+		{"FlatArray", pgtype.Int4ArrayOID, slices.Repeat(pgtype.FlatArray[level]{one}, n)},
+		{"Array", pgtype.Int4ArrayOID, &pgtype.Array[level]{
+			Elements: slices.Repeat([]level{one}, n), Dims: []pgtype.ArrayDimension{{Length: int32(n), LowerBound: 1}}, Valid: true,
+		}},
 	}
 }
 
