@@ -49,12 +49,14 @@ func awaitDeadline(ctx context.Context) error {
 // Within returns a context like ctx that ends with other at the latest.
 func Within(ctx, other context.Context) (context.Context, func()) {
 	cancelDeadline := func() {}
-	if deadline, ok := other.Deadline(); ok && !hasFalseDeadline(other) {
+	deadline, sharesDeadline := WithoutFalseDeadline(other).Deadline()
+	if sharesDeadline {
 		ctx, cancelDeadline = context.WithDeadline(ctx, deadline)
 	}
 	both, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(other, func() {
-		if !errors.Is(other.Err(), context.DeadlineExceeded) { // both has that deadline itself
+		endsByItself := sharesDeadline && errors.Is(other.Err(), context.DeadlineExceeded)
+		if !endsByItself {
 			cancel()
 		}
 	})
