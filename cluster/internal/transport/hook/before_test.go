@@ -55,7 +55,7 @@ func TestAttemptsAfterBefore(t *testing.T) {
 	moving := func(c *pgx.ConnConfig) { c.Host = "x" }
 	verifying := func(c *pgx.ConnConfig) { c.TLSConfig, c.Fallbacks = &tls.Config{ServerName: "hook"}, nil }
 	both := func(a, b change) change { return func(c *pgx.ConnConfig) { a(c); b(c) } }
-	const prefer, allow = "host=b sslmode=prefer", "host=b sslmode=allow"
+	const prefer, allow, verify = "host=b sslmode=prefer", "host=b sslmode=allow", "host=b sslmode=verify-full"
 	for name, c := range map[string]struct {
 		dsn    string
 		change change
@@ -75,6 +75,10 @@ func TestAttemptsAfterBefore(t *testing.T) {
 		"a list with a socket":      {prefer, parsing("host=/run,b sslmode=verify-full"), "b+tls:b"},
 		"a socket in a list":        {"host=/run", parsing("host=a,/run sslmode=verify-full"), "/run"},
 		"a list without the node":   {prefer, parsing("host=x,y sslmode=prefer"), "b+tls:x b"},
+		"a tunnel without TLS":      {verify, parsing("host=x sslmode=disable"), "b+tls:b"},
+		"a tunnel by a socket":      {verify, parsing("host=/run sslmode=verify-full"), "b+tls:b"},
+		"a laxer other host":        {verify, parsing("host=x sslmode=prefer"), "b+tls:x"},
+		"no TLS for the node":       {verify, parsing("host=b sslmode=disable"), "b"},
 		"a nil fallback":            {prefer, func(c *pgx.ConnConfig) { c.Fallbacks[0] = nil }, "b+tls:b"},
 		"a node with several hosts": {"host=b,c sslmode=require", func(*pgx.ConnConfig) {}, "b+tls:b c+tls:c"},
 	} {

@@ -87,9 +87,12 @@ func attemptsOf(config *pgx.ConnConfig) []*attempt {
 
 func sameAddress(a, b *attempt) bool { return a.Host == b.Host && a.Port == b.Port }
 
+func lacksTLS(a *attempt) bool { return a.TLSConfig == nil }
+
 // keepAddress leaves the attempts that the hook has given the node's address, each with its TLS
 // configuration. A hook may have parsed a list of all hosts, or shuffled it. If the hook has instead moved the
 // login to another address, the attempts for that address go to the node, and keepAddress returns true.
+// A node that requires TLS gets only those with TLS, or else keeps its own.
 func (c change) keepAddress() (moved bool) {
 	before, after := attemptsOf(c.node), attemptsOf(c.config)
 	address, first := before[0], after[0]
@@ -102,6 +105,12 @@ func (c change) keepAddress() (moved bool) {
 		case slices.ContainsFunc(before, func(b *attempt) bool { return sameAddress(a, b) }):
 			others = append(others, a)
 		}
+	}
+	if moved && !slices.ContainsFunc(before, lacksTLS) { // the hook has waived TLS for another address, such as a tunnel's
+		own = slices.DeleteFunc(own, lacksTLS)
+	}
+	if len(own) == 0 {
+		own = []*attempt{address}
 	}
 	c.config.Host, c.config.Port, c.config.TLSConfig = address.Host, address.Port, own[0].TLSConfig
 	c.config.Fallbacks = slices.Concat(own[1:], others)
