@@ -123,20 +123,24 @@ func TestSteadyRequestsRecoverFromAReset(t *testing.T) {
 	const ms = time.Millisecond
 	for name, c := range map[string]steadyRequests{
 		"logins outlast the deadline":      {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns},
+		"a pool of fixed size":             {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns, fixedPool: true},
 		"no limit":                         {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms},
 		"logins leave too little time":     {login: 80 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns},
 		"logins take four deadlines":       {login: 400 * ms, statement: 30 * ms, timeout: 100 * ms},
 		"statements take most of the time": {login: 150 * ms, statement: 60 * ms, timeout: 100 * ms, maxOpenConns: steadyConns},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "logins outlast the deadline" {
+			if name != "logins outlast the deadline" && !c.fixedPool {
 				longtest.SkipBelow(t, longtest.Full)
 			}
 			t.Parallel()
 			failed, failedLate := c.run(t)
 			t.Logf("%d of %d requests have failed", failed, steadyCalls)
 			require.Zero(t, failedLate, "failures in the last third")
-			if c.maxOpenConns == 0 { // at its limit, database/sql gives a handle to a random waiter, however late that is
+			switch {
+			case c.fixedPool:
+				require.Less(t, failed, int64(2*c.login/c.gap()), "the first logins refill the pool")
+			case c.maxOpenConns == 0: // at its limit, database/sql gives a handle to a random waiter, however late that is
 				const loginsToRecover = 4 // usually fewer than two: some of the first connections go to late requests
 				require.LessOrEqual(t, failed, int64(loginsToRecover*c.login/c.gap()))
 			}
@@ -151,6 +155,8 @@ const steadyCalls, steadyBusyConns, steadyConns = 1500, 12, 30
 type steadyRequests struct {
 	login, statement, timeout time.Duration
 	maxOpenConns              int
+	// fixedPool sets max_conns_per_node, so that the pool doesn't follow the handles.
+	fixedPool bool
 }
 
 // gap is the time between two requests.
@@ -160,7 +166,11 @@ func (s steadyRequests) gap() time.Duration { return s.statement / steadyBusyCon
 func (s steadyRequests) run(t *testing.T) (failed, failedLate int64) {
 	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1, MaxConnections: steadyCalls})
-		f := openFleet(t, "anywriter", sim.DSN(), 1, steadyConns)
+		dsn := sim.DSN()
+		if s.fixedPool {
+			dsn = drivertest.WithParams(dsn, fmt.Sprint("max_conns_per_node=", steadyConns))
+		}
+		f := openFleet(t, "anywriter", dsn, 1, steadyConns)
 		defer virtualtime.Sleep(s.login) // the last dials end
 		defer f.close()
 		f.network = func(ctx context.Context, network, addr string) (net.Conn, error) {
