@@ -1,0 +1,11 @@
+// Package parity has only tests. They run generated programs on pgx and on the driver, each with one
+// connection to a healthy PostgreSQL server, and compare the two after every call. They use only the
+// public API, and set no key but the exec mode and the size of the pool.
+//
+// Open parity_test.go first. program_test.go draws a program from the texts of statements_test.go.
+// sqlclient_test.go and pgxclient_test.go make its calls through the two interfaces, and server_test.go
+// records what the server has after each call. oracle_test.go compares the records. excuses_test.go has the
+// allowed differences, each of which is a row of docs/reference/pgx-differences.md.
+//
+// The programs have no faults, poolers, hooks, tracers or second caller, and never fill a statement cache.
+package parity

@@ -1,0 +1,105 @@
+package parity_test
+
+import "errors"
+
+// A history has the facts about a program's earlier steps on which excuses depend.
+type history struct {
+	api  api
+	mode execMode
+	// txDepth counts the open transaction and its nested ones.
+	txDepth int
+	onConn  bool
+	// beginPending is set if no call has used the server since Begin.
+	beginPending bool
+	// usedRaw is set if the current checkout has used the *pgx.Conn.
+	usedRaw bool
+	// changed is set once the program has altered a column or made a setting.
+	changed bool
+	texts   map[string]textHistory
+}
+
+// A textHistory has the facts about one text.
+type textHistory struct {
+	last lastUse
+	// wasPrepared is set once the program has called Prepare with the text.
+	wasPrepared bool
+	// ranAsPlainExec is set if an Exec without arguments has run the text, and only successful runs have followed.
+	ranAsPlainExec bool
+}
+
+// A lastUse is the latest thing that has happened to a text.
+type lastUse int
+
+const (
+	neverUsed lastUse = iota
+	succeeded
+	failed
+	// preparedOrClosed follows Prepare and the end of a Stmt.
+	preparedOrClosed
+	// reset follows the end of a checkout that has used the *pgx.Conn.
+	reset
+)
+
+func newHistory(p program) *history {
+	return &history{api: p.api, mode: p.mode, texts: map[string]textHistory{}}
+}
+
+func (h *history) of(s step) textHistory { return h.texts[rewritten(s)] }
+
+func (h *history) note(text string, use lastUse) {
+	t := h.texts[text]
+	t.last = use
+	t.ranAsPlainExec = t.ranAsPlainExec && use == succeeded
+	h.texts[text] = t
+}
+
+func (h *history) add(e event) {
+	if errors.Is(e.ours.err, errSkipped) {
+		return
+	}
+	h.beginPending = h.beginPending && e.ours.txStatus == idle
+	h.usedRaw = h.usedRaw || e.raw
+	h.changed = h.changed || e.isChange
+	h.addTexts(e)
+	if e.endsCheckout() {
+		h.usedRaw = false
+	}
+	switch e.call {
+	case callAcquire, callRelease:
+		h.onConn = e.call == callAcquire
+	case callBegin:
+		if e.ours.err == nil {
+			h.beginPending = h.txDepth == 0
+			h.txDepth++
+		}
+	case callCommit, callRollback:
+		h.beginPending = false
+		h.txDepth--
+	}
+}
+
+func (h *history) addTexts(e event) {
+	for _, q := range e.queries() {
+		switch {
+		case e.ours.err != nil:
+			h.note(rewritten(q), failed)
+		case e.isPlainExec():
+			t := h.texts[q.sql]
+			t.ranAsPlainExec = true
+			h.texts[q.sql] = t
+		default:
+			h.note(rewritten(q), succeeded)
+		}
+	}
+	if e.call == callPrepare || e.call == callCloseStmt {
+		h.texts[e.sql] = textHistory{last: preparedOrClosed, wasPrepared: true}
+	}
+	for _, text := range e.ours.closedStmts {
+		h.note(text, preparedOrClosed)
+	}
+	if e.endsCheckout() && h.usedRaw {
+		for text := range h.texts {
+			h.note(text, reset)
+		}
+	}
+}
