@@ -41,6 +41,10 @@ func outcomeExcuses() []excuse {
 			},
 		},
 		{
+			name: "outdated statement", substitute: (*run).doTwice,
+			applies: func(e event) bool { return len(e.batch) > 1 && !e.raw },
+		},
+		{
 			name: "unchecked Prepare", substitute: (*run).doUnchecked,
 			applies: func(e event) bool {
 				isUnchecked := e.shape == script || e.mode == simpleProtocol || e.of(e.step).wasPrepared || e.ours.txStatus == failedTx
@@ -62,10 +66,16 @@ func outcomeExcuses() []excuse {
 			applies: func(e event) bool { return e.api == sqlAPI && e.shape == script && len(e.args) == 0 && !e.raw },
 		},
 		{
-			name: "batch with simple_protocol", aspect: aspectError,
+			name: "batch entry of several commands", aspect: aspectError,
 			applies: func(e event) bool {
 				hasScript := slices.ContainsFunc(e.batch, func(q step) bool { return q.shape == script })
-				return e.mode == simpleProtocol && hasScript && errorClass(e.ours.err) == syntaxError
+				return hasScript && errorClass(e.ours.err) == syntaxError
+			},
+		},
+		{
+			name: "batch with a bad argument", aspect: aspectTx,
+			applies: func(e event) bool {
+				return e.call == callSendBatch && e.pgx.failedToEncode() && e.pgx.txStatus == closed
 			},
 		},
 	}
@@ -77,7 +87,9 @@ func sessionExcuses() []excuse {
 	return []excuse{
 		{
 			name: "BEGIN", aspect: aspectTx,
-			applies: func(e event) bool { return e.ours.txStatus == idle && (e.beginsTx() || e.beginPending) },
+			applies: func(e event) bool {
+				return e.ours.txStatus == idle && e.pgx.txStatus == inTx && (e.beginsTx() || e.beginPending)
+			},
 		},
 		{
 			name: "Stmt without types", aspect: aspectFormats,
@@ -118,7 +130,7 @@ func roundTripExcuses() []excuse {
 		{
 			name: "Exec of a new text", roundTrips: 1,
 			applies: func(e event) bool {
-				isNew := !e.of(e.step).ranAsPlainExec || len(e.sql) >= largeText || e.shape == utility
+				isNew := !e.of(e.step).ranAsPlainExec || len(e.sql) >= largeText
 				return e.isPlainExec() && e.mode.describes() && isNew
 			},
 		},
@@ -126,8 +138,15 @@ func roundTripExcuses() []excuse {
 			name: "first run of a Stmt", roundTrips: 1,
 			applies: func(e event) bool {
 				return e.mode.describes() && e.anyQuery(func(q step) bool {
-					return e.of(q).wasPrepared && (e.of(q).last != succeeded || e.mode == describeExec || q.shape == utility)
+					isFirst := e.of(q).last != succeeded || q.prepared && !e.of(q).ranAsStmt
+					return e.of(q).wasPrepared && (isFirst || e.mode == describeExec)
 				})
+			},
+		},
+		{
+			name: "unnamed statements", roundTrips: 1,
+			applies: func(e event) bool {
+				return e.mode.describes() && e.anyQuery(func(q step) bool { return q.mayCommit() })
 			},
 		},
 		{
@@ -136,7 +155,7 @@ func roundTripExcuses() []excuse {
 		},
 		{
 			name: "CopyFrom", roundTrips: 1,
-			applies: func(e event) bool { return e.call == callCopyFrom && !e.raw },
+			applies: func(e event) bool { return e.call == callCopyFrom },
 		},
 		{
 			name: "batch of new texts", roundTrips: 1,
@@ -162,22 +181,31 @@ func roundTripExcuses() []excuse {
 			},
 		},
 		{
-			// The failed run, and in a transaction its ROLLBACK.
-			name: "outdated statement", roundTrips: 2,
-			applies: func(e event) bool { return e.pgx.afresh },
+			name: "raw connection", roundTrips: largeObjectTexts,
+			applies: func(e event) bool { return e.call == callLargeObject && e.wasReset },
 		},
 		{
+			// One for the run that has failed, and one for the description.
+			name: "outdated statement", roundTrips: 2,
+			applies: event.mayBeRepeated,
+		},
+		{
+			// One for ROLLBACK before the transaction begins again.
 			name: "outdated statement", roundTrips: 1,
-			applies: func(e event) bool { return e.ours.failedToEncode() },
+			applies: func(e event) bool { return e.mayBeRepeated() && e.beginPending },
 		},
 		{
-			// The driver describes the text and sends it again, and meets the same error.
-			name: "outdated statement", roundTrips: 2,
-			applies: func(e event) bool {
-				return e.ours.mayBeOutdated() && e.anyQuery(func(q step) bool { return e.of(q).last != neverUsed })
-			},
+			name: "batch of new texts", roundTrips: 1,
+			applies: func(e event) bool { return e.mayBeRepeated() && len(e.batch) > 1 },
 		},
 	}
+}
+
+// mayBeRepeated reports whether the driver may have taken a statement for outdated. It does so after some
+// errors that stay.
+func (e event) mayBeRepeated() bool {
+	wasUsed := e.anyQuery(func(q step) bool { return e.of(q).last != neverUsed })
+	return e.pgx.afresh || wasUsed && (e.ours.mayBeOutdated() || e.ours.failedToEncode())
 }
 
 // checkExcusesAreNeeded fails the test for a row of the reference that no program has needed.

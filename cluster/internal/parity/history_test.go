@@ -13,6 +13,8 @@ type history struct {
 	beginPending bool
 	// usedRaw is set if the current checkout has used the *pgx.Conn.
 	usedRaw bool
+	// wasReset is set once such a checkout has ended.
+	wasReset bool
 	// changed is set once the program has altered a column or made a setting.
 	changed bool
 	texts   map[string]textHistory
@@ -25,6 +27,8 @@ type textHistory struct {
 	wasPrepared bool
 	// ranAsPlainExec is set if an Exec without arguments has run the text, and only successful runs have followed.
 	ranAsPlainExec bool
+	// ranAsStmt says the same of a Stmt.
+	ranAsStmt bool
 }
 
 // A lastUse is the latest thing that has happened to a text.
@@ -50,6 +54,7 @@ func (h *history) note(text string, use lastUse) {
 	t := h.texts[text]
 	t.last = use
 	t.ranAsPlainExec = t.ranAsPlainExec && use == succeeded
+	t.ranAsStmt = t.ranAsStmt && use == succeeded
 	h.texts[text] = t
 }
 
@@ -62,6 +67,7 @@ func (h *history) add(e event) {
 	h.changed = h.changed || e.isChange
 	h.addTexts(e)
 	if e.endsCheckout() {
+		h.wasReset = h.wasReset || h.usedRaw
 		h.usedRaw = false
 	}
 	switch e.call {
@@ -80,16 +86,18 @@ func (h *history) add(e event) {
 
 func (h *history) addTexts(e event) {
 	for _, q := range e.queries() {
-		switch {
-		case e.ours.err != nil:
+		if e.ours.err != nil {
 			h.note(rewritten(q), failed)
-		case e.isPlainExec():
-			t := h.texts[q.sql]
-			t.ranAsPlainExec = true
-			h.texts[q.sql] = t
-		default:
-			h.note(rewritten(q), succeeded)
+			continue
 		}
+		t := h.of(q)
+		if e.isPlainExec() {
+			t.ranAsPlainExec = true
+		} else {
+			t.last = succeeded
+			t.ranAsStmt = t.ranAsStmt || q.prepared
+		}
+		h.texts[rewritten(q)] = t
 	}
 	if e.call == callPrepare || e.call == callCloseStmt {
 		h.texts[e.sql] = textHistory{last: preparedOrClosed, wasPrepared: true}

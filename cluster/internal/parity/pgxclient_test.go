@@ -192,6 +192,9 @@ func sendBatch(ctx context.Context, on pgxScope, s step) (r result, err error) {
 	return r, cmp.Or(results.Close(), err)
 }
 
+// largeObjectTexts is the number of texts that useLargeObject runs.
+const largeObjectTexts = 7
+
 func useLargeObject(ctx context.Context, objects pgx.LargeObjects) (r result, err error) {
 	oid, err := objects.Create(ctx, 0)
 	if err != nil {

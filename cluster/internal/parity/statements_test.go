@@ -222,6 +222,11 @@ func (s statement) drawArgs(r *rand.Rand) (args []any) {
 	return args
 }
 
+// mayCommit reports whether the command runs code that may commit.
+func (s statement) mayCommit() bool {
+	return strings.HasPrefix(s.sql, "call ") || strings.HasPrefix(s.sql, "do ")
+}
+
 func (s statement) hasNamedArgs() bool { return strings.Contains(s.sql, "@code") }
 
 func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
