@@ -73,6 +73,23 @@ func outcomeExcuses() []excuse {
 			},
 		},
 		{
+			name: "unnamed statements", aspect: aspectError,
+			applies: func(e event) bool {
+				bothOutdated := e.changed && e.ours.mayBeOutdated() && e.pgx.mayBeOutdated()
+				return e.mode == cacheDescribe && e.runsPreparedText() && bothOutdated
+			},
+		},
+		{
+			name: "BEGIN", aspect: aspectTx,
+			applies: func(e event) bool { return e.beginPending && e.call == callPrepare && e.pgx.txStatus == failedTx },
+		},
+		{
+			name: "batch with a bad argument", aspect: aspectError,
+			applies: func(e event) bool {
+				return e.call == callSendBatch && !e.mode.describes() && e.ours.failedToEncode() && e.pgx.failedToEncode()
+			},
+		},
+		{
 			name: "batch with a bad argument", aspect: aspectTx,
 			applies: func(e event) bool {
 				return e.call == callSendBatch && e.pgx.failedToEncode() && e.pgx.txStatus == closed
@@ -109,7 +126,7 @@ func sessionExcuses() []excuse {
 		},
 		{
 			name: "failed statement", aspect: aspectKept,
-			applies: func(e event) bool { return e.of(e.step).last == failed },
+			applies: func(e event) bool { return e.of(e.step).last == failed || e.of(e.step).last == failedInBatch },
 		},
 		{
 			name: "closed Stmt", aspect: aspectKept,
@@ -147,6 +164,12 @@ func roundTripExcuses() []excuse {
 			name: "unnamed statements", roundTrips: 1,
 			applies: func(e event) bool {
 				return e.mode.describes() && e.anyQuery(func(q step) bool { return q.mayCommit() })
+			},
+		},
+		{
+			name: "failed statement", roundTrips: 1,
+			applies: func(e event) bool {
+				return e.mode.describes() && e.anyQuery(func(q step) bool { return e.of(q).last == failedInBatch })
 			},
 		},
 		{

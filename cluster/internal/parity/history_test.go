@@ -11,6 +11,8 @@ type history struct {
 	onConn  bool
 	// beginPending is set if no call has used the server since Begin.
 	beginPending bool
+	// midTx is set if the server has an open transaction.
+	midTx bool
 	// usedRaw is set if the current checkout has used the *pgx.Conn.
 	usedRaw bool
 	// wasReset is set once such a checkout has ended.
@@ -25,7 +27,8 @@ type textHistory struct {
 	last lastUse
 	// wasPrepared is set once the program has called Prepare with the text.
 	wasPrepared bool
-	// ranAsPlainExec is set if an Exec without arguments has run the text, and only successful runs have followed.
+	// ranAsPlainExec is set if an Exec without arguments has run the text outside a transaction or at
+	// its start, and only successful runs have followed.
 	ranAsPlainExec bool
 	// ranAsStmt says the same of a Stmt.
 	ranAsStmt bool
@@ -38,6 +41,8 @@ const (
 	neverUsed lastUse = iota
 	succeeded
 	failed
+	// failedInBatch follows any error of a batch that has the text.
+	failedInBatch
 	// preparedOrClosed follows Prepare and the end of a Stmt.
 	preparedOrClosed
 	// reset follows the end of a checkout that has used the *pgx.Conn.
@@ -50,12 +55,9 @@ func newHistory(p program) *history {
 
 func (h *history) of(s step) textHistory { return h.texts[rewritten(s)] }
 
+// note records something after which the driver may describe a text again.
 func (h *history) note(text string, use lastUse) {
-	t := h.texts[text]
-	t.last = use
-	t.ranAsPlainExec = t.ranAsPlainExec && use == succeeded
-	t.ranAsStmt = t.ranAsStmt && use == succeeded
-	h.texts[text] = t
+	h.texts[text] = textHistory{last: use, wasPrepared: h.texts[text].wasPrepared}
 }
 
 func (h *history) add(e event) {
@@ -66,6 +68,7 @@ func (h *history) add(e event) {
 	h.usedRaw = h.usedRaw || e.raw
 	h.changed = h.changed || e.isChange
 	h.addTexts(e)
+	h.midTx = e.ours.txStatus != idle
 	if e.endsCheckout() {
 		h.wasReset = h.wasReset || h.usedRaw
 		h.usedRaw = false
@@ -86,18 +89,14 @@ func (h *history) add(e event) {
 
 func (h *history) addTexts(e event) {
 	for _, q := range e.queries() {
-		if e.ours.err != nil {
+		switch {
+		case e.ours.err == nil:
+			h.addSuccess(e, q)
+		case e.call == callSendBatch:
+			h.note(rewritten(q), failedInBatch)
+		default:
 			h.note(rewritten(q), failed)
-			continue
 		}
-		t := h.of(q)
-		if e.isPlainExec() {
-			t.ranAsPlainExec = true
-		} else {
-			t.last = succeeded
-			t.ranAsStmt = t.ranAsStmt || q.prepared
-		}
-		h.texts[rewritten(q)] = t
 	}
 	if e.call == callPrepare || e.call == callCloseStmt {
 		h.texts[e.sql] = textHistory{last: preparedOrClosed, wasPrepared: true}
@@ -110,4 +109,15 @@ func (h *history) addTexts(e event) {
 			h.note(text, reset)
 		}
 	}
+}
+
+func (h *history) addSuccess(e event, q step) {
+	t := h.of(q)
+	if e.isPlainExec() {
+		t.ranAsPlainExec = t.ranAsPlainExec || !h.midTx
+	} else {
+		t.last = succeeded
+		t.ranAsStmt = t.ranAsStmt || q.prepared
+	}
+	h.texts[rewritten(q)] = t
 }
