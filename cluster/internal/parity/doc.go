@@ -3,9 +3,11 @@
 // public API, and set no key but the exec mode and the size of the pool.
 //
 // Open parity_test.go first. program_test.go draws a program from the texts of statements_test.go.
-// sqlclient_test.go and pgxclient_test.go make its calls through the two interfaces, and server_test.go
-// records what the server has after each call. oracle_test.go compares the records. excuses_test.go has the
-// allowed differences, each of which is a row of docs/reference/pgx-differences.md.
+// sqlclient_test.go and pgxclient_test.go make its calls through the two interfaces. After each call,
+// run_test.go records the session's state (server_test.go) and the round trips (network_test.go).
+// oracle_test.go compares the records. excuses_test.go has the allowed differences, each of which is a row
+// of docs/reference/pgx-differences.md, and history_test.go has the facts on which they depend.
 //
-// The programs have no faults, poolers, hooks, tracers or second caller, and never fill a statement cache.
+// The programs have no faults, poolers, hooks, tracers or second caller. They never fill a statement cache,
+// and don't choose an exec mode for a single call.
 package parity

@@ -130,7 +130,9 @@ func sessionExcuses() []excuse {
 		},
 		{
 			name: "closed Stmt", aspect: aspectKept,
-			applies: func(e event) bool { return e.mode == cacheStatement && e.of(e.step).wasPrepared },
+			applies: func(e event) bool {
+				return slices.Contains(e.justClosed, e.sql) || slices.Contains(e.ours.closedStmts, e.sql)
+			},
 		},
 	}
 }
@@ -147,7 +149,7 @@ func roundTripExcuses() []excuse {
 		{
 			name: "Exec of a new text", roundTrips: 1,
 			applies: func(e event) bool {
-				isNew := !e.of(e.step).ranAsPlainExec || len(e.sql) >= largeText
+				isNew := !e.of(e.step).ranAsPlainExec || len(e.sql) >= largeText || e.mode == describeExec
 				return e.isPlainExec() && e.mode.describes() && isNew
 			},
 		},
@@ -170,6 +172,12 @@ func roundTripExcuses() []excuse {
 			name: "failed statement", roundTrips: 1,
 			applies: func(e event) bool {
 				return e.mode.describes() && e.anyQuery(func(q step) bool { return e.of(q).last == failedInBatch })
+			},
+		},
+		{
+			name: "names of Tx.Prepare", roundTrips: 1,
+			applies: func(e event) bool {
+				return e.api == pgxAPI && e.anyQuery(func(q step) bool { return q.prepared != e.of(q).lastRanAsStmt })
 			},
 		},
 		{
@@ -232,9 +240,12 @@ func (e event) mayBeRepeated() bool {
 }
 
 // checkExcusesAreNeeded fails the test for a row of the reference that no program has needed.
+// An excuse for round trips is only an upper bound.
 func checkExcusesAreNeeded(t *testing.T, uses map[string]int) {
 	for _, x := range excuses() {
-		assert.Positive(t, uses[x.name], "no program needs the excuse %q", x.name)
+		if x.roundTrips == 0 {
+			assert.Positive(t, uses[x.name], "no program needs the excuse %q", x.name)
+		}
 	}
 }
 

@@ -20,6 +20,8 @@ type history struct {
 	// changed is set once the program has altered a column or made a setting.
 	changed bool
 	texts   map[string]textHistory
+	// justClosed has the texts of the Stmts that were closed after the driver last described a text.
+	justClosed []string
 }
 
 // A textHistory has the facts about one text.
@@ -32,6 +34,8 @@ type textHistory struct {
 	ranAsPlainExec bool
 	// ranAsStmt says the same of a Stmt.
 	ranAsStmt bool
+	// lastRanAsStmt is set if the last of those runs was by a Stmt or a name.
+	lastRanAsStmt bool
 }
 
 // A lastUse is the latest thing that has happened to a text.
@@ -98,11 +102,15 @@ func (h *history) addTexts(e event) {
 			h.note(rewritten(q), failed)
 		}
 	}
-	if e.call == callPrepare || e.call == callCloseStmt {
+	if e.call == callPrepare {
 		h.texts[e.sql] = textHistory{last: preparedOrClosed, wasPrepared: true}
+	}
+	if e.ours.hasDescribed() {
+		h.justClosed = nil
 	}
 	for _, text := range e.ours.closedStmts {
 		h.note(text, preparedOrClosed)
+		h.justClosed = append(h.justClosed, text)
 	}
 	if e.endsCheckout() && h.usedRaw {
 		for text := range h.texts {
@@ -118,6 +126,7 @@ func (h *history) addSuccess(e event, q step) {
 	} else {
 		t.last = succeeded
 		t.ranAsStmt = t.ranAsStmt || q.prepared
+		t.lastRanAsStmt = q.prepared
 	}
 	h.texts[rewritten(q)] = t
 }

@@ -74,7 +74,7 @@ func (c *sqlClient) do(ctx context.Context, s step) (r result, err error) {
 	case callPrepare:
 		return r, c.prepare(ctx, s.sql)
 	case callCloseStmt:
-		return r, c.closeStmt(s.sql)
+		return result{closedStmts: []string{s.sql}}, c.closeStmt(s.sql)
 	default:
 		for _, stmt := range c.stmts {
 			if stmt.scope == c.scope() && s.call != callPing && s.call != callBegin && s.call != callAcquire {
