@@ -24,7 +24,7 @@ type excuse struct {
 }
 
 func excuses() []excuse {
-	return slices.Concat(outcomeExcuses(), sessionExcuses(), roundTripExcuses())
+	return slices.Concat(outcomeExcuses(), batchEntryExcuses(), sessionExcuses(), roundTripExcuses())
 }
 
 func outcomeExcuses() []excuse {
@@ -96,6 +96,17 @@ func outcomeExcuses() []excuse {
 			},
 		},
 	}
+}
+
+// batchEntryExcuses cover a batch of which the driver has described only one text anew, as after a reset.
+func batchEntryExcuses() (all []excuse) {
+	for i := range maxBatchEntries {
+		all = append(all, excuse{
+			name: "outdated statement", substitute: doWithOneAfresh(i),
+			applies: func(e event) bool { return e.changed && i < len(e.batch) && e.of(e.batch[i]).last != succeeded },
+		})
+	}
+	return all
 }
 
 const syntaxError = "42601"

@@ -123,6 +123,8 @@ type program struct {
 // minSteps gives each text of a program several calls before and after a change.
 const minSteps = 50
 
+const maxBatchEntries = 3
+
 // A generator draws the steps of one program.
 type generator struct {
 	program
@@ -323,7 +325,7 @@ func (g *generator) drawPgxCall() step {
 	switch {
 	case g.oneIn(6):
 		s := step{call: callSendBatch, closesEarly: g.oneIn(4)}
-		for range 1 + g.r.IntN(3) {
+		for range 1 + g.r.IntN(maxBatchEntries) {
 			item := g.drawQuery(pick(g.r, g.statements))
 			s.batch = append(s.batch, item)
 		}
