@@ -244,6 +244,23 @@ func TestWorkNeverGoesToTheParsedAddressOfAChangedNode(t *testing.T) {
 	}
 }
 
+// The program's own Config keeps the name that a node had before its address was changed.
+func TestWithNodeAcceptsTheParsedNameOfAChangedNode(t *testing.T) {
+	withIdleSim(t, func(t *testing.T, sim *simnode.Sim) {
+		config := drivertest.Config(t, strings.Replace(sim.DSN(), sim.Node(2).Addr(), "remote:1", 1))
+		tunnel := simConfig(t, sim).Nodes[1].Conn
+		config.DialFunc = sim.Dial
+		config.Nodes[1].Conn.Host, config.Nodes[1].Conn.Port = tunnel.Host, tunnel.Port
+		pool := openPool(t, config)
+		for i, name := range []string{config.Nodes[1].Name, sim.Node(2).Addr()} {
+			_, err := pool.Exec(cluster.WithNode(t.Context(), name), "select 1")
+			require.NoError(t, err, name)
+			require.EqualValues(t, i+1, pool.Stats().Nodes[1].Picks, name)
+		}
+		require.NoError(t, pool.Ping(cluster.WithNode(t.Context(), config.Nodes[1].Name)))
+	})
+}
+
 func TestNamesOfChangedNodes(t *testing.T) {
 	withIdleSim(t, func(t *testing.T, sim *simnode.Sim) {
 		config := drivertest.Config(t, "host=a,b,c,d port=1")
