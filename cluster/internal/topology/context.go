@@ -11,7 +11,7 @@ import (
 // deadlineSlack is how long after its deadline a context may take to end. Its timer runs late on a busy machine.
 const deadlineSlack = 20 * time.Millisecond
 
-// WithoutFalseDeadline returns ctx, but hides a deadline that won't end it. A hand-written context that lets
+// WithoutFalseDeadline returns ctx, but hides a deadline that has passed without ending it. A hand-written context that lets
 // work outlive its request often overrides only Done and Err, and so still reports the request's deadline. A wait
 // for its end would hang, and context.WithTimeout adds no timer to a context that reports an earlier deadline.
 func WithoutFalseDeadline(ctx context.Context) context.Context {
@@ -21,13 +21,18 @@ func WithoutFalseDeadline(ctx context.Context) context.Context {
 	return ctx
 }
 
-// hasFalseDeadline reports whether a context with a deadline can't end, or has outlasted the deadline.
+// hasFalseDeadline reports whether a context has outlasted its deadline. A deadline that is still ahead counts
+// as true, because it tells how long the caller is willing to wait.
 func hasFalseDeadline(ctx context.Context) bool {
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		return false
 	}
-	return ctx.Done() == nil || time.Since(deadline) >= deadlineSlack && ctx.Err() == nil
+	overdue := time.Since(deadline)
+	if ctx.Done() == nil {
+		return overdue >= 0
+	}
+	return overdue >= deadlineSlack && ctx.Err() == nil
 }
 
 // noDeadlineContext hides the deadline of its parent.

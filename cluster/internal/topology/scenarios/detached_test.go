@@ -115,6 +115,17 @@ func TestDetachedContextDoesNotWaitForEverForANode(t *testing.T) {
 	})
 }
 
+// A deadline that is still ahead says how long the caller is willing to wait.
+func TestDetachedContextWaitsForARestartBeforeItsDeadline(t *testing.T) {
+	withDetachedContexts(t, func(db *meteredDB, detach func(time.Duration) context.Context) {
+		require.NoError(db.t, db.Ping())
+		restart := time.AfterFunc(20*time.Second, db.sim.Node(1).Kill())
+		defer restart.Stop()
+		pass(time.Second)
+		require.NoError(db.t, db.selectOne(detach(2*time.Minute)))
+	})
+}
+
 // context.WithTimeout adds no timer to a context that reports an earlier deadline.
 func TestDetachedContextLeavesASilentIdleConnection(t *testing.T) {
 	withDetachedContexts(t, func(db *meteredDB, detach func(time.Duration) context.Context) {
