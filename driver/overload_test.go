@@ -49,6 +49,41 @@ func TestOverloadBesidePgx(t *testing.T) {
 	}
 }
 
+// A distant server's logins consist mostly of round trips, so an overload doesn't double their time. They must
+// take turns all the same.
+func TestDistantOverloadBesidePgx(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	const ms, roundTrip, conns, minShare = time.Millisecond, 70 * time.Millisecond, 10, 0.7
+	costs := processorCosts{handshake: 33 * ms, session: 66 * ms, computation: 100 * ms, roundTrip: usualCosts.roundTrip}
+	succeeded := func(driverName string) (n int64) {
+		virtualtime.Test(t, func(t *testing.T) {
+			sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1})
+			_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), roundTrip/2, 0)
+			require.NoError(t, err)
+			m := &slowMachine{sim: sim, costs: costs}
+			defer m.connections.Wait()
+			f := openFleet(t, driverName, sim.DSN(), 1, conns)
+			defer virtualtime.Sleep(time.Minute) // pgx's last cancel requests end
+			defer f.close()
+			f.network = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				longtest.Elapse(t, 2*roundTrip) // TLS
+				return m.dial(ctx, network, addr)
+			}
+			require.NoError(t, f.instances[0].Ping())
+			n = f.overload(t, compute, machineCores/costs.computation.Seconds()).succeeded
+		})
+		return n
+	}
+	var pgx, ours int64
+	for range 5 { // pgx's single runs differ by a factor of two
+		pgx += succeeded("pgx")
+		ours += succeeded("anywriter")
+	}
+	t.Logf("%d calls have succeeded with pgx, and %d with the driver", pgx, ours)
+	require.GreaterOrEqual(t, float64(ours)/float64(pgx), minShare)
+}
+
 // A distant server's logins are slow although it is idle, so they must not take turns.
 func TestDistantPoolRefillsBesidePgx(t *testing.T) {
 	t.Parallel()
@@ -223,9 +258,7 @@ func overloadStandIn(t *testing.T, driverName string, costs processorCosts, maxO
 		}
 		virtualtime.Sleep(time.Second)
 		logins := m.logins.Load()
-		r.overloadResult = f.overload(t, func(ctx context.Context, db *sql.DB, _ int) error {
-			return db.QueryRowContext(ctx, "select $1::text", computationMark).Scan(new(string))
-		}, machineCores/costs.computation.Seconds())
+		r.overloadResult = f.overload(t, compute, machineCores/costs.computation.Seconds())
 		r.logins, r.droppedLogins, r.cancels, r.checks = m.logins.Load()-logins, m.droppedLogins.Load(), m.cancels.Load(), m.checks.Load()
 	})
 	return r
@@ -244,6 +277,10 @@ type processorCosts struct {
 var usualCosts = processorCosts{handshake: 5 * time.Millisecond, session: 10 * time.Millisecond, computation: 14 * time.Millisecond, roundTrip: 200 * time.Microsecond}
 
 const computationMark = "a long computation"
+
+func compute(ctx context.Context, db *sql.DB, _ int) error {
+	return db.QueryRowContext(ctx, "select $1::text", computationMark).Scan(new(string))
+}
 
 // slowMachine stands in front of a simulated cluster, and makes each request wait for its processor time.
 type slowMachine struct {
