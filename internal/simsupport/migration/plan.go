@@ -62,6 +62,9 @@ type Statement struct {
 	// Data is the rows of COPY FROM STDIN, which begin on DataLine. DataLine is 0 for other commands.
 	Data     string
 	DataLine int
+
+	// sharesQuery is true if the tool sends the command in one query with another.
+	sharesQuery bool
 }
 
 // BeginsTransaction reports whether the statement is BEGIN or START TRANSACTION.

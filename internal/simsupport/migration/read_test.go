@@ -371,6 +371,13 @@ func TestAFileThatItsToolWouldRefuseLoadsWithAWarning(t *testing.T) {
 		{files{"1_a.up.sql": index}, ""},
 		{files{"V1__a.sql": index}, ""},
 		{files{"a.sql": "a;" + index}, ""},
+		{files{"1_a.sql": gooseUp + "reindex (concurrently) index i;"}, "goose would refuse"},
+		{files{"1_a.sql": gooseUp + "REINDEX(VERBOSE,CONCURRENTLY true)TABLE t;"}, "goose would refuse"},
+		{files{"1_a.sql": gooseUp + "reindex (verbose) table concurrently t;"}, "goose would refuse"},
+		{files{"1_a.sql": gooseUp + "reindex (verbose) schema s;"}, "goose would refuse"},
+		{files{"1_a.sql": gooseUp + "create index -- a note\nconcurrently on t (v);"}, "goose would refuse"},
+		{files{"1_a.sql": gooseUp + "reindex (verbose, concurrently false) index i;"}, ""},
+		{files{"1_a.sql": gooseUp + "reindex index i /* not concurrently */;"}, ""},
 	} {
 		plan, err := migration.Read(test.files.fs(), "")
 		require.NoError(t, err)
@@ -381,5 +388,56 @@ func TestAFileThatItsToolWouldRefuseLoadsWithAWarning(t *testing.T) {
 		assert.False(t, plan.Steps[0].Transaction, test.files)
 		assert.Len(t, plan.Warnings, 1, test.files)
 		assert.Contains(t, plan.Summary(), test.want)
+	}
+}
+
+// PostgreSQL runs a query of several statements in a transaction, even after a COMMIT in it.
+func TestTheWarningFollowsWhatTheToolSendsAsOneQuery(t *testing.T) {
+	const (
+		index      = "create index concurrently on t (v);\n"
+		alter      = "alter table t add v int;\n"
+		ownFile    = " would refuse the file: give the statement a file of its own"
+		goose      = "-- +goose NO TRANSACTION\n" + gooseUp
+		begin, end = "-- +goose StatementBegin\n", "-- +goose StatementEnd\n"
+		dbmate     = "-- migrate:up transaction:false\n"
+		journal    = `{"entries": [{"tag": "0000_a"}]}`
+	)
+	for name, test := range map[string]struct {
+		files files
+		want  string // "" for no warning
+	}{
+		"dbmate": {
+			files{"1_a.sql": "-- migrate:up\n" + alter + index},
+			"1_a.sql:3 can't run in a transaction or in one query with other statements, so dbmate" + ownFile + ", and there write -- migrate:up transaction:false",
+		},
+		"dbmate without a transaction": {files{"1_a.sql": dbmate + alter + index}, "dbmate" + ownFile},
+		"dbmate after its advice":      {files{"1_a.sql": "-- migrate:up\n" + alter, "2_b.sql": dbmate + index + "-- a note\n-- migrate:down\na;b;"}, ""},
+		"dbmate's sections":            {files{"1_a.sql": dbmate + index + "-- migrate:down\n" + dbmate + index + "-- migrate:down\n"}, ""},
+		"dbmate after COMMIT":          {files{"1_a.sql": "-- migrate:up\ncommit;\n" + index}, "dbmate" + ownFile},
+		"a block of goose":             {files{"1_a.sql": goose + begin + index + index + end}, "goose" + ownFile},
+		"a block in a transaction":     {files{"1_a.sql": gooseUp + begin + index + index + end}, "goose" + ownFile + ", and there add the line -- +goose NO TRANSACTION"},
+		"a line of goose":              {files{"1_a.sql": goose + "a\nb; " + index}, "goose" + ownFile},
+		"two blocks":                   {files{"1_a.sql": goose + begin + index + end + begin + index + end}, ""},
+		"lines after a block":          {files{"1_a.sql": goose + begin + alter + alter + end + index + index}, ""},
+		"a later statement":            {files{"1_a.sql": goose + index + begin + alter + index + end}, "1_a.sql:6 can't"},
+		"a block of sql-migrate":       {files{"1_a.sql": "-- +migrate Up notransaction\n-- +migrate StatementBegin\n" + index + index + "-- +migrate StatementEnd\n"}, "sql-migrate" + ownFile},
+		"lines of sql-migrate":         {files{"1_a.sql": "-- +migrate Up notransaction\n" + index + index}, ""},
+		"golang-migrate after COMMIT":  {files{"1_a.up.sql": "begin;\n" + alter + "commit;\n" + index}, "golang-migrate" + ownFile},
+		"Postgrator after COMMIT":      {files{"1.do.a.sql": "commit;\n" + index}, "Postgrator" + ownFile},
+		"sqlx":                         {files{"1_a.sql": "-- no-transaction\n" + index + index}, "sqlx" + ownFile},
+		"Diesel":                       {files{"2025-01-01-120000_a/up.sql": index + index, "2025-01-01-120000_a/metadata.toml": "run_in_transaction = false"}, "Diesel" + ownFile},
+		"tern after COMMIT":            {files{"1_a.sql": "commit;\n" + index + ternDown}, "tern would refuse the file: add the line ---- tern: disable-tx ----"},
+		"tern without a transaction":   {files{"1_a.sql": "---- tern: disable-tx ----\n" + alter + index}, ""},
+		"Atlas":                        {files{"1_a.sql": "-- atlas:txmode none\n\n" + alter + index, "atlas.sum": ""}, ""},
+		"Drizzle after COMMIT":         {files{"0000_a.sql": "commit;\n" + index, "meta/_journal.json": journal}, "Drizzle would refuse the file: use a runner"},
+		"Drizzle after a breakpoint":   {files{"0000_a.sql": "commit;--> statement-breakpoint\n" + index, "meta/_journal.json": journal}, ""},
+	} {
+		plan, err := migration.Read(test.files.fs(), "")
+		require.NoError(t, err, name)
+		if test.want == "" {
+			assert.Empty(t, plan.Warnings, name)
+		} else {
+			assert.Contains(t, plan.Summary(), test.want, name)
+		}
 	}
 }

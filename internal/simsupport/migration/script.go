@@ -47,6 +47,7 @@ func (t *tool) steps(f *folder, name string) ([]Step, error) {
 		if t.name != plain.name {
 			step.Tool = t.name
 		}
+		section.noTransaction = section.noTransaction || optedOut
 		if step.Statements, err = t.statements(f, name, section); err != nil {
 			return nil, err
 		}
@@ -54,10 +55,10 @@ func (t *tool) steps(f *folder, name string) ([]Step, error) {
 			continue
 		}
 		step.Dump = slices.ContainsFunc(step.Statements, func(st Statement) bool { return beginsDump.MatchString(st.SQL) })
-		if t.transaction && !optedOut && !section.noTransaction {
+		if t.transaction && !section.noTransaction {
 			step.Transaction = !step.Dump && fitsTransaction(step.Statements) && (t.transactionIf == nil || t.transactionIf(step.Statements))
-			step.refusal = t.refusal(step.Statements)
 		}
+		step.refusal = t.refusal(step.Statements, section.noTransaction)
 		if step.Dump {
 			step.Reset = slices.Concat(step.Reset, []string{"reset session authorization", "reset all"})
 		}
@@ -83,16 +84,21 @@ type section struct {
 type piece struct {
 	text string
 	line int
+	// isBlock is true for the text between two boundary markers.
+	isBlock bool
 }
+
+var beginsBlock = re(`(?i)statementbegin\b`)
 
 // sections cuts a file at the tool's markers and drops the down parts.
 func (t *tool) sections(name, text string) []section {
 	sections := []section{{}}
 	active := !matches(t.skipsPreamble, path.Base(name)) || !hasMarkerLine(text, t.up)
 	from, fromLine, at, number := 0, 1, 0, 0 // the current piece begins at from
+	inBlock := false
 	closePiece := func(end int) {
 		if current := &sections[len(sections)-1]; active {
-			current.pieces = append(current.pieces, piece{text[from:end], fromLine})
+			current.pieces = append(current.pieces, piece{text[from:end], fromLine, inBlock})
 		}
 		from, fromLine = at, number+1
 	}
@@ -114,6 +120,7 @@ func (t *tool) sections(name, text string) []section {
 			active = false
 		case matches(t.boundary, comment):
 			closePiece(start)
+			inBlock = beginsBlock.MatchString(comment)
 		}
 		if matches(t.noTransaction, comment) {
 			sections[len(sections)-1].noTransaction = true
@@ -132,7 +139,9 @@ func (t *tool) statements(f *folder, name string, s section) ([]Statement, error
 			texts = t.split(p.text)
 		}
 		for _, text := range texts {
-			all = append(all, f.session.split(name, text, p.line)...)
+			statements := f.session.split(name, text, p.line)
+			t.markSharedQueries(statements, p.isBlock)
+			all = append(all, statements...)
 			p.line += LineBreaks(text)
 		}
 	}
@@ -140,11 +149,34 @@ func (t *tool) statements(f *folder, name string, s section) ([]Statement, error
 	if err != nil {
 		return nil, err
 	}
+	if t.sends == sendsSections || t.sends == sendsSectionsInTransaction && !s.noTransaction {
+		markOneQuery(all)
+	}
 	var placeholder *regexp.Regexp
 	if t.placeholder != nil {
 		placeholder = t.placeholder(f, name)
 	}
 	return all, checkStatements(all, placeholder)
+}
+
+// markSharedQueries sets Statement.sharesQuery in the statements of a piece, or of a result of split.
+func (t *tool) markSharedQueries(statements []Statement, isBlock bool) {
+	switch {
+	case t.sends == sendsPieces, t.sends == sendsLines && isBlock:
+		markOneQuery(statements)
+	case t.sends == sendsLines:
+		for i := 1; i < len(statements); i++ {
+			if previous := statements[i-1]; previous.Line+LineBreaks(previous.SQL) == statements[i].Line {
+				markOneQuery(statements[i-1 : i+1])
+			}
+		}
+	}
+}
+
+func markOneQuery(statements []Statement) {
+	for i := range statements {
+		statements[i].sharesQuery = len(statements) > 1
+	}
 }
 
 // checkStatements returns an error for the first statement that can't be sent as it is.

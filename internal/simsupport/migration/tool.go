@@ -63,6 +63,8 @@ type tool struct {
 	optsOut       func(f *folder, name string) (bool, error)
 	// wraps says when the tool is known to use a transaction even for a statement that can't run in one.
 	wraps wrapping
+	// sends says which statements the tool sends as one query.
+	sends querying
 	// optOutAdvice tells a user how a file opts out.
 	optOutAdvice string
 	// transactionIf limits transactions to the files whose statements it accepts.
@@ -84,8 +86,25 @@ const (
 	// wrapsUnknown is for a tool that looks at the statements, and for a layout that doesn't prove its tool.
 	wrapsUnknown wrapping = iota
 	wrapsAll
-	// wrapsSeveral is for a tool that sends a file as one query, which is a transaction if it has several statements.
-	wrapsSeveral
+	// wrapsNone is for a tool that sends no BEGIN.
+	wrapsNone
+)
+
+// querying is how a tool cuts a file into queries. PostgreSQL runs a query of several statements in a
+// transaction, even after a COMMIT in it.
+type querying uint8
+
+const (
+	// sendsStatements is one query for each statement. It is also for a tool that isn't known to do otherwise.
+	sendsStatements querying = iota
+	// sendsLines ends a query at a line that ends with a semicolon, except in a block between two boundary markers.
+	sendsLines
+	// sendsPieces is one query for each result of the tool's split.
+	sendsPieces
+	// sendsSections is one query for each up part of a file.
+	sendsSections
+	// sendsSectionsInTransaction is sendsSections, but sendsStatements for a file that has opted out of the transaction.
+	sendsSectionsInTransaction
 )
 
 // ToolNames returns the names that Read accepts, in alphabetical order. The name "plain" turns off

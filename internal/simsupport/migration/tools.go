@@ -21,7 +21,7 @@ var tools = []*tool{
 		name: "Drizzle", example: "0000_init.sql with meta/_journal.json", command: "drizzle-kit migrate", versions: drizzleTable, config: drizzleConfig,
 		layout: isDrizzle, confirmed: isDrizzle, list: listDrizzle, split: splitDrizzle,
 		transaction: true,
-		wraps:       wrapsAll, optOutAdvice: "use a runner that commits each statement and check with --migration-tool plain (in Go, simtest.Migrations)",
+		wraps:       wrapsAll, sends: sendsPieces, optOutAdvice: "use a runner that commits each statement and check with --migration-tool plain (in Go, simtest.Migrations)",
 	},
 	{
 		name: "Sqitch", example: "deploy/users.sql with sqitch.plan", command: "sqitch deploy", versions: sqitchTable, config: sqitchConfig,
@@ -48,7 +48,7 @@ var tools = []*tool{
 		up: re(`(?i)^--\s*\+goose\s+up\b`), down: re(`(?i)^--\s*\+goose\s+down\b`),
 		boundary: re(`(?i)^--\s*\+goose\s+statement(begin|end)\b`), expand: expandGoose,
 		transaction: true, noTransaction: re(`(?i)^--\s*\+goose\s+no transaction\b`),
-		wraps: wrapsAll, optOutAdvice: "add the line -- +goose NO TRANSACTION",
+		wraps: wrapsAll, sends: sendsLines, optOutAdvice: "add the line -- +goose NO TRANSACTION",
 	},
 	{
 		name: "dbmate", example: "20250101120000_init.sql", command: "dbmate up", versions: dbmateTable, config: dbmateConfig,
@@ -57,7 +57,7 @@ var tools = []*tool{
 		files: numberedSQL, order: strings.Compare,
 		up: re(`(?i)^--\s*migrate:up\b`), down: re(`(?i)^--\s*migrate:down\b`),
 		transaction: true, noTransaction: re(`(?i)^--\s*migrate:up\s.*\btransaction:false\b`),
-		wraps: wrapsAll, optOutAdvice: "write -- migrate:up transaction:false",
+		wraps: wrapsAll, sends: sendsSections, optOutAdvice: "write -- migrate:up transaction:false",
 	},
 	{
 		name: "sql-migrate", example: "1_init.sql", command: "sql-migrate up", versions: sqlMigrateTable, config: sqlMigrateConfig,
@@ -67,7 +67,7 @@ var tools = []*tool{
 		up: re(`(?i)^--\s*\+migrate\s+up\b`), down: re(`(?i)^--\s*\+migrate\s+down\b`), skipsPreamble: sqlName,
 		boundary:    re(`(?i)^--\s*\+migrate\s+statement(begin|end)\b`),
 		transaction: true, noTransaction: re(`(?i)^--\s*\+migrate\s+up\s.*\bnotransaction\b`),
-		wraps: wrapsAll, optOutAdvice: "write -- +migrate Up notransaction",
+		wraps: wrapsAll, sends: sendsLines, optOutAdvice: "write -- +migrate Up notransaction",
 	},
 	{
 		name: "tern", example: "001_init.sql", command: "tern migrate", versions: ternTable, config: ternConfig,
@@ -75,7 +75,7 @@ var tools = []*tool{
 		files: versionedSQL, order: compareVersions, uniqueVersions: true,
 		down: re(ternSeparator), expand: expandTern,
 		transaction: true, noTransaction: re(`^---- tern: disable-tx ----`),
-		wraps: wrapsAll, optOutAdvice: "add the line ---- tern: disable-tx ----",
+		wraps: wrapsAll, sends: sendsSectionsInTransaction, optOutAdvice: "add the line ---- tern: disable-tx ----",
 		reset: []string{"reset all"},
 	},
 	{
@@ -101,12 +101,11 @@ var tools = []*tool{
 		prepareFirst: connectFlyway, prepare: prepareFlyway, reset: []string{"reset role", "reset search_path"},
 	},
 	{
-		// Postgrator sends a file as one query.
 		name: "Postgrator", example: "001.do.init.sql", command: "postgrator", versions: postgratorTable, config: postgratorConfig,
 		layout: hasFile(`^\d+\.(un)?do(\..*)?\.(sql|[cm]?js)$`),
 		files:  re(`^0*[1-9]\d*\.do(\..*)?\.sql$`), order: compareVersions, uniqueVersions: true, programs: matching(`^\d+\.do(\..*)?\.[cm]?js$`),
 		omits:       re(`^\d+\.undo\.`),
-		transaction: true, wraps: wrapsSeveral,
+		transaction: true, wraps: wrapsNone, sends: sendsSections,
 	},
 	{
 		name:   "numbered folders",
@@ -117,7 +116,7 @@ var tools = []*tool{
 		name: "Diesel", example: "2025-01-01-120000_init/up.sql", command: "diesel migration run", versions: dieselTable,
 		layout: isDiesel, list: listDiesel,
 		transaction: true, optsOut: dieselOptsOut,
-		wraps: wrapsAll, optOutAdvice: "set run_in_transaction = false in its metadata.toml",
+		wraps: wrapsAll, sends: sendsSections, optOutAdvice: "set run_in_transaction = false in its metadata.toml",
 	},
 	{
 		name: "Supabase", example: "20250101120000_init.sql", command: "supabase migration up", versions: supabaseTable, config: supabaseConfig,
@@ -136,14 +135,13 @@ var tools = []*tool{
 		signature: re(`^-- no-transaction\b`), weakSignature: true, layout: isSQLx,
 		files: versionedSQL, order: compareVersions, uniqueVersions: true,
 		transaction: true, noTransaction: re(`^-- no-transaction`), prepare: prepareSQLx,
-		wraps: wrapsAll, optOutAdvice: "begin it with the line -- no-transaction",
+		wraps: wrapsAll, sends: sendsSections, optOutAdvice: "begin it with the line -- no-transaction",
 	},
 	{
-		// golang-migrate sends a file as one query.
 		name: "golang-migrate", example: "000001_init.up.sql", command: "migrate up", versions: golangMigrateTable,
 		layout: isGolangMigrate,
 		files:  golangMigrateName, order: compareVersions, uniqueVersions: true,
-		transaction: true, wraps: wrapsSeveral,
+		transaction: true, wraps: wrapsNone, sends: sendsSections,
 	},
 	{
 		// Atlas also keeps its atlas.sum in folders with the formats of the tools above.

@@ -1,7 +1,6 @@
 package migration
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,9 +11,13 @@ import (
 var (
 	beginsTransaction = re(`(?i)^(begin|start)\b`)
 	endsTransaction   = re(`(?i)^(commit|end|abort|rollback)(\s+(work|transaction))?\s*;?\s*$`)
-	// nonTransactional matches the statements that PostgreSQL rejects inside a transaction.
-	nonTransactional = re(`(?is)^((vacuum|alter\s+system|discard\s+all|(create|drop)\s+(database|tablespace|subscription)|reindex\s+(schema|database|system))\b` +
-		`|(create\s+(unique\s+)?index|drop\s+index|reindex\b.*|alter\s+table\b.*\bdetach\s+partition\b.*)\s+concurrently\b)`)
+	// mayBeNonTransactional matches the first word of each statement that nonTransactional matches.
+	mayBeNonTransactional = re(`(?i)^(alter|cluster|create|discard|drop|reindex|vacuum)\b`)
+	// nonTransactional matches the tidy statements that PostgreSQL rejects inside a transaction.
+	nonTransactional = re(`(?is)^((vacuum|alter system|discard all|(create|drop) (database|tablespace|subscription))\b` +
+		`|(create (unique )?index|drop index|alter table\b.*\bdetach partition\b.*) concurrently\b` +
+		`|reindex ?(\([^)]*\) ?)?(schema|database|system|\w+ concurrently)\b|reindex ?\([^)]*\bconcurrently( '?(true|on|1)'?)? ?[,)]` +
+		`|cluster( verbose)?$|alter database \S+ set tablespace\b)`)
 	// setsForTransaction matches SET LOCAL, and SET TRANSACTION in all its spellings.
 	setsForTransaction = re(`(?i)^set (local|(session )?"?transaction(_isolation|_read_only|_deferrable)?)\b`)
 	// runsAtOnce matches the statements that may have a part that transactionScoped matches, and run
@@ -37,22 +40,43 @@ func firstNonTransactional(statements []Statement) *Statement {
 		if endsTransaction.MatchString(st.SQL) {
 			break
 		}
-		if nonTransactional.MatchString(st.SQL) {
+		if isNonTransactional(st) {
 			return &statements[i]
 		}
 	}
 	return nil
 }
 
-// refusal returns the warning about statements that haven't opted out of the tool's transaction, and can't
-// run in it. It returns "" if the tool may accept them.
-func (t *tool) refusal(statements []Statement) string {
-	st := firstNonTransactional(statements)
-	if st == nil || t.wraps == wrapsUnknown || t.wraps == wrapsSeveral && len(statements) == 1 {
+func isNonTransactional(st Statement) bool {
+	return mayBeNonTransactional.MatchString(st.SQL) && nonTransactional.MatchString(stmtclass.Tidy(st.SQL))
+}
+
+// refusal returns the warning about a statement that can't run in the tool's transaction, or in the query that
+// the tool sends it in. It returns "" if the tool may accept the statements.
+func (t *tool) refusal(statements []Statement, optedOut bool) string {
+	if t.wraps == wrapsUnknown {
 		return ""
 	}
-	return fmt.Sprintf("%s:%d can't run in a transaction, so %s would refuse the file: %s",
-		st.File, st.Line, t.name, cmp.Or(t.optOutAdvice, "give the statement a file of its own"))
+	if i := slices.IndexFunc(statements, func(st Statement) bool { return st.sharesQuery && isNonTransactional(st) }); i >= 0 {
+		return fmt.Sprintf("%s:%d can't run in a transaction or in one query with other statements, so %s would refuse the file: %s",
+			statements[i].File, statements[i].Line, t.name, t.sharedQueryAdvice())
+	}
+	if st := firstNonTransactional(statements); st != nil && t.wraps == wrapsAll && !optedOut {
+		return fmt.Sprintf("%s:%d can't run in a transaction, so %s would refuse the file: %s", st.File, st.Line, t.name, t.optOutAdvice)
+	}
+	return ""
+}
+
+// sharedQueryAdvice says how a statement gets a query of its own, outside any transaction.
+func (t *tool) sharedQueryAdvice() string {
+	const ownFile = "give the statement a file of its own"
+	switch {
+	case t.wraps == wrapsNone:
+		return ownFile
+	case t.sends == sendsSectionsInTransaction, t.sends == sendsPieces: // the advice also separates the statements
+		return t.optOutAdvice
+	}
+	return ownFile + ", and there " + t.optOutAdvice
 }
 
 // needsTransaction reports whether a statement outside the script's own BEGIN and COMMIT has no
