@@ -244,7 +244,7 @@ func TestUniqueViolationSaysWhatTheStatementSees(t *testing.T) {
 	require.False(t, v.SameCommand)
 	require.True(t, v.Visible)
 
-	e := v.SQL(time.UTC)
+	e := v.SQLOf(v.Table, v.Index, time.UTC)
 	require.Equal(t, "23505", e.Code)
 	require.Equal(t, `duplicate key value violates unique constraint "t_u_key"`, e.Message)
 	require.Equal(t, "Key (u)=(40) already exists.", e.Detail)

@@ -37,12 +37,8 @@ func (v *UniqueViolation) Error() string {
 	return fmt.Sprintf("duplicate key value violates unique constraint %q", v.Index.Name)
 }
 
-// SQL is 23505 as PostgreSQL words it; loc is the session's zone.
-func (v *UniqueViolation) SQL(loc *time.Location) *sqlerr.Error {
-	return v.SQLOf(v.Table, v.Index, loc)
-}
-
-// SQLOf is SQL with the names of a partition, and of its index that Index enforces.
+// SQLOf is 23505 as PostgreSQL words it. It names Table and Index, or a partition and its index that Index
+// enforces. loc is the session's zone.
 func (v *UniqueViolation) SQLOf(part *catalog.Table, ix *catalog.Index, loc *time.Location) *sqlerr.Error {
 	values, _ := index.Values(v.Table, v.Index, v.Given) // computed before, when the row was stored
 	err := sqlerr.New("23505", "duplicate key value violates unique constraint \"%s\"", ix.Name).

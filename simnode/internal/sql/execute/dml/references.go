@@ -2,7 +2,6 @@ package dml
 
 import (
 	"context"
-	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
@@ -342,21 +341,12 @@ func (ref *reference) missing(r *run, row types.Row) error {
 	if nulls(ref.Columns, row) > 0 {
 		return ref.violated(child, text, "MATCH FULL does not allow mixing of null and nonnull key values.")
 	}
-	return ref.violated(child, text, "Key "+r.keyText(ref.child, ref.Columns, row)+" is not present in table \""+ref.parent.Name+"\".")
+	return ref.violated(child, text, r.foreignKeyText(child, ref.Columns, row)+" is not present in table \""+ref.parent.Name+"\".")
 }
 
 // referenced is 23503 for a parent that goes while it has children.
 func (ref *reference) referenced(r *run, old types.Row) error {
 	return ref.violated(ref.child,
 		"update or delete on table \""+ref.parent.Name+"\" violates foreign key constraint \""+ref.Name+"\" on table \""+ref.child.Name+"\"",
-		"Key "+r.keyText(ref.parent, ref.referred, old)+" is still referenced from table \""+ref.child.Name+"\".")
-}
-
-// keyText writes a key as details do: (a, b)=(1, x).
-func (r *run) keyText(t *catalog.Table, columns []int, row types.Row) string {
-	names, texts := make([]string, len(columns)), make([]string, len(columns))
-	for i, c := range columns {
-		names[i], texts[i] = t.Columns[c].Name, types.FormatText(t.Columns[c].Type, row[c], r.env.Location)
-	}
-	return "(" + strings.Join(names, ", ") + ")=(" + strings.Join(texts, ", ") + ")"
+		r.foreignKeyText(r.partitionOf(ref.stored, old), ref.referred, old)+" is still referenced from table \""+ref.child.Name+"\".")
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/schema/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/eval"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -28,6 +29,10 @@ type run struct {
 	keyed map[*catalog.Table][]*catalog.Table
 	// bounds has the conditions of the partitions that inPart was asked about.
 	bounds map[*catalog.Table]*Expression
+	// needs are those of the program. They tell which tables the statement names, and which columns it assigns.
+	needs privilege.Needs
+	// isAction is set for the statement of a foreign key, which PostgreSQL runs as the table's owner.
+	isAction bool
 }
 
 // queue is what runs when a statement is complete, in order.
