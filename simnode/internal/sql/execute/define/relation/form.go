@@ -2,6 +2,7 @@ package relation
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -11,13 +12,11 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
-// form compiles what makes new rows of old ones.
+// form compiles what makes new rows of old ones, and checks them.
 func (d *draft) form() (*form, error) {
-	f := &form{draft: d, fills: make([]func(old, next types.Row) (types.Datum, error), len(d.Columns))}
-	for i := range d.Columns {
-		if err := f.column(i); err != nil {
-			return nil, err
-		}
+	f, err := d.formOfColumns()
+	if err != nil {
+		return nil, err
 	}
 	for _, name := range d.notNull {
 		if i, ok := d.Column(name); ok {
@@ -25,18 +24,39 @@ func (d *draft) form() (*form, error) {
 		}
 	}
 	for _, c := range d.Checks {
-		for _, name := range d.checks {
-			if c.Name != name {
-				continue
-			}
-			value, err := d.overRow(c.SQL, analyze.InCheck)
-			if err != nil {
-				return nil, err
-			}
-			f.checks = append(f.checks, rowRule{name: name, value: value})
+		if !slices.Contains(d.checks, c.Name) {
+			continue
+		}
+		if err := f.addCheck(c.Name, c.SQL); err != nil {
+			return nil, err
 		}
 	}
 	return f, nil
+}
+
+// formOfColumns is form without the constraints.
+func (d *draft) formOfColumns() (*form, error) {
+	f := &form{draft: d, fills: make([]func(old, next types.Row) (types.Datum, error), len(d.Columns))}
+	for i := range d.Columns {
+		if err := f.column(i); err != nil {
+			return nil, err
+		}
+	}
+	return f, nil
+}
+
+func (f *form) addCheck(name, text string) error {
+	x, slots, err := f.analyzeOverRow(text, analyze.InCheck)
+	if err != nil {
+		return err
+	}
+	value, err := f.compile(x, slots)
+	if f.moved && !f.IsPart() && f.callsUserFunction(x) {
+		f.lateChecks = append(f.lateChecks, rowRule{name: name, value: value})
+	} else {
+		f.checks = append(f.checks, rowRule{name: name, value: value})
+	}
+	return err
 }
 
 func (f *form) column(i int) error {
@@ -49,6 +69,9 @@ func (f *form) column(i int) error {
 		value, err := f.generatedValue(i)
 		f.generated = append(f.generated, rowRule{column: i, value: value})
 		return err
+	case from.computedOnce:
+		f.fills[i] = func(types.Row, types.Row) (types.Datum, error) { return from.value, nil }
+		return nil
 	case from.from < 0:
 		value, err := f.defaultValue(cmp.Or(from.added, c))
 		if value != nil {
@@ -66,16 +89,20 @@ func (f *form) column(i int) error {
 
 // overRow compiles a stored expression over the new row.
 func (d *draft) overRow(text, clause string) (func(types.Row) (types.Datum, error), error) {
-	m := d.Meaning()
-	e, err := analyze.ParseExpr(m, text)
-	if err != nil {
-		return nil, err
-	}
-	x, slots, err := analyze.OverTable(m, e, d.Table, clause)
+	x, slots, err := d.analyzeOverRow(text, clause)
 	if err != nil {
 		return nil, err
 	}
 	return d.compile(x, slots)
+}
+
+func (d *draft) analyzeOverRow(text, clause string) (_ tree.Expr, slots int, _ error) {
+	m := d.Meaning()
+	e, err := analyze.ParseExpr(m, text)
+	if err != nil {
+		return nil, 0, err
+	}
+	return analyze.OverTable(m, e, d.Table, clause)
 }
 
 func (c *Command) compile(x tree.Expr, slots int) (func(types.Row) (types.Datum, error), error) {

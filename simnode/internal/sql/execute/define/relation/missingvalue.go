@@ -15,7 +15,7 @@ import (
 // the next rewrite of the table. Migration tools read pg_attribute.atthasmissing to learn whether a change is
 // fast. The simulator always writes the rows, so it only works out what PostgreSQL would do.
 
-// planRewrite sets draft.rewritten, fill.missing and the draft's Column.HasMissing.
+// planRewrite sets draft.rewritten, fill.missing, fill.value and the draft's Column.HasMissing.
 func (d *draft) planRewrite() error {
 	d.rewritten = d.Kind() == catalog.KindTable && d.Unlogged != d.old.Unlogged
 	for i := range d.fills {
@@ -35,7 +35,7 @@ func (d *draft) planRewrite() error {
 }
 
 // planAddition looks at the default of a new column. As in PostgreSQL, it computes one that isn't volatile
-// even if the table has no rows.
+// once, even if the table has no rows.
 func (d *draft) planAddition(f *fill) error {
 	m := d.Meaning()
 	m.Inline = true
@@ -60,6 +60,7 @@ func (d *draft) planAddition(f *fill) error {
 		return nil
 	}
 	f.missing = datum != nil
+	f.value, f.computedOnce = datum, true
 	return err
 }
 

@@ -1,0 +1,83 @@
+package relation
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// A user's function in a default or in USING may read the table that is being altered. In PostgreSQL it sees
+// all the old rows, with NULL in the new columns. The simulator writes the new rows into an empty storage, so
+// it calls such functions before the table gets that storage.
+
+// callsUserFunction reports whether an expression calls a function that may run queries.
+func (c *Command) callsUserFunction(x tree.Expr) bool {
+	return tree.Any(x, func(e tree.Expr) bool {
+		call, ok := e.(*tree.Call)
+		if !ok || call.Fn.OID < catalog.FirstUserOID {
+			return false
+		}
+		f, ok := catalog.FunctionByOID(c.Tx, call.Fn.OID)
+		return ok && f.Language != "c"
+	})
+}
+
+// fillsCallUserFunction reports whether a user's function computes values for the old rows.
+func (d *draft) fillsCallUserFunction() (bool, error) {
+	if !d.moved || d.IsPart() {
+		return false, nil
+	}
+	for i, f := range d.fills {
+		var x tree.Expr
+		var err error
+		switch {
+		case f.from < 0 && f.added != nil:
+			x, _, err = d.defaultOf(d.Meaning(), f.added)
+		case f.from >= 0 && f.cast:
+			x, _, err = d.conversion(&d.Columns[i], f)
+		}
+		if err != nil || d.callsUserFunction(x) {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// showNewColumns gives the old table the draft's new columns, with NULL in each row and without constraints.
+func (d *draft) showNewColumns() error {
+	kept := slices.IndexFunc(d.fills, func(f fill) bool { return f.from < 0 })
+	partsHaveLostColumns := d.Partition != nil && kept < len(d.old.Columns)
+	if kept < 0 || partsHaveLostColumns {
+		return nil
+	}
+	interim, err := d.alter(d.old)
+	if err != nil {
+		return err
+	}
+	for _, c := range d.Columns[kept:] {
+		if _, taken := interim.Column(c.Name); !taken { // by a column that the command drops
+			interim.Columns = append(interim.Columns, catalog.Column{Name: c.Name, Type: c.Type, TypMod: c.TypMod, Num: c.Num, Collation: c.Collation})
+			interim.fills = append(interim.fills, fill{from: -1, computedOnce: true})
+		}
+	}
+	interim.moved = true
+	return interim.store()
+}
+
+// fillAhead sets draft.filled.
+func (d *draft) fillAhead() error {
+	form, err := d.formOfColumns()
+	if err != nil {
+		return err
+	}
+	d.filled = map[txlog.Key]types.Row{}
+	return d.Tx.Each(d.Ctx, d.old, func(key txlog.Key, row types.Row) (err error) {
+		d.filled[key], err = form.fill(row)
+		return cmp.Or(err, context.Cause(d.Ctx))
+	})
+}
