@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/extensions"
+	"github.com/anywriter/anywriter/simnode/internal/sql/function/pgcatalog"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -133,6 +134,9 @@ func (c *command) memberViews(x *catalog.Extension) error {
 		}
 		rel, _ := c.Tx.RelationByName(x.Schema, n.View.Name)
 		x.Members = append(x.Members, rel.OID)
+		if err := c.ChangeTable(rel.OID, func(view *catalog.Table) { view.ACL = pgcatalog.WithExtensionGrant(x.Name, view.ACL) }); err != nil {
+			return err
+		}
 	}
 	return err
 }

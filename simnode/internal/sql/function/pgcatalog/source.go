@@ -54,6 +54,7 @@ var producers = map[string]producer{
 	"pg_auth_members":      (*Source).members,
 	"pg_db_role_setting":   (*Source).roleSettings,
 	"pg_default_acl":       (*Source).defaultACLs,
+	"pg_init_privs":        (*Source).initialPrivileges,
 	"pg_publication":       (*Source).publications,
 	"pg_publication_rel":   (*Source).published,
 	"pg_statistic_ext":     (*Source).statistics,
