@@ -61,3 +61,15 @@ func TestChangesOfBuiltinFunctionsAreRefused(t *testing.T) {
 		assert.Contains(t, simbed.Fails(t, conn, "0A000", sql).Message, "built-in function")
 	}
 }
+
+func TestAbsentFunctionFailsWhenARowReachesIt(t *testing.T) {
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1)
+	const update = "update docs set title = (xpath('/a', body))[1]::text"
+	simbed.Exec(t, conn, "create table docs (body xml, title text);"+update)
+	simbed.Exec(t, conn, "insert into docs values ('<a/>')")
+	for _, sql := range []string{update, "select xpath('/a', '<a/>')", "select * from docs, unnest(xpath('/a', body))", "create index on docs (xpath_exists('/a', body))"} {
+		assert.Regexp(t, `^function xpath(_exists)?\(text, ?xml\) is not supported by the simulated cluster; .*--postgres`, simbed.Fails(t, conn, "0A000", sql).Message)
+	}
+	simbed.Fails(t, conn, "0A000", "select * from pg_ls_dir('.')")
+	simbed.Fails(t, conn, "0A000", "create table later (id uuid default uuidv4())") // PostgreSQL 15 refuses it too
+}

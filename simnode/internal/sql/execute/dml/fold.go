@@ -3,6 +3,7 @@ package dml
 import (
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -125,8 +126,12 @@ func (fo *folder) call(e *tree.Call) (types.Datum, bool, error) {
 	default:
 		d, err = e.Fn.Two(fo.c, ds[0], ds[1])
 	}
-	if refusal := (*sqlerr.Error)(nil); fo.c.Catalog == nil && errors.As(err, &refusal) && refusal.Code == "0A000" {
-		return nil, false, nil // an immutable function may read the catalogs, as acldefault does for names
+	if refusal := (*sqlerr.Error)(nil); errors.As(err, &refusal) && refusal.Code == "0A000" {
+		// An immutable function may read the catalogs, as acldefault does for names. And what only the
+		// simulator lacks mustn't fail the statement before a row needs it.
+		if fo.c.Catalog == nil || strings.Contains(refusal.Message, sqlerr.RealServerAdvice) {
+			return nil, false, nil
+		}
 	}
 	return d, err == nil, err
 }

@@ -307,7 +307,26 @@ func (s *scope) routine(c convert.Candidate, call core.Call, position int32) (*c
 	if c.Op != nil {
 		return nil, sqlerr.Unsupported("operator " + s.OperatorText(c.Op.Name, c.Args)).At(position)
 	}
-	return nil, s.withProcHint(sqlerr.Unsupported("function "+s.signature(c.Proc)).At(position), c.Proc)
+	refusal := s.withProcHint(sqlerr.Unsupported("function "+s.signature(c.Proc)), c.Proc)
+	isOfLaterVersion := c.Proc.Since != 0 && c.Proc.Since > s.Values.Version
+	if isOfLaterVersion || types.Absent(call.Result) {
+		return nil, refusal.At(position)
+	}
+	return refusingRoutine(c.Proc, call, *refusal), nil
+}
+
+// refusingRoutine stands in for a function without code. It fails only when it is called, so that a
+// migration can convert the rows of a table that has none.
+func refusingRoutine(p *pgdata.Proc, call core.Call, refusal sqlerr.Error) *core.Routine {
+	refuse := func() error {
+		copied := refusal // the callers add their context to it
+		return &copied
+	}
+	code := core.Code{Fn: func(*core.Context, []types.Datum) (types.Datum, error) { return nil, refuse() }}
+	if p.ReturnsSet {
+		code = core.Listed(func(*core.Context, []types.Datum) ([]types.Datum, error) { return nil, refuse() })
+	}
+	return core.NewRoutine(p, code, call)
 }
 
 // prepareArgs coerces the arguments to what the candidate takes, in its order.
