@@ -25,13 +25,40 @@ type senders struct {
 func (t *trial) programs(pattern *regexp.Regexp) []Program {
 	first, last, old := t.requests[0], t.requests[len(t.requests)-1], t.senders.byCopy
 	if old[0] == nil || old[0].request != first || old[1].request != last || t.senders.image != t.image {
-		one := &sender{request: first, pattern: pattern, sawResponse: t.addSecrets}
+		one := t.newSender(first, pattern)
 		t.senders = senders{byCopy: [2]*sender{one, one}, image: t.image}
 		if last != first {
-			t.senders.byCopy[1] = &sender{request: last, pattern: pattern, sawResponse: t.addSecrets}
+			t.senders.byCopy[1] = t.newSender(last, pattern)
 		}
 	}
 	return []Program{t.senders.byCopy[0].send, t.senders.byCopy[1].send}[:t.Kind.Copies()]
+}
+
+func (t *trial) newSender(r *experiment.Request, pattern *regexp.Regexp) *sender {
+	s := &sender{request: r, models: []*experiment.Request{r}, pattern: pattern, sawResponse: t.addSecrets}
+	if r.Response.Refuses() {
+		s.models = successesOf(r.Route, t.recording.requests)
+	}
+	return s
+}
+
+// successesOf returns the requests of a route that have written. If there are none, it returns those that
+// have succeeded without a write. Such a response may also be the redirect to a login.
+func successesOf(route string, requests []*experiment.Request) []*experiment.Request {
+	var writes, others []*experiment.Request
+	for _, r := range requests {
+		switch {
+		case r.Route != route, r.Unusable != "", r.Response.Refuses(), r.Response.Fails():
+		case r.HasWritten():
+			writes = append(writes, r)
+		default:
+			others = append(others, r)
+		}
+	}
+	if writes != nil {
+		return writes
+	}
+	return others
 }
 
 // review reports whether a response of a run has turned out to be a failure, so that the run must be repeated.

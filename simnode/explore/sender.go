@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
@@ -21,11 +22,15 @@ import (
 // from runs in which all statements fail. Only send may be called concurrently.
 type sender struct {
 	request *experiment.Request
+	// models has the requests whose recorded responses show what a success looks like. That is request itself.
+	// If it was refused, they are the successes of its route, so the same responses are failures for all of them.
+	models  []*experiment.Request
 	pattern *regexp.Regexp // may be nil
 	// sawResponse takes each response, for its secrets.
 	sawResponse func(traffic.Response)
 
-	// success has the features of the recorded response and of the first undisturbed one, or is nil until that.
+	// success has the features of the models' responses and of the first undisturbed one, unless that is a
+	// refusal. It is nil until that run.
 	success traffic.Features
 	// unstored has the statements of that run up to its first commit of data. firstQuery and firstWrite are
 	// among them. For a request that only reads, firstWrite is its last query.
@@ -91,7 +96,7 @@ func (s *sender) isLearnedFailure(response string) bool {
 // a failure.
 func (s *sender) learn(e *executor, run *record.Run, number int) (isFailure bool, err error) {
 	c := run.Copies[number-1]
-	if c.Status != record.Succeeded || s.request.Response.Refuses() || run.Hang != "" {
+	if c.Status != record.Succeeded || s.models == nil || run.Hang != "" {
 		return false, nil
 	}
 	if run.Plan.IsSerial() && run.Plan.Serial[0] == number {
@@ -100,7 +105,7 @@ func (s *sender) learn(e *executor, run *record.Run, number int) (isFailure bool
 		}
 		return false, nil
 	}
-	if s.success == nil || len(traffic.FeaturesOf(c.Result).Beyond(s.success)) == 0 {
+	if s.success == nil || s.isRefusal(c.Result) || len(traffic.FeaturesOf(c.Result).Beyond(s.success)) == 0 {
 		return false, nil
 	}
 	for _, fault := range s.faultsToLearnFrom(run, number) {
@@ -142,8 +147,18 @@ func (s *sender) noteSuccess(run *record.Run, number int) {
 		return
 	}
 	s.firstQuery, s.firstWrite = queries[0], append(writes, queries[len(queries)-1])[0]
-	s.success, s.tried = traffic.FeaturesOf(run.Copies[number-1].Result), map[record.Fault]bool{}
-	maps.Copy(s.success, traffic.FeaturesOf(s.request.Response.String()))
+	s.success, s.tried = traffic.Features{}, map[record.Fault]bool{}
+	if result := run.Copies[number-1].Result; !s.isRefusal(result) {
+		s.success = traffic.FeaturesOf(result)
+	}
+	for _, model := range s.models {
+		maps.Copy(s.success, traffic.FeaturesOf(model.Response.String()))
+	}
+}
+
+// isRefusal reports whether a result of send is the refusal that the recording has.
+func (s *sender) isRefusal(result string) bool {
+	return s.request.Response.Refuses() && strings.HasPrefix(result, s.request.Response.StatusText())
 }
 
 // faultsToLearnFrom returns faults after which nothing may be stored. The handler and the authentication may
@@ -173,7 +188,7 @@ func (s *sender) faultsToLearnFrom(run *record.Run, number int) []record.Fault {
 // learnFrom makes all statements fail, from that of a fault on. It does so twice, to leave out what is random.
 func (s *sender) learnFrom(e *executor, fault record.Fault) error {
 	var responses []traffic.Features
-	leavesWork := s.request.Footprint.Effects > 0
+	leavesWork := s.models[0].Footprint.Effects > 0
 	for range 2 {
 		run, err := failFrom(e, fault)
 		if err != nil {
@@ -181,8 +196,11 @@ func (s *sender) learnFrom(e *executor, fault record.Fault) error {
 		}
 		s.takeLearned() // the run isn't judged
 		c := run.Copies[fault.At.Copy-1]
+		if c.Status != record.Succeeded || s.isRefusal(c.Result) {
+			return nil
+		}
 		response := traffic.FeaturesOf(c.Result)
-		if c.Status != record.Succeeded || len(run.Struck()) == 0 || !run.Rows(len(run.Commits)).OnlyRefreshes() || len(response.Beyond(s.success)) == 0 {
+		if len(run.Struck()) == 0 || !run.Rows(len(run.Commits)).OnlyRefreshes() || len(response.Beyond(s.success)) == 0 {
 			return nil
 		}
 		responses = append(responses, response)
