@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/dedup"
 	"github.com/anywriter/anywriter/simnode/explore/internal/recorder"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
@@ -53,6 +54,28 @@ func compareCoverage(baseline, present *report.Report, hide func(string) string)
 		}
 	}
 	return lost, uncalled
+}
+
+// withPresentNames returns a copy of a baseline in which a route that only older versions have hidden has its
+// present name.
+func withPresentNames(baseline, present *report.Report, hideAsBefore func(string) string) *report.Report {
+	if baseline.RulesVersion >= dedup.VersionOfCookieWords {
+		return baseline
+	}
+	renamed := *baseline
+	renamed.Routes = slices.Clone(baseline.Routes)
+	for i, earlier := range baseline.Routes {
+		var names []string
+		for _, route := range present.Routes {
+			if hideAsBefore(route.Route) == earlier.Route {
+				names = append(names, route.Route)
+			}
+		}
+		if len(names) == 1 { // routes that had the same hidden name can't be told apart
+			renamed.Routes[i].Route = names[0]
+		}
+	}
+	return &renamed
 }
 
 // failedReset returns the route's reason that is a failed reset between runs, or "".

@@ -19,7 +19,9 @@ import (
 type secrets struct {
 	// values has all of them, and passwords a part. They are for record.Run.
 	values, passwords []string
-	hider             *explain.Hider
+	// cookieWords is for dedup.Recording.
+	cookieWords []string
+	hider       *explain.Hider
 	// hidden has each text that hide has seen, with its result. A search takes a step for each secret, and a
 	// sweep hides the same few texts for each request.
 	hidden *sync.Map
@@ -45,6 +47,9 @@ func (c Config) collectSecrets(exchanges []*traffic.Exchange) secrets {
 	}
 	s := secrets{values: slices.AppendSeq([]string{}, maps.Keys(known)), hidden: new(sync.Map)}
 	s.passwords = slices.DeleteFunc(slices.Clone(s.values), func(value string) bool { return known[value] != secret.PasswordName })
+	for _, x := range exchanges {
+		s.cookieWords = appendNew(s.cookieWords, x.CookieWords()...)
+	}
 	s.hider = explain.NewHider(&record.Run{Secrets: s.values, Passwords: s.passwords}, traffic.Operations(exchanges))
 	return s
 }

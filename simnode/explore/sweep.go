@@ -81,7 +81,7 @@ func newSweep(cfg Config, rec *recording) *sweep {
 	for route, requests := range experiment.ByRoute(rec.requests) {
 		statements[route] = experiment.StatementsOf(requests)
 	}
-	s.baseline = dedup.NewBaseline(cfg.Baseline, cfg.BaselineReports, dedup.Recording{Hide: rec.hide, Statements: statements})
+	s.baseline = dedup.NewBaseline(cfg.Baseline, cfg.BaselineReports, dedup.Recording{Hide: rec.hide, Statements: statements, CookieWords: rec.secrets.cookieWords})
 	if cfg.hasBaselineBefore(dedup.VersionOfDamage) {
 		s.addNote("The baseline is from an earlier version, and accepts its findings whatever they damage. Writing it again makes it stricter.")
 	} else if cfg.hasBaselineBefore(dedup.VersionOfFaultDamage) {
@@ -266,6 +266,7 @@ func (s *sweep) checkVerdict() error {
 	r, rec := &s.report, s.recording
 	var lost []string
 	for _, baseline := range s.cfg.BaselineReports {
+		baseline = withPresentNames(baseline, r, s.baseline.HideAsBefore)
 		lines, uncalled := compareCoverage(baseline, r, rec.hide)
 		if lost = appendNew(lost, lines...); uncalled != nil {
 			s.addNote("The client no longer calls these routes of the baseline: %s.", strings.Join(uncalled, ", "))

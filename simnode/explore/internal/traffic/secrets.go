@@ -29,12 +29,10 @@ func (r *Request) Secrets() []string {
 // AddSecrets adds the result of Secrets, with names.
 func (r *Request) AddSecrets(to secret.Known) {
 	s := secretFinder{known: to, holdsSecrets: secret.IsParameter}
+	s.addCookies(r.cookies())
 	for name, values := range r.Header {
 		for _, value := range values {
-			switch {
-			case name == "Cookie":
-				s.addCookies(strings.Split(value, ";"))
-			case secret.IsParameter(name):
+			if name != "Cookie" && secret.IsParameter(name) {
 				s.addCredential(name, value)
 			}
 		}
@@ -92,10 +90,9 @@ func (s secretFinder) nameOf(around nameStack, own string) string {
 
 func (s secretFinder) addCookies(cookies []string) {
 	for _, cookie := range cookies {
-		pair, _, _ := strings.Cut(cookie, ";")
-		if _, value, _ := strings.Cut(pair, "="); len(value) >= minCookieLength {
-			plain, _ := url.PathUnescape(strings.Trim(value, `"`)) // "" if the value isn't escaped properly
-			s.known.Add("cookie", append(tokenPart.FindAllString(plain, -1), value, plain)...)
+		if value, plain := cookieValue(cookie); len(value) >= minCookieLength {
+			tokens, _ := cookieParts(plain)
+			s.known.Add("cookie", append(tokens, value, plain)...)
 		}
 	}
 }

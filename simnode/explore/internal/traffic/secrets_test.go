@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/simsupport/secret"
@@ -59,4 +60,38 @@ func FuzzRequest(f *testing.F) {
 		require.NotContains(t, r.Secrets(), "")
 		require.NotContains(t, Routes([]*Exchange{{Request: r}})[0], "\n")
 	})
+}
+
+func TestAWordOfACookiesSentenceIsNoSecret(t *testing.T) {
+	secretsOf := func(value string) secret.Known {
+		known := secret.Known{}
+		Response{Cookies: []string{"flash=" + value + "; Path=/"}}.AddSecrets(known)
+		return known
+	}
+	for value, word := range map[string]string{
+		"Thanks for your subscription":                       "subscription",
+		`"Your subscription, at last!"`:                      "subscription",
+		"success%3ASubscription%20saved":                     "Subscription",
+		"Your%20%22newsletter-settings%22%20were%20saved":    "newsletter-settings",
+		url.PathEscape(`{"notice":"3 invitations"}`):         "invitations",
+		url.PathEscape("Merci, déjà là : inscription faite"): "inscription",
+		"Password confirmation sent":                         "confirmation",
+		"See /settings/billing for more":                     "/settings/billing",
+	} {
+		assert.NotContains(t, secretsOf(value), word, value)
+		assert.Contains(t, secretsOf(value), value)
+	}
+	for value, token := range map[string]string{
+		"abcdefghij":                 "abcdefghij",
+		"s%3Aabcdefghij.signature":   "abcdefghij",
+		"Bearer abcdefghij":          "abcdefghij",
+		"Your code is abcdefghij":    "abcdefghij",
+		"New API key: abcdefghij":    "abcdefghij",
+		"Enter a8f3k2j9x to confirm": "a8f3k2j9x",
+		"Enter qZxWvKpTm to confirm": "qZxWvKpTm",
+		"Enter QZXWVKPTM to confirm": "QZXWVKPTM",
+		url.PathEscape(`{"id": "abcdefghij", "notice": "Welcome back"}`): "abcdefghij",
+	} {
+		assert.Contains(t, secretsOf(value), token, value)
+	}
 }
