@@ -1,6 +1,9 @@
 package prepared
 
 import (
+	"encoding/binary"
+	"hash/maphash"
+
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/internal/stmtclass"
@@ -10,38 +13,48 @@ import (
 // of which the connection keeps no statement. They have their own list so that they displace no statement.
 // The zero value keeps nothing.
 type acceptedTexts struct {
-	// byKey has an entry with only an Info for each text, under its acceptedKey.
+	// byKey has an entry with only an Info for each text, under its key.
 	byKey *Cache
+	// seeds give a hash of 128 bits. An ORM's texts are long and all new, so SHA-256 would be a large part of their cost.
+	seeds [2]maphash.Seed
 }
 
 // maxKeyBytes is the length above which a text is remembered by its hash. With the default capacity, the
 // keys then take at most 128 KiB.
 const maxKeyBytes = 256
 
-func acceptedKey(sql string) string {
+func newAcceptedTexts(capacity int) acceptedTexts {
+	return acceptedTexts{byKey: newList(capacity), seeds: [...]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}}
+}
+
+func (a acceptedTexts) key(sql string) string {
 	if len(sql) <= maxKeyBytes {
 		return sql
 	}
-	return Name(sql)
+	hash := []byte{0} // no text has this byte
+	for _, seed := range a.seeds {
+		hash = binary.BigEndian.AppendUint64(hash, maphash.String(seed, sql))
+	}
+	return string(hash)
 }
 
 func (a acceptedTexts) get(sql string) *Entry {
 	if a.byKey == nil {
 		return nil
 	}
-	return a.byKey.Get(acceptedKey(sql))
+	return a.byKey.Get(a.key(sql))
 }
 
 func (a acceptedTexts) add(sql string, info stmtclass.Info) {
 	if a.byKey != nil {
-		key := acceptedKey(sql)
+		key := a.key(sql)
 		a.byKey.Put(key, &Entry{Desc: &pgconn.StatementDescription{SQL: key}, Info: info})
 	}
 }
 
 func (a acceptedTexts) drop(sql string) {
 	if a.byKey != nil && len(a.byKey.entries) > 0 {
-		a.byKey.Drop(acceptedKey(sql))
+		a.byKey.Drop(a.key(sql))
 	}
 }
 
