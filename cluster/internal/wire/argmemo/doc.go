@@ -6,4 +6,5 @@
 //
 // An argument that runs no code of the application is encoded again, and nothing is kept for it.
 // The package never changes an argument or a connection's types. Open encoder.go, then answer.go.
+// valuers.go has the short way for the usual first attempt.
 package argmemo
