@@ -77,6 +77,14 @@ func (t *Tracer) Prepare(ctx context.Context, conn *pgx.Conn, name, sql string) 
 	return Span{end: t.endPrepare, ctx: t.prepare.TracePrepareStart(ctx, conn, data), conn: conn}
 }
 
+// AlreadyPrepared reports a preparation that has needed no round trip.
+func (t *Tracer) AlreadyPrepared(ctx context.Context, conn *pgx.Conn, name, sql string) {
+	if t.prepare != nil {
+		ctx = t.prepare.TracePrepareStart(ctx, conn, pgx.TracePrepareStartData{Name: name, SQL: sql})
+		t.prepare.TracePrepareEnd(ctx, conn, pgx.TracePrepareEndData{AlreadyPrepared: true})
+	}
+}
+
 // End ends the span with a statement's tag and error. Later calls do nothing.
 func (s *Span) End(tag pgconn.CommandTag, err error) {
 	if was := *s; was.end != nil {
