@@ -109,11 +109,12 @@ func (g gang) run(n int) error {
 // cost is what one operation takes.
 type cost struct {
 	cpu, wall time.Duration
-	allocs    float64
+	// allocs and bytes count the allocations and their size.
+	allocs, bytes float64
 }
 
 // measure runs the operation n times in each goroutine.
-func (g gang) measure(b *testing.B, n int) cost {
+func (g gang) measure(b testing.TB, n int) cost {
 	b.Helper()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -125,7 +126,11 @@ func (g gang) measure(b *testing.B, n int) cost {
 	cpu = longtest.CPUTime() - cpu
 	runtime.ReadMemStats(&after)
 	ops := time.Duration(n * g.size)
-	return cost{cpu: cpu / ops, wall: wall / ops, allocs: float64(after.Mallocs-before.Mallocs) / float64(ops)}
+	return cost{
+		cpu: cpu / ops, wall: wall / ops,
+		allocs: float64(after.Mallocs-before.Mallocs) / float64(ops),
+		bytes:  float64(after.TotalAlloc-before.TotalAlloc) / float64(ops),
+	}
 }
 
 // medianCost is the median of each figure by itself.
@@ -134,6 +139,7 @@ func medianCost(costs []cost) cost {
 		cpu:    medianOf(costs, func(c cost) time.Duration { return c.cpu }),
 		wall:   medianOf(costs, func(c cost) time.Duration { return c.wall }),
 		allocs: medianOf(costs, func(c cost) float64 { return c.allocs }),
+		bytes:  medianOf(costs, func(c cost) float64 { return c.bytes }),
 	}
 }
 
@@ -191,6 +197,7 @@ func micros(d time.Duration) string { return fmt.Sprintf("%.2f", float64(d)/1e3)
 func BenchmarkCost(b *testing.B) {
 	b.Run("canned", benchCanned)
 	b.Run("loopback", benchLoopback)
+	b.Run("shapes", benchShapes)
 	b.Run("fence", func(b *testing.B) {
 		benchFence(b, drivertest.InstallFence(b, drivertest.SharedDSN(b), "fences.cost")...)
 	})
