@@ -137,7 +137,7 @@ func sessionExcuses() []excuse {
 		},
 		{
 			name: "failed statement", aspect: aspectKept,
-			applies: func(e event) bool { return e.of(e.step).last == failed || e.of(e.step).last == failedInBatch },
+			applies: func(e event) bool { return e.of(e.step).last.hasFailed() },
 		},
 		{
 			name: "closed Stmt", aspect: aspectKept,
@@ -219,7 +219,7 @@ func roundTripExcuses() []excuse {
 		{
 			name: "raw connection", roundTrips: 1,
 			applies: func(e event) bool {
-				return e.usedRaw && e.beginsTx() || e.anyQuery(func(q step) bool { return e.of(q).last == reset })
+				return e.usedRaw && e.beginsTx() || e.anyQuery(func(q step) bool { return e.of(q).last.wasReset() })
 			},
 		},
 		{

@@ -51,7 +51,13 @@ const (
 	preparedOrClosed
 	// reset follows the end of a checkout that has used the *pgx.Conn.
 	reset
+	// failedAndReset is reset after an error. The reset may leave the failed statement on the server.
+	failedAndReset
 )
+
+func (u lastUse) hasFailed() bool { return u == failed || u == failedInBatch || u == failedAndReset }
+
+func (u lastUse) wasReset() bool { return u == reset || u == failedAndReset }
 
 func newHistory(p program) *history {
 	return &history{api: p.api, mode: p.mode, texts: map[string]textHistory{}}
@@ -113,8 +119,12 @@ func (h *history) addTexts(e event) {
 		h.justClosed = append(h.justClosed, text)
 	}
 	if e.endsCheckout() && h.usedRaw {
-		for text := range h.texts {
-			h.note(text, reset)
+		for text, t := range h.texts {
+			if t.last.hasFailed() {
+				h.note(text, failedAndReset)
+			} else {
+				h.note(text, reset)
+			}
 		}
 	}
 }
