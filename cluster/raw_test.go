@@ -105,7 +105,7 @@ func TestRawUseKeepsStatementsOnlyIfItsCallsAreKnown(t *testing.T) {
 		{"SET", calls{exec("set work_mem = '5MB'")}, true},
 		{"CopyFrom", calls{func(pc *pgx.Conn) error {
 			return errorOnly(pc.CopyFrom(ctx, pgx.Identifier{"raw_rows"}, []string{"n"}, pgx.CopyFromRows([][]any{{1}})))
-		}}, true},
+		}}, false},
 		{"Prepare", calls{func(pc *pgx.Conn) error { return errorOnly(pc.Prepare(ctx, "mine", "select 1")) }}, false},
 		{"Prepare of a text", calls{func(pc *pgx.Conn) error { return errorOnly(pc.Prepare(ctx, "select 1", "select 1")) }}, false},
 		{"PREPARE", calls{exec(prepare)}, false},
@@ -193,5 +193,23 @@ func TestRawUseKeepsItsConnectionToAPooler(t *testing.T) {
 		first := connOf(query)
 		require.True(t, first == connOf(unseen), "after a query")
 		require.False(t, first == connOf(query), "after a call on the PgConn")
+	})
+}
+
+// COPY sends no types, so the server reads a value in the column's former binary form as one of the new type.
+func TestRawCopyFromHasThePresentTypes(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		db, control := drivertest.OpenShared(t, oneQuietConn), drivertest.OpenPgx(t)
+		for way, use := range rawUses {
+			execOK(t, control, "drop table if exists raw_widened; create table raw_widened (n bigint)")
+			copySeven := func(pc *pgx.Conn) {
+				_, err := pc.CopyFrom(t.Context(), pgx.Identifier{"raw_widened"}, []string{"n"}, pgx.CopyFromRows([][]any{{7}}))
+				require.NoError(t, err, way)
+			}
+			use(t, db, copySeven)
+			execOK(t, control, "alter table raw_widened alter n type float8")
+			use(t, db, copySeven)
+			require.Equal(t, 2, valueIn[int](t, control, "select count(*) from raw_widened where n = 7"), way)
+		}
 	})
 }
