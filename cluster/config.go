@@ -157,6 +157,11 @@ func ParseConfig(names ...string) (Config, error) {
 	if err != nil {
 		return Config{}, err
 	}
+	return configFromDSN(names, parsed)
+}
+
+// configFromDSN converts what package dsn has read from the names.
+func configFromDSN(names []string, parsed *dsn.Config) (Config, error) {
 	if err := parsed.Settings.CheckNodes(len(parsed.Nodes)); err != nil {
 		return Config{}, err
 	}

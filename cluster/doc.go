@@ -22,7 +22,8 @@
 //
 //   - Use New if the data source name holds all settings.
 //   - Use [ParseConfig] and [Open] to set hooks, a logger or other fields of [Config].
-//   - [NewWithConfig] is the same as Open. It exists for code that was written for pgxpool.
+//   - [NewWithConfig] is the same as Open.
+//   - A program for pgx's pool imports [github.com/anywriter/anywriter/cluster/pgxpool] instead.
 //
 // # Running transactions
 //

@@ -1,0 +1,245 @@
+package cluster_test
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cluster/pgxpool"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+// openWithPoolConfig opens a pool of package pgxpool for the length of the test.
+func openWithPoolConfig(t *testing.T, name string, change func(*pgxpool.Config)) *pgxpool.Pool {
+	t.Helper()
+	config, err := pgxpool.ParseConfig(name)
+	require.NoError(t, err)
+	change(config)
+	pool, err := pgxpool.NewWithConfig(t.Context(), config)
+	require.NoError(t, err)
+	t.Cleanup(pool.Close)
+	return pool
+}
+
+// dialInMemory makes a configuration reach a simulated cluster, and nothing else.
+func dialInMemory(config *pgxpool.Config, sim *simnode.Sim) {
+	config.ConnConfig.DialFunc = sim.Dial
+	config.ConnConfig.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
+}
+
+// queryCounter is a tracer that counts the statements with one text.
+type queryCounter struct {
+	sql   string
+	count atomic.Int64
+}
+
+func (c *queryCounter) TraceQueryStart(ctx context.Context, _ *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
+	if data.SQL == c.sql {
+		c.count.Add(1)
+	}
+	return ctx
+}
+
+func (*queryCounter) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+func TestPgxpoolConfigReachesEveryNode(t *testing.T) {
+	for name, dsn := range map[string]func(*simnode.Sim) string{
+		"listed": func(sim *simnode.Sim) string {
+			return "postgres://nobody@" + addressesOfSim(sim) + "/other?sslmode=disable"
+		},
+		"discovered": func(sim *simnode.Sim) string {
+			return "postgres://nobody@" + sim.Node(1).Addr() + "/other?sslmode=disable&discover=sql"
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Database: "bank", Roles: map[string]string{"postgres": "secret"}})
+				tracer := &queryCounter{sql: "select concat_ws(' ', current_database(), current_setting('application_name'), " +
+					"current_setting('app.before'), current_setting('app.after'), pg_typeof($1))"}
+				first := openWithPoolConfig(t, dsn(sim), func(c *pgxpool.Config) {
+					dialInMemory(c, sim)
+					c.ConnConfig.User, c.ConnConfig.Password, c.ConnConfig.Database = "postgres", "secret", "bank"
+					c.ConnConfig.Tracer, c.ConnConfig.RuntimeParams["application_name"] = tracer, "shop"
+					c.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol // the others can't type $1
+					c.MaxConns = 2
+					c.BeforeConnect = func(_ context.Context, conn *pgx.ConnConfig) error {
+						conn.RuntimeParams["app.before"] = "before"
+						return nil
+					}
+					c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+						_, err := conn.Exec(ctx, "set app.after = 'after'")
+						return err
+					}
+				})
+				first.Config().MaxConns = 9 // that is a copy
+				second, err := pgxpool.NewWithConfig(t.Context(), first.Config().Copy())
+				require.NoError(t, err)
+				defer second.Close()
+
+				for _, pool := range []*pgxpool.Pool{first, second} {
+					require.NoError(t, pool.Cluster().WaitDiscovery(t.Context()))
+					for _, node := range sim.Nodes() {
+						var got string
+						require.NoError(t, pool.QueryRow(cluster.WithNode(t.Context(), node.Addr()), tracer.sql, "x").Scan(&got))
+						require.Equal(t, "bank shop before after unknown", got)
+					}
+					require.EqualValues(t, 6, pool.Stat().MaxConns())
+					require.NotContains(t, fmt.Sprintf("%v %#v", pool, pool), "secret")
+				}
+				require.EqualValues(t, 6, tracer.count.Load())
+			})
+		})
+	}
+}
+
+func addressesOfSim(sim *simnode.Sim) string {
+	var all []string
+	for _, node := range sim.Nodes() {
+		all = append(all, node.Addr())
+	}
+	return strings.Join(all, ",")
+}
+
+func TestPgxpoolBuiltFromEmptyName(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
+		servers, err := pgx.ParseConfig(sim.DSN())
+		require.NoError(t, err)
+		sim.Node(1).Kill()
+		pool := openWithPoolConfig(t, "", func(c *pgxpool.Config) {
+			dialInMemory(c, sim)
+			conn := c.ConnConfig
+			conn.Host, conn.Port, conn.TLSConfig, conn.Fallbacks = servers.Host, servers.Port, nil, servers.Fallbacks
+			conn.User, conn.Database = servers.User, servers.Database
+		})
+		require.Equal(t, "anywriter configuration of "+strings.ReplaceAll(addressesOfSim(sim), ",", ", "), pool.String())
+		require.NoError(t, pool.Ping(t.Context()))
+	})
+}
+
+func TestPgxpoolRunTxRetries(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
+		pool := openWithPoolConfig(t, sim.DSN(), func(c *pgxpool.Config) { dialInMemory(c, sim) })
+		_, err := pool.Exec(t.Context(), "create table t (i int)")
+		require.NoError(t, err)
+		_, err = sim.RejectCommits(1)
+		require.NoError(t, err)
+		runs := 0
+		require.NoError(t, pool.RunTx(t.Context(), nil, func(ctx context.Context, tx pgx.Tx) error {
+			runs++
+			_, err := tx.Exec(ctx, "insert into t values (1)")
+			return err
+		}))
+		require.Equal(t, 2, runs)
+	})
+}
+
+// The README and the guide give these figures.
+func TestStatOfFullPrimary(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true})
+		pool := openWithPoolConfig(t, sim.DSN(), func(c *pgxpool.Config) {
+			dialInMemory(c, sim)
+			c.MaxConns = 2
+		})
+		acquire := func() *pgxpool.Conn {
+			conn, err := pool.Acquire(t.Context())
+			require.NoError(t, err)
+			t.Cleanup(conn.Release)
+			return conn
+		}
+		first, _ := acquire(), acquire()
+		before := pool.Stat()
+		require.Equal(t, []int32{2, 6}, []int32{before.AcquiredConns(), before.MaxConns()})
+
+		time.AfterFunc(time.Second, func() {
+			assert.Equal(t, 1, pool.Cluster().Stats().Queue)
+			first.Release()
+		})
+		acquire()
+		require.GreaterOrEqual(t, pool.Stat().EmptyAcquireWaitTime()-before.EmptyAcquireWaitTime(), time.Second)
+	})
+}
+
+// Each of two servers has a certificate for its own name only, and accepts a client certificate.
+func TestPgxpoolTLS(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	clientCert, clientKey := drivertest.Certificate(t, "postgres")
+	var addrs, certs []string
+	for _, host := range []string{"a.test", "b.test"} {
+		cert, key := drivertest.Certificate(t, host)
+		server := pgtest.Start(t, pgtest.Options{
+			Settings: map[string]string{"ssl": "on", "ssl_cert_file": cert, "ssl_key_file": key, "ssl_ca_file": clientCert},
+		})
+		addrs, certs = append(addrs, net.JoinHostPort(host, fmt.Sprint(server.Port()))), append(certs, cert)
+	}
+	trust := func(roots *x509.CertPool, files ...string) *x509.CertPool {
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			require.NoError(t, err)
+			roots.AppendCertsFromPEM(text)
+		}
+		return roots
+	}
+	verifyCA := "sslmode=verify-ca&sslrootcert=" + certs[0]
+	for name, c := range map[string]struct {
+		hosts  int
+		params string
+		change func(*pgx.ConnConfig)
+		want   []string
+	}{
+		"own names": {2, "", func(c *pgx.ConnConfig) {
+			c.TLSConfig = &tls.Config{RootCAs: trust(x509.NewCertPool(), certs...), ServerName: c.Host}
+		}, []string{"tls", "tls"}},
+		"no fallback for an untrusted host": {2, "", func(c *pgx.ConnConfig) {
+			c.TLSConfig = &tls.Config{RootCAs: trust(x509.NewCertPool(), certs[0])}
+		}, []string{"tls", "refused"}},
+		"an added authority": {2, verifyCA, func(c *pgx.ConnConfig) { trust(c.TLSConfig.RootCAs, certs[1]) }, []string{"tls", "tls"}},
+		"other authorities": {2, verifyCA, func(c *pgx.ConnConfig) {
+			c.TLSConfig.RootCAs = trust(x509.NewCertPool(), certs[1])
+		}, []string{"refused", "tls"}},
+		"other authorities for one host": {1, verifyCA, func(c *pgx.ConnConfig) {
+			c.TLSConfig.RootCAs = trust(x509.NewCertPool(), certs[1])
+		}, []string{"refused"}},
+		"sslcert stays": {2, "sslmode=require&sslcert=" + clientCert + "&sslkey=" + clientKey, func(c *pgx.ConnConfig) {
+			c.TLSConfig.MinVersion = tls.VersionTLS13
+		}, []string{"tls /CN=postgres", "tls /CN=postgres"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				dsn := "postgres://postgres@" + strings.Join(addrs[:c.hosts], ",") + "/postgres?engine=independent&" + c.params
+				pool := openWithPoolConfig(t, strings.TrimSuffix(dsn, "&"), func(config *pgxpool.Config) {
+					config.ConnConfig.LookupFunc = func(context.Context, string) ([]string, error) { return []string{"127.0.0.1"}, nil }
+					c.change(config.ConnConfig)
+				})
+				for i, want := range c.want {
+					const query = "select concat_ws(' ', case when ssl then 'tls' end, client_dn) from pg_stat_ssl where pid = pg_backend_pid()"
+					var got string
+					if err := pool.QueryRow(cluster.WithNode(t.Context(), addrs[i]), query).Scan(&got); err != nil {
+						require.ErrorContains(t, err, "certificate")
+						got = "refused"
+					}
+					require.Equal(t, want, got, addrs[i])
+				}
+			})
+		})
+	}
+}
