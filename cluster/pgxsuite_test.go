@@ -40,7 +40,7 @@ func TestPgxSuiteOfTypes(t *testing.T) {
 	checkPlantedFaults(t, program, server, map[string]string{"Conn.QueryRow": "TestBoolCodec"})
 }
 
-// TestPgxSuiteOfPool runs the tests of pgxpool on a Pool.
+// TestPgxSuiteOfPool runs the tests of pgx's pool through package pgxpool.
 func TestPgxSuiteOfPool(t *testing.T) {
 	pgxsuite.SkipUnlessRequired(t)
 	program := pgxsuite.Suite{

@@ -1,34 +1,53 @@
-// Package pgxpool stands in for pgx's package of that name when pgx's own tests run through package
-// cluster, with errors=unwrapped. What cluster doesn't offer does nothing here, so that the tests of it
-// fail and show up among the exceptions.
+// Package pgxpool lets pgx's own tests compile against cluster/pgxpool.
+// It adds the names that cluster/pgxpool lacks. They do nothing, so the tests of them fail and show up
+// among the exceptions.
 package pgxpool
 
 import (
 	"context"
+	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5"
+	ofPgx "github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cluster/pgxpool"
 	"github.com/anywriter/anywriter/cluster/testdata/pgxsuite/testpool"
 )
 
 type (
-	Conn                  = cluster.Conn
-	Config                = pgxpool.Config
-	ShouldPingParams      = pgxpool.ShouldPingParams
-	TraceAcquireStartData = pgxpool.TraceAcquireStartData
-	TraceAcquireEndData   = pgxpool.TraceAcquireEndData
-	TraceReleaseData      = pgxpool.TraceReleaseData
+	Conn                  = pgxpool.Conn
+	ShouldPingParams      = ofPgx.ShouldPingParams
+	TraceAcquireStartData = ofPgx.TraceAcquireStartData
+	TraceAcquireEndData   = ofPgx.TraceAcquireEndData
+	TraceReleaseData      = ofPgx.TraceReleaseData
 )
 
-// Pool is a cluster.Pool that remembers its configuration.
-type Pool struct {
-	*cluster.Pool
-	config *Config
+// Config is a pgxpool.Config with the missing fields.
+type Config struct {
+	pgxpool.Config
+
+	BeforeAcquire func(context.Context, *pgx.Conn) bool
+	PrepareConn   func(context.Context, *pgx.Conn) (bool, error)
+	AfterRelease  func(*pgx.Conn) bool
+	BeforeClose   func(*pgx.Conn)
+	ShouldPing    func(context.Context, ShouldPingParams) bool
+	PingTimeout   time.Duration
 }
 
-// ParseConfig is pgx's.
-func ParseConfig(connString string) (*Config, error) { return pgxpool.ParseConfig(connString) }
+// Copy returns a copy of the fields that have an effect.
+func (c *Config) Copy() *Config { return &Config{Config: *c.Config.Copy()} }
+
+// ParseConfig calls pgxpool.ParseConfig.
+func ParseConfig(connString string) (*Config, error) {
+	config, err := pgxpool.ParseConfig(connString)
+	if err != nil {
+		return nil, err
+	}
+	return &Config{Config: *config}, nil
+}
+
+// Pool is a pgxpool.Pool with the missing method.
+type Pool struct{ *pgxpool.Pool }
 
 // New is NewWithConfig for a connection string.
 func New(ctx context.Context, connString string) (*Pool, error) {
@@ -39,29 +58,17 @@ func New(ctx context.Context, connString string) (*Pool, error) {
 	return NewWithConfig(ctx, config)
 }
 
-// NewWithConfig opens a pool with the login hooks, sizes and lifetimes of config.
+// NewWithConfig calls pgxpool.NewWithConfig.
 func NewWithConfig(ctx context.Context, config *Config) (*Pool, error) {
-	minIdle := int(max(config.MinConns, config.MinIdleConns))
-	pool, err := testpool.Open(ctx, config.ConnConfig, cluster.Config{
-		BeforeConnect: config.BeforeConnect,
-		AfterConnect:  config.AfterConnect,
-		Settings: cluster.Settings{
-			MaxConnsPerNode:       int(config.MaxConns),
-			MinIdle:               minIdle,
-			MinIdleSet:            minIdle > 0,
-			MaxConnLifetime:       config.MaxConnLifetime,
-			MaxConnLifetimeJitter: config.MaxConnLifetimeJitter,
-			MaxConnIdleTime:       config.MaxConnIdleTime,
-		},
-	})
+	pool, err := testpool.OpenPgxpool(ctx, &config.Config)
 	if err != nil {
 		return nil, err
 	}
-	return &Pool{Pool: pool, config: config}, nil
+	return &Pool{pool}, nil
 }
 
 // Config returns a copy of the pool's configuration.
-func (p *Pool) Config() *Config { return p.config.Copy() }
+func (p *Pool) Config() *Config { return &Config{Config: *p.Pool.Config()} }
 
 // AcquireAllIdle has no counterpart.
 func (p *Pool) AcquireAllIdle(context.Context) []*Conn { return nil }

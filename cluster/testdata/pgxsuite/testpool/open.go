@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cluster/pgxpool"
 	"github.com/anywriter/anywriter/health"
 )
 
@@ -31,6 +32,33 @@ func Open(ctx context.Context, conn *pgx.ConnConfig, config cluster.Config) (*cl
 	pool, err := cluster.Open(ctx, config)
 	if err != nil {
 		return nil, err
+	}
+	select {
+	case <-probed:
+		return pool, nil
+	case <-ctx.Done():
+		pool.Close()
+		return nil, ctx.Err()
+	}
+}
+
+// OpenPgxpool is Open for package pgxpool. It keeps the default of the key errors.
+func OpenPgxpool(ctx context.Context, config *pgxpool.Config) (*pgxpool.Pool, error) {
+	if config.ConnConfig != nil && !isTestServer(config.ConnConfig) {
+		return nil, fmt.Errorf("%s isn't a server of this test", address(config.ConnConfig))
+	}
+	pool, err := pgxpool.NewWithConfig(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+	probed := make(chan struct{})
+	var once sync.Once
+	stop := pool.Cluster().Listen(cluster.EventListener{
+		StateChanged: func(string, health.State, health.Reason) { once.Do(func() { close(probed) }) },
+	})
+	defer stop()
+	if pool.Cluster().Stats().Nodes[0].State != health.Unknown { // the probe has ended before Listen
+		return pool, nil
 	}
 	select {
 	case <-probed:
