@@ -18,6 +18,11 @@ func ParseConfig(names ...string) (Config, error) { return cluster.ParseConfig(n
 // driver: for statistics, and for use without database/sql. The cluster
 // belongs to the DB: don't close it.
 //
+// If the program mainly uses the pool, open that first and call [OpenDBFromPool]. Otherwise:
+//   - Closing the DB, as a migration tool may do, closes the pool too.
+//   - While the DB has no handle, for example after SetConnMaxIdleTime has closed the last one, the pool
+//     keeps no idle connection, and each call after a pause logs in. Set min_idle=1 to prevent that.
+//
 // Behind a wrapper, for tracing for example, FromDB needs one of the DB's connections,
 // and waits for it for five seconds at most. If the wrapper makes that impossible, call
 // [Connector.Cluster] before the connector is wrapped.

@@ -21,7 +21,8 @@
 //
 // Use [sql.Open] unless the program needs hooks, a logger or a custom dialer. For those, call
 // [ParseConfig], change the [Config], and pass the result of [NewConnector] to [sql.OpenDB].
-// A program that uses pgxpool and not database/sql should call [cluster.New].
+// A program for pgx's pool imports [github.com/anywriter/anywriter/cluster/pgxpool], and gets a DB on
+// that pool from [OpenDBFromPool].
 //
 // [FromDB] returns the cluster behind a database, for statistics and events.
 //
