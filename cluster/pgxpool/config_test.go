@@ -199,6 +199,12 @@ func TestChangedAddressesAndTLS(t *testing.T) {
 			other, _ := pgx.ParseConfig("host=x,a sslmode=verify-full")
 			*c = *other
 		}, "x:5432 verify(x), a:5432 verify(a)"},
+		"such a configuration with another host": {"host=a", func(c conn) {
+			other, _ := pgx.ParseConfig("host=old")
+			*c = *other
+			c.Host = "x"
+		}, "x:5432 tls(old) plain"},
+		"from a socket to TCP": {"host=/run", func(c conn) { c.Host = "x" }, "x:5432 plain"},
 
 		"the first host's name": {"host=a,b sslmode=disable", verifyA, "a:5432 verify(a), b:5432 verify(b)"},
 		"prefer needs TLS then": {"host=a,b", verifyA, "a:5432 verify(a), b:5432 verify(b)"},
@@ -252,6 +258,7 @@ func TestRefusedChanges(t *testing.T) {
 		{"host=a", func(c *Config) { c.ConnConfig.Fallbacks[0] = nil }, "nil entry in Fallbacks"},
 		{"host=a", func(c *Config) { c.MaxConns = 0 }, "Config.MaxConns must be from 1 to 10000, got 0"},
 		{"host=a", func(c *Config) { c.MinConns = -1 }, "Config.MinConns must be from 0 to 10000, got -1"},
+		{"host=/run sslmode=require", func(c *Config) { c.ConnConfig.Host = "x" }, "sslmode demands TLS"},
 		{"host=a,b", func(c *Config) { c.ConnConfig.Host = "x" }, "change the hosts in the name"},
 		{"host=a,b", func(c *Config) { c.ConnConfig.Port = 7 }, "change the hosts in the name"},
 		{"host=a,b", func(c *Config) { c.ConnConfig.Fallbacks = nil }, "require TLS by sslmode"},
