@@ -1,9 +1,11 @@
 // Package pgxpool is package [cluster] under the names of pgx's pool. A program for that pool
 // changes its import, and lists all nodes in the data source name:
 //
-//	import "github.com/anywriter/anywriter/cluster/pgxpool"
-//
 //	pool, err := pgxpool.New(ctx, "postgres://app:secret@n1,n2,n3/bank")
+//	if err != nil {
+//		log.Fatal(err)
+//	}
+//	defer pool.Close()
 //
 // The pool then sends each operation to a healthy node, and retries statements where that is safe.
 // [Pool.RunTx] also retries transactions. The sizes of [Config] apply to each node.
