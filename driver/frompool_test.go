@@ -125,6 +125,9 @@ func TestDBFromPoolSharesTheLimit(t *testing.T) {
 				_, err = tx.Exec("select 1")
 				require.NoError(t, err)
 			}
+			unused, err := db.Conn(t.Context()) // a DB with its own pool would get a connection for each handle
+			require.NoError(t, err)
+			defer unused.Close()
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
 			_, err = db.ExecContext(ctx, "select 1")
