@@ -1053,7 +1053,9 @@ type amount struct {
 	exponent int32
 }
 
-func (a amount) Value() (sqldriver.Value, error) { return a.digits.String(), nil }
+func (a amount) Value() (sqldriver.Value, error) {
+	return fmt.Sprintf("%ve%d", a.digits, a.exponent), nil
+}
 
 func TestHotRowQueuesWithADecimal(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
