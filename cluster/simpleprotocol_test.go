@@ -33,6 +33,28 @@ func TestSimpleExecReturnsTheLastTag(t *testing.T) {
 	})
 }
 
+func TestSimpleQueryReturnsTheTagOfItsRows(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		dsn := drivertest.SharedDSN(t) + simpleProtocol
+		ours, control := openOurPool(t, dsn), openPgxpool(t, dsn)
+		defer ours.close()
+		defer control.close()
+		mustExec(t, ours, "drop table if exists simple_results; create table simple_results (n int)")
+		tagOf := func(p *anyPool, text string) string {
+			rows, err := p.Query(t.Context(), text)
+			require.NoError(t, err)
+			rows.Close()
+			require.NoError(t, rows.Err())
+			return rows.CommandTag().String()
+		}
+		const insert = "insert into simple_results values (1), (2)"
+		for _, text := range []string{insert + "; delete from simple_results", "values (1); values (1), (2)", "values (1); " + insert} {
+			assert.Equal(t, tagOf(control, text), tagOf(ours, text), text)
+		}
+		assert.Equal(t, "SELECT 1", tagOf(ours, insert+"; values (1); values (1), (2)"), "pgx returns no rows here")
+	})
+}
+
 func TestSimpleExecWithoutArgumentsIsSentAsItIs(t *testing.T) {
 	drivertest.WithShared(t, func(t *testing.T) {
 		p := openOurPool(t, drivertest.SharedDSN(t)+simpleProtocol)
