@@ -153,6 +153,18 @@ func TestRawCopyIntoTemporaryTablesOfOneName(t *testing.T) {
 	})
 }
 
+func TestRawQueryAfterTheDriverHasDroppedAllNames(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t, oneQuietConn)
+		query := func(pc *pgx.Conn) { require.Equal(t, 1, scanned[int](t, pc, "select $1::int", 1)) }
+		for _, drop := range []string{"discard all", "deallocate all"} {
+			rawByAcquire(t, db, query)
+			execOK(t, db, drop)
+			rawByAcquire(t, db, query)
+		}
+	})
+}
+
 func TestRawUseIsFollowedByTheHooks(t *testing.T) {
 	drivertest.WithShared(t, func(t *testing.T) {
 		db := drivertest.OpenWith(t, drivertest.WithParams(drivertest.SharedDSN(t), oneQuietConn), func(c *driver.Config) {
