@@ -165,6 +165,20 @@ func TestRawQueryAfterTheDriverHasDroppedAllNames(t *testing.T) {
 	})
 }
 
+func TestRawUseLeavesNoTypesOfItsSearchPath(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t, oneQuietConn)
+		for _, tenant := range []string{"raw_tenant1", "raw_tenant2"} {
+			execOK(t, db, fmt.Sprintf(`drop schema if exists %[1]s cascade; create schema %[1]s;
+				create type %[1]s.mood as enum ('glad'); create table %[1]s.moods (m %[1]s.mood)`, tenant))
+			require.NoError(t, pgx.BeginFunc(t.Context(), drivertest.ClusterOf(t, db), func(tx pgx.Tx) error {
+				mustExec(t, tx.Conn(), "set local search_path = "+tenant)
+				return errorOnly(tx.Exec(t.Context(), "insert into moods values ($1)", "glad"))
+			}))
+		}
+	})
+}
+
 func TestRawUseIsFollowedByTheHooks(t *testing.T) {
 	drivertest.WithShared(t, func(t *testing.T) {
 		db := drivertest.OpenWith(t, drivertest.WithParams(drivertest.SharedDSN(t), oneQuietConn), func(c *driver.Config) {
