@@ -13,6 +13,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
 // rawUse gives the *pgx.Conn of a DB to a function, and then waits for the session's reset.
@@ -238,4 +239,35 @@ func TestRawCopyFromHasThePresentTypes(t *testing.T) {
 			require.Equal(t, 2, valueIn[int](t, control, "select count(*) from raw_widened where n = 7"), way)
 		}
 	})
+}
+
+func TestRawUseKeepsNamesOnlyIfThePoolerDoes(t *testing.T) {
+	const text = "select $1::int + 1"
+	for name, c := range map[string]struct {
+		settings map[string]string
+		keeps    bool
+	}{
+		"session mode": {map[string]string{"pool_mode": "session"}, true},
+		"cleaning up":  {map[string]string{"pool_mode": "transaction", "server_reset_query": "DISCARD ALL", "server_reset_query_always": "1"}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			drivertest.SharedDSN(t)
+			b := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{Settings: c.settings})
+			drivertest.WithShared(t, func(t *testing.T) {
+				db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), oneQuietConn))
+				query := func(pc *pgx.Conn) { scanned[int](t, pc, text, 1) }
+				batch := func(pc *pgx.Conn) { require.NoError(t, pc.SendBatch(t.Context(), batchOf(text, 1)).Close()) }
+				conns := map[*pgx.Conn]bool{}
+				for _, call := range []func(*pgx.Conn){query, query, batch, batch, query} {
+					rawByAcquire(t, db, func(pc *pgx.Conn) {
+						conns[pc] = true
+						mustExec(t, pc, "begin")
+						call(pc)
+						mustExec(t, pc, "commit")
+					})
+				}
+				require.Equal(t, c.keeps, len(conns) == 1)
+			})
+		})
+	}
 }
