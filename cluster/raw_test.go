@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
@@ -52,8 +53,8 @@ func rawByTx(t *testing.T, db *sql.DB, use func(*pgx.Conn)) {
 var rawUses = map[string]rawUse{"Acquire": rawByAcquire, "WithPgx": rawByWithPgx, "Tx.Conn": rawByTx}
 
 func TestRoundTripsOfARawUse(t *testing.T) {
-	// Each use has its query and the reset. The transaction adds two statements and COMMIT.
-	for name, want := range map[string]int{"Acquire": 2, "WithPgx": 2, "Tx.Conn": 5} {
+	// Each use has a description, its query and the reset. The transaction adds two statements and COMMIT.
+	for name, want := range map[string]int{"Acquire": 3, "WithPgx": 3, "Tx.Conn": 6} {
 		t.Run(name, func(t *testing.T) {
 			withCountedTrips(t, "", func(t *testing.T, db *sql.DB, trips func(func()) int) {
 				const texts = 20
@@ -102,11 +103,11 @@ func TestRawUseKeepsStatementsOnlyIfItsCallsAreKnown(t *testing.T) {
 		{"no call", nil, true},
 		{"a query", calls{exec("select $1::int", 1)}, true},
 		{"named arguments", calls{exec("select @n::int", pgx.NamedArgs{"n": 1})}, true},
-		{"a batch", calls{batch("select 1")}, true},
+		{"a batch, whose names pgx doesn't trace", calls{batch("select 1")}, false},
 		{"SET", calls{exec("set work_mem = '5MB'")}, true},
 		{"CopyFrom", calls{func(pc *pgx.Conn) error {
 			return errorOnly(pc.CopyFrom(ctx, pgx.Identifier{"raw_rows"}, []string{"n"}, pgx.CopyFromRows([][]any{{1}})))
-		}}, false},
+		}}, true},
 		{"Prepare", calls{func(pc *pgx.Conn) error { return errorOnly(pc.Prepare(ctx, "mine", "select 1")) }}, false},
 		{"Prepare of a text", calls{func(pc *pgx.Conn) error { return errorOnly(pc.Prepare(ctx, "select 1", "select 1")) }}, false},
 		{"PREPARE", calls{exec(prepare)}, false},
@@ -117,7 +118,7 @@ func TestRawUseKeepsStatementsOnlyIfItsCallsAreKnown(t *testing.T) {
 		{"PgConn after a query", calls{exec("select 1"), byPgConn}, false},
 		{"DEALLOCATE", calls{exec(prepare), exec("deallocate mine")}, false},
 		{"Deallocate", calls{func(pc *pgx.Conn) error { return pc.Deallocate(ctx, "mine") }}, false},
-		{"a query under a setting", calls{exec("set search_path = pg_catalog"), exec("select $1::int + 12", 1)}, false},
+		{"a query under a setting", calls{exec("set search_path = pg_catalog"), exec("select $1::int + 12", 1)}, true},
 		{"DDL", calls{exec("alter table raw_rows alter n type bigint")}, false},
 	}
 	drivertest.WithShared(t, func(t *testing.T) {
@@ -241,24 +242,22 @@ func TestRawCopyFromHasThePresentTypes(t *testing.T) {
 	})
 }
 
-func TestRawUseKeepsNamesOnlyIfThePoolerDoes(t *testing.T) {
+func TestRawUseNeedsNoNameOfAnEarlierOneBehindAPooler(t *testing.T) {
 	const text = "select $1::int + 1"
-	for name, c := range map[string]struct {
-		settings map[string]string
-		keeps    bool
-	}{
-		"session mode": {map[string]string{"pool_mode": "session"}, true},
-		"cleaning up":  {map[string]string{"pool_mode": "transaction", "server_reset_query": "DISCARD ALL", "server_reset_query_always": "1"}, false},
+	for name, settings := range map[string]map[string]string{
+		"session mode": {"pool_mode": "session"},
+		"one session":  {"pool_mode": "transaction", "default_pool_size": "1"},
+		"cleaning up":  {"pool_mode": "transaction", "server_reset_query": "DISCARD ALL", "server_reset_query_always": "1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			drivertest.SharedDSN(t)
-			b := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{Settings: c.settings})
+			b := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{Settings: settings})
 			drivertest.WithShared(t, func(t *testing.T) {
 				db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), oneQuietConn))
 				query := func(pc *pgx.Conn) { scanned[int](t, pc, text, 1) }
 				batch := func(pc *pgx.Conn) { require.NoError(t, pc.SendBatch(t.Context(), batchOf(text, 1)).Close()) }
 				conns := map[*pgx.Conn]bool{}
-				for _, call := range []func(*pgx.Conn){query, query, batch, batch, query} {
+				for _, call := range []func(*pgx.Conn){query, query, query, batch} {
 					rawByAcquire(t, db, func(pc *pgx.Conn) {
 						conns[pc] = true
 						mustExec(t, pc, "begin")
@@ -266,8 +265,56 @@ func TestRawUseKeepsNamesOnlyIfThePoolerDoes(t *testing.T) {
 						mustExec(t, pc, "commit")
 					})
 				}
-				require.Equal(t, c.keeps, len(conns) == 1)
+				require.Len(t, conns, 1)
 			})
+		})
+	}
+}
+
+// pgx's own cache ends with the use. The driver can't repeat a raw call that meets an outdated statement.
+func TestRawQueryIsDescribedInEachUse(t *testing.T) {
+	for _, mode := range []string{"cache_statement", "cache_describe"} {
+		drivertest.WithShared(t, func(t *testing.T) {
+			db, control := drivertest.OpenShared(t, oneQuietConn, "default_query_exec_mode="+mode), drivertest.OpenPgx(t)
+			noon := time.Date(2024, time.May, 6, 12, 0, 0, 0, time.UTC)
+			const insert = "insert into raw_days values ($1, 'now') returning *"
+			for name, call := range map[string]func(*pgx.Conn){
+				"a query": func(pc *pgx.Conn) { mustExec(t, pc, insert, noon) },
+				"a batch": func(pc *pgx.Conn) { require.NoError(t, pc.SendBatch(t.Context(), batchOf(insert, noon)).Close()) },
+			} {
+				for way, use := range rawUses {
+					execOK(t, control, "drop table if exists raw_days; create table raw_days (day date, at timestamptz)")
+					use(t, db, call)
+					use(t, db, call)
+					execOK(t, control, "alter table raw_days alter day type timestamp")
+					use(t, db, call)
+					const stored = "select count(distinct at) || ' times, until ' || max(day)::time from raw_days"
+					require.Equal(t, "3 times, until 12:00:00", valueIn[string](t, control, stored), "%s, %s, %s", mode, name, way)
+				}
+			}
+		})
+	}
+}
+
+// The reset empties pgx's caches, which also have the statements of the login hooks.
+func TestRawQueryBesideTheStatementsOfAHook(t *testing.T) {
+	for name, hook := range map[string]func(context.Context, *pgx.Conn) error{
+		"a query": func(ctx context.Context, pc *pgx.Conn) error { return errorOnly(pc.Exec(ctx, "select $1::int", 1)) },
+		"a batch": func(ctx context.Context, pc *pgx.Conn) error {
+			return pc.SendBatch(ctx, batchOf("select $1::int", 1)).Close()
+		},
+		"a name": func(ctx context.Context, pc *pgx.Conn) error { return errorOnly(pc.Prepare(ctx, "mine", "select 1")) },
+		"its text": func(ctx context.Context, pc *pgx.Conn) error {
+			return errorOnly(pc.Prepare(ctx, "select 1", "select 1"))
+		},
+	} {
+		drivertest.WithShared(t, func(t *testing.T) {
+			db := drivertest.OpenWith(t, drivertest.WithParams(drivertest.SharedDSN(t), oneQuietConn), func(c *driver.Config) { c.AfterConnect = hook })
+			pids := map[int]bool{}
+			for range 3 {
+				rawByAcquire(t, db, func(pc *pgx.Conn) { pids[scanned[int](t, pc, "select pg_backend_pid() + $1", 0)] = true })
+			}
+			require.Len(t, pids, 1, "%s: a hook that fails gets its connection replaced", name)
 		})
 	}
 }
