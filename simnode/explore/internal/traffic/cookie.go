@@ -11,11 +11,14 @@ import (
 var (
 	// ordinaryWord matches a word without digits or inner capitals, and several that are joined as in a path.
 	ordinaryWord = regexp.MustCompile(`^(?:[/_-]*[A-Z]?[a-z]+)(?:[/_-]+[A-Z]?[a-z]+)*[/_-]*$`)
+	// overlongWord matches more letters in a row than nearly any word has.
+	overlongWord = regexp.MustCompile(`[a-z]{21}`)
 	// wordBefore and wordAfter match the text around a word of a sentence.
 	wordBefore = regexp.MustCompile(`[\pL\d] ?[,.:!?]? [\\"'(“„«]*\pL*$`)
 	wordAfter  = regexp.MustCompile(`^\pL*[\\"')”“»]*[,.:!?]? [\pL\d]`)
-	// announcesToken matches the words before a credential, which may look like an ordinary word.
-	announcesToken = regexp.MustCompile(`(?i)(?:^(?:bearer|basic|token)|\b(?:token|code|password|key|secret)(?::| is)) ["']?$`)
+	// announcesToken matches the words, or a name such as "sid=", before a credential, which may look like an ordinary word.
+	announcesToken = regexp.MustCompile(`(?i)(?:^(?:bearer|basic|token)|\b(?:token|code|password|key|secret)(?::| is:?)) ["']?$` +
+		`|(?:token|code|password|key|secret|session|id)=["']?$`)
 )
 
 // cookieParts returns the parts of a cookie's value that may be tokens, and those that are words of a sentence.
@@ -24,7 +27,8 @@ func cookieParts(value string) (tokens, words []string) {
 	for _, at := range tokenPart.FindAllStringIndex(value, -1) {
 		before, part, after := value[max(at[0]-contextBytes, 0):at[0]], value[at[0]:at[1]], value[at[1]:]
 		isInSentence := wordBefore.MatchString(before) || wordAfter.MatchString(after)
-		if isInSentence && ordinaryWord.MatchString(part) && !announcesToken.MatchString(before) {
+		isWord := ordinaryWord.MatchString(part) && !overlongWord.MatchString(part)
+		if isInSentence && isWord && !announcesToken.MatchString(before) {
 			words = append(words, part)
 		} else {
 			tokens = append(tokens, part)

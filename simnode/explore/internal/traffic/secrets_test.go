@@ -75,6 +75,7 @@ func TestAWordOfACookiesSentenceIsNoSecret(t *testing.T) {
 		"Your%20%22newsletter-settings%22%20were%20saved":    "newsletter-settings",
 		url.PathEscape(`{"notice":"3 invitations"}`):         "invitations",
 		url.PathEscape("Merci, déjà là : inscription faite"): "inscription",
+		"notice=subscription saved":                          "subscription",
 		"Password confirmation sent":                         "confirmation",
 		"See /settings/billing for more":                     "/settings/billing",
 	} {
@@ -82,14 +83,18 @@ func TestAWordOfACookiesSentenceIsNoSecret(t *testing.T) {
 		assert.Contains(t, secretsOf(value), value)
 	}
 	for value, token := range map[string]string{
-		"abcdefghij":                 "abcdefghij",
-		"s%3Aabcdefghij.signature":   "abcdefghij",
-		"Bearer abcdefghij":          "abcdefghij",
-		"Your code is abcdefghij":    "abcdefghij",
-		"New API key: abcdefghij":    "abcdefghij",
-		"Enter a8f3k2j9x to confirm": "a8f3k2j9x",
-		"Enter qZxWvKpTm to confirm": "qZxWvKpTm",
-		"Enter QZXWVKPTM to confirm": "QZXWVKPTM",
+		"abcdefghij":                                                     "abcdefghij",
+		"s%3Aabcdefghij.signature":                                       "abcdefghij",
+		"Bearer abcdefghij":                                              "abcdefghij",
+		"Your code is abcdefghij":                                        "abcdefghij",
+		"New API key: abcdefghij":                                        "abcdefghij",
+		"Enter a8f3k2j9x to confirm":                                     "a8f3k2j9x",
+		"Your password is: abcdefghij":                                   "abcdefghij",
+		"sid=abcdefghij user=ann":                                        "abcdefghij",
+		"Enter kqzmwhtrplxnvbdgsfjcyaeu to confirm":                      "kqzmwhtrplxnvbdgsfjcyaeu",
+		"Open /confirm/kqzmwhtrplxnvbdgsfjcyaeu now":                     "/confirm/kqzmwhtrplxnvbdgsfjcyaeu",
+		"Enter qZxWvKpTm to confirm":                                     "qZxWvKpTm",
+		"Enter QZXWVKPTM to confirm":                                     "QZXWVKPTM",
 		url.PathEscape(`{"id": "abcdefghij", "notice": "Welcome back"}`): "abcdefghij",
 	} {
 		assert.Contains(t, secretsOf(value), token, value)
