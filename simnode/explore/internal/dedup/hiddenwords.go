@@ -62,9 +62,10 @@ func (b *Baseline) findHiddenWords(ids []string, reports []*report.Report) {
 	b.setHiddenWords(all)
 }
 
-// setHiddenWords puts the longest words first, because one may contain another.
+// setHiddenWords puts the longest words first, because one may contain another. It omits "password",
+// which no version has hidden in a name.
 func (b *Baseline) setHiddenWords(words []string) {
-	b.hiddenWords = union(words, nil)
+	b.hiddenWords = without(union(words, nil), []string{"password"})
 	slices.SortStableFunc(b.hiddenWords, func(a, b string) int { return len(b) - len(a) })
 }
 
