@@ -376,6 +376,9 @@ func TestAFileThatItsToolWouldRefuseLoadsWithAWarning(t *testing.T) {
 		{files{"1_a.sql": gooseUp + "reindex (verbose) table concurrently t;"}, "goose would refuse"},
 		{files{"1_a.sql": gooseUp + "reindex (verbose) schema s;"}, "goose would refuse"},
 		{files{"1_a.sql": gooseUp + "create index -- a note\nconcurrently on t (v);"}, "goose would refuse"},
+		{files{"1_a.sql": gooseUp + "cluster;"}, "goose would refuse"},
+		{files{"1_a.sql": gooseUp + "alter database d set tablespace s;"}, "goose would refuse"},
+		{files{"1_a.sql": gooseUp + "cluster t;"}, ""},
 		{files{"1_a.sql": gooseUp + "reindex (verbose, concurrently false) index i;"}, ""},
 		{files{"1_a.sql": gooseUp + "reindex index i /* not concurrently */;"}, ""},
 	} {
