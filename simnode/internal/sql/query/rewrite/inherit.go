@@ -13,15 +13,33 @@ import (
 // InheritedRows returns the query for the rows of a table and its heirs. With oids the last column is
 // tableoid.
 func InheritedRows(t *catalog.Table, heirs []*catalog.Table, oids bool) *ast.Select {
-	targets := columns(t, "")
-	if oids {
-		targets = append(targets, ast.Target{Expr: &ast.ColumnRef{Name: "tableoid"}})
-	}
 	var all []*ast.Select
 	for _, one := range append([]*catalog.Table{t}, heirs...) {
-		all = append(all, &ast.Select{Targets: targets, From: []ast.FromItem{&ast.FromTable{Table: nameOf(one), Only: true}}})
+		targets := inheritedColumns(t, one)
+		if oids {
+			targets = append(targets, ast.Target{Expr: &ast.ColumnRef{Name: "tableoid"}})
+		}
+		all = append(all, selectOnly(one, targets...))
 	}
 	return union(all)
+}
+
+// inheritedColumns returns the columns of t for a query of one of its heirs. While ALTER TABLE adds a column,
+// its default's function may read t before the heir has the column. The column is then a NULL of its type.
+func inheritedColumns(t, heir *catalog.Table) []ast.Target {
+	targets := columns(t, "")
+	for i, target := range targets {
+		if column, ok := target.Expr.(*ast.ColumnRef); ok && !heir.HasColumn(column.Name) {
+			noRows := selectOnly(t, target)
+			noRows.Where = &ast.Const{Kind: ast.ConstNull}
+			targets[i].Expr = &ast.Subquery{Kind: ast.SubScalar, Query: noRows}
+		}
+	}
+	return targets
+}
+
+func selectOnly(t *catalog.Table, targets ...ast.Target) *ast.Select {
+	return &ast.Select{Targets: targets, From: []ast.FromItem{&ast.FromTable{Table: nameOf(t), Only: true}}}
 }
 
 // FindTable gives the table that a statement means by a name. Its columns have the names that the statement

@@ -19,10 +19,44 @@ alter table t add g float8 default random(), add check (is_known(n))
 
 alter table t add h int default 1, add check (not is_known(n))
 
+alter table t drop constraint t_n_check
+
 begin; insert into t (n, b, d) values (40, 0, 40); delete from t where n = 10;
 alter table t add i int default next_n(); select n, i from t order by n; rollback
 
 alter table t add primary key (n); alter table t add j int default next_n(); select n, j from t order by n
+
+-- An operator, a cast or a domain's check may call the function.
+create table u (n int, m int, o int); insert into u values (10, 1, 30), (20, 2, 30), (30, 3, 30);
+create function plus_rows(int, int) returns int language plpgsql stable as 'begin return $1 + $2 + (select count(*) from u); end';
+create operator ### (leftarg = int, rightarg = int, function = plus_rows);
+create type tally as (rows int);
+create function to_tally(int) returns tally language plpgsql stable as 'begin return row((select count(*)::int from u)); end';
+create cast (int as tally) with function to_tally(int) as assignment;
+create function is_in_u(int) returns bool language plpgsql stable as 'begin return exists (select from u where n = $1); end';
+create domain known as int check (is_in_u(value))
+
+alter table u alter m type bigint using m ### 1; select n, m from u order by n
+
+alter table u alter m type int using (m::int::tally).rows; select n, m from u order by n
+
+alter table u alter o type known; select n, o from u order by n
+
+alter table u add a known default 30; select n, a from u order by n
+
+alter table u add b known default 40
+
+-- Another new column has its constant default.
+create function sum_base() returns int language plpgsql stable as 'begin return (select sum(base) from u); end';
+create function sum_step() returns int language plpgsql as 'begin return (select sum(step) from u); end'
+
+alter table u add base int default 7, add total int default sum_base(); select n, base, total from u order by n
+
+alter table u add steps int default sum_step(), add step int default 2; select n, step, steps from u order by n
+
+create function sum_late() returns int language plpgsql stable as 'begin return (select sum(total) + count(late) from u); end'
+
+alter table u add late int default sum_late(); select n, late from u order by n
 
 -- The new column is there, and is NULL in each row.
 create table items (name text); insert into items values ('c'), ('a'), ('b');
@@ -57,6 +91,11 @@ create table parent (n int); create table heir (x int) inherits (parent); insert
 create function next_parent() returns int language sql as 'select coalesce(max(n), 0) + 1 from parent'
 
 alter table parent add a int default next_parent(); select * from parent order by n
+
+create table second_heir () inherits (parent); create table third_heir () inherits (parent); insert into second_heir values (40, 0); insert into third_heir values (50, 0);
+create function count_b() returns int language plpgsql as 'begin return (select count(*) * 100 + count(b) from parent); end'
+
+alter table parent add b int default count_b(); select * from parent order by n
 
 create table holder (v items)
 

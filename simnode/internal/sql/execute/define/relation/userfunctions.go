@@ -12,17 +12,21 @@ import (
 )
 
 // A user's function in a default or in USING may read the table that is being altered. In PostgreSQL it sees
-// all the old rows, with NULL in the new columns. The simulator writes the new rows into an empty storage, so
-// it calls such functions before the table gets that storage.
+// all the old rows, with a constant default or NULL in the new columns. The simulator writes the new rows into
+// an empty storage, so it calls such functions before the table gets that storage.
 
-// callsUserFunction reports whether an expression calls a function that may run queries.
-func (c *Command) callsUserFunction(x tree.Expr) bool {
+// callsUserFunction reports whether an expression calls a function that may run queries. The check of a
+// domain may call one too.
+func (d *draft) callsUserFunction(x tree.Expr) bool {
 	return tree.Any(x, func(e tree.Expr) bool {
+		if cast, ok := e.(*tree.Cast); ok {
+			return d.hasDomainConstraints(cast.To)
+		}
 		call, ok := e.(*tree.Call)
 		if !ok || call.Fn.OID < catalog.FirstUserOID {
 			return false
 		}
-		f, ok := catalog.FunctionByOID(c.Tx, call.Fn.OID)
+		f, ok := catalog.FunctionByOID(d.Tx, call.Fn.OID)
 		return ok && f.Language != "c"
 	})
 }
@@ -48,7 +52,7 @@ func (d *draft) fillsCallUserFunction() (bool, error) {
 	return false, nil
 }
 
-// showNewColumns gives the old table the draft's new columns, with NULL in each row and without constraints.
+// showNewColumns gives the old table the draft's new columns, without their constraints.
 func (d *draft) showNewColumns() error {
 	kept := slices.IndexFunc(d.fills, func(f fill) bool { return f.from < 0 })
 	partsHaveLostColumns := d.Partition != nil && kept < len(d.old.Columns)
@@ -59,14 +63,33 @@ func (d *draft) showNewColumns() error {
 	if err != nil {
 		return err
 	}
-	for _, c := range d.Columns[kept:] {
-		if _, taken := interim.Column(c.Name); !taken { // by a column that the command drops
-			interim.Columns = append(interim.Columns, catalog.Column{Name: c.Name, Type: c.Type, TypMod: c.TypMod, Num: c.Num, Collation: c.Collation})
-			interim.fills = append(interim.fills, fill{from: -1, computedOnce: true})
+	for i, c := range d.Columns[kept:] {
+		if _, taken := interim.Column(c.Name); taken { // by a column that the command drops
+			continue
 		}
+		shown, err := d.interimFill(d.fills[kept+i].added)
+		if err != nil {
+			return err
+		}
+		interim.Columns = append(interim.Columns, catalog.Column{Name: c.Name, Type: c.Type, TypMod: c.TypMod, Num: c.Num, Collation: c.Collation})
+		interim.fills = append(interim.fills, shown)
 	}
 	interim.moved = true
 	return interim.store()
+}
+
+// interimFill returns what a function sees in a new column: its default if that is constant, or else NULL.
+// added may be nil.
+func (d *draft) interimFill(added *catalog.Column) (fill, error) {
+	null := fill{from: -1, computedOnce: true}
+	if added == nil {
+		return null, nil
+	}
+	x, _, err := d.defaultOf(d.Meaning(), added)
+	if err != nil || x == nil || tree.Volatile(x) || d.callsUserFunction(x) {
+		return null, err
+	}
+	return fill{from: -1, added: added}, nil
 }
 
 // fillAhead sets draft.filled.
