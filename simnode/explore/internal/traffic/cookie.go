@@ -3,6 +3,7 @@ package traffic
 import (
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -13,22 +14,33 @@ var (
 	ordinaryWord = regexp.MustCompile(`^(?:[/_-]*[A-Z]?[a-z]+)(?:[/_-]+[A-Z]?[a-z]+)*[/_-]*$`)
 	// overlongWord matches more letters in a row than nearly any word has.
 	overlongWord = regexp.MustCompile(`[a-z]{21}`)
-	// wordBefore and wordAfter match the text around a word of a sentence.
-	wordBefore = regexp.MustCompile(`[\pL\d] ?[,.:!?]? [\\"'(“„«]*\pL*$`)
-	wordAfter  = regexp.MustCompile(`^\pL*[\\"')”“»]*[,.:!?]? [\pL\d]`)
+	// wordBefore and wordAfter match the text around a word of a sentence: white space and any punctuation, and
+	// then another word, a number or an emoji.
+	wordBefore = regexp.MustCompile(`[\pL\d\p{So}]` + spacedGap + `\pL*$`)
+	wordAfter  = regexp.MustCompile(`^\pL*` + spacedGap + `[\pL\d\p{So}]`)
 	// announcesToken matches the words, or a name such as "sid=", before a credential, which may look like an ordinary word.
-	announcesToken = regexp.MustCompile(`(?i)(?:^(?:bearer|basic|token)|\b(?:token|code|password|key|secret)(?::| is:?)) ["']?$` +
-		`|(?:token|code|password|key|secret|session|id)=["']?$`)
+	announcesToken = regexp.MustCompile(`(?i)(?:^(?:bearer|basic|token) ` +
+		`|\b(?:token|code|password|key|secret)(?:\s+is\s|\s+is:|\s*[:"'(\[–—-])` +
+		`|(?:token|code|password|key|secret|session|id)=)` + punctuation + `*$`)
+	// textTag matches the tags of HTML that format a message. Others may hold a value, as <code> does.
+	textTag = regexp.MustCompile(`</?(?:a|b|br|div|em|h\d|i|li|p|small|span|strong|u|ul)(?:[\s/][^<>]*)?>`)
+	// betweenStrings matches what separates two strings of JSON or a similar format.
+	betweenStrings = regexp.MustCompile(`["'][\])]*[:,]\s*["'\[(]`)
+)
+
+const (
+	// punctuation matches a character between two words. It omits those that separate the fields of a record.
+	punctuation = `[^\pL\d{}|=]`
+	spacedGap   = punctuation + `*[\s\pZ]` + punctuation + `*`
 )
 
 // cookieParts returns the parts of a cookie's value that may be tokens, and those that are words of a sentence.
 func cookieParts(value string) (tokens, words []string) {
-	const contextBytes = 40 // covers the longest match of announcesToken
+	const contextBytes = 200 // covers a few words and a tag with attributes
 	for _, at := range tokenPart.FindAllStringIndex(value, -1) {
-		before, part, after := value[max(at[0]-contextBytes, 0):at[0]], value[at[0]:at[1]], value[at[1]:]
-		isInSentence := wordBefore.MatchString(before) || wordAfter.MatchString(after)
-		isWord := ordinaryWord.MatchString(part) && !overlongWord.MatchString(part)
-		if isInSentence && isWord && !announcesToken.MatchString(before) {
+		from, to := at[0], at[1]
+		part := value[from:to]
+		if isWord(value[max(from-contextBytes, 0):from], part, value[to:min(to+contextBytes, len(value))]) {
 			words = append(words, part)
 		} else {
 			tokens = append(tokens, part)
@@ -37,13 +49,45 @@ func cookieParts(value string) (tokens, words []string) {
 	return tokens, words
 }
 
-// CookieWords returns the words of the sentences in an exchange's cookies. Before version 6 of the rules they
-// counted as secrets, so the IDs of older baselines lack them.
+// isWord reports whether a part between two texts is an ordinary word of a sentence.
+func isWord(before, part, after string) bool {
+	if !ordinaryWord.MatchString(part) || overlongWord.MatchString(part) {
+		return false
+	}
+	before, after = withoutMarkup(before), withoutMarkup(after)
+	isInSentence := wordBefore.MatchString(before) || wordAfter.MatchString(after)
+	return isInSentence && !announcesToken.MatchString(before)
+}
+
+// withoutMarkup replaces a message's tags by spaces, and puts a bar between the strings of a document.
+func withoutMarkup(text string) string {
+	return betweenStrings.ReplaceAllString(textTag.ReplaceAllString(text, " "), "|")
+}
+
+// cookieSecrets returns the forms of a cookie's value, and the parts that may be tokens.
+func cookieSecrets(value string) []string {
+	plain, spaced := unescapeCookie(value)
+	tokens, _ := cookieParts(spaced)
+	for _, part := range tokenPart.FindAllString(plain, -1) {
+		if strings.Contains(part, "+") { // it may be base64
+			tokens = append(tokens, part)
+		}
+	}
+	return append(tokens, value, plain, spaced)
+}
+
+// CookieWords returns the words of the sentences in an exchange's cookies that counted as secrets before
+// version 6 of the rules. The IDs of older baselines lack them.
 func (x *Exchange) CookieWords() (all []string) {
 	for _, cookie := range append(x.Request.cookies(), x.Response.Cookies...) {
-		_, plain := cookieValue(cookie)
-		_, words := cookieParts(plain)
-		all = append(all, words...)
+		plain, spaced := unescapeCookie(cookieValue(cookie))
+		olderSecrets := tokenPart.FindAllString(plain, -1)
+		_, words := cookieParts(spaced)
+		for _, word := range words {
+			if slices.Contains(olderSecrets, word) {
+				all = append(all, word)
+			}
+		}
 	}
 	return all
 }
@@ -55,11 +99,21 @@ func (r *Request) cookies() (cookies []string) {
 	return cookies
 }
 
-// cookieValue returns a cookie's value as it is sent, and without quotes and escapes. plain is "" if the
-// value isn't escaped properly.
-func cookieValue(cookie string) (value, plain string) {
+// cookieValue returns a cookie's value as it is sent.
+func cookieValue(cookie string) string {
 	pair, _, _ := strings.Cut(cookie, ";")
-	_, value, _ = strings.Cut(pair, "=")
-	plain, _ = url.PathUnescape(strings.Trim(value, `"`))
-	return value, plain
+	_, value, _ := strings.Cut(pair, "=")
+	return value
+}
+
+// unescapeCookie returns a value without quotes and escapes. A plus sign stays in plain, and is a space in
+// spaced, as in a form. If the value isn't escaped properly, plain is "" and spaced keeps the percent signs.
+func unescapeCookie(value string) (plain, spaced string) {
+	value = strings.Trim(value, `"`)
+	plain, err := url.PathUnescape(value)
+	if err != nil {
+		return "", strings.ReplaceAll(value, "+", " ")
+	}
+	spaced, _ = url.QueryUnescape(value) // it accepts the same escapes
+	return plain, spaced
 }

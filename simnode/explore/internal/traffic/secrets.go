@@ -90,9 +90,8 @@ func (s secretFinder) nameOf(around nameStack, own string) string {
 
 func (s secretFinder) addCookies(cookies []string) {
 	for _, cookie := range cookies {
-		if value, plain := cookieValue(cookie); len(value) >= minCookieLength {
-			tokens, _ := cookieParts(plain)
-			s.known.Add("cookie", append(tokens, value, plain)...)
+		if value := cookieValue(cookie); len(value) >= minCookieLength {
+			s.known.Add("cookie", cookieSecrets(value)...)
 		}
 	}
 }

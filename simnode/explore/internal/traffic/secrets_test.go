@@ -63,11 +63,6 @@ func FuzzRequest(f *testing.F) {
 }
 
 func TestAWordOfACookiesSentenceIsNoSecret(t *testing.T) {
-	secretsOf := func(value string) secret.Known {
-		known := secret.Known{}
-		Response{Cookies: []string{"flash=" + value + "; Path=/"}}.AddSecrets(known)
-		return known
-	}
 	for value, word := range map[string]string{
 		"Thanks for your subscription":                       "subscription",
 		`"Your subscription, at last!"`:                      "subscription",
@@ -79,8 +74,8 @@ func TestAWordOfACookiesSentenceIsNoSecret(t *testing.T) {
 		"Password confirmation sent":                         "confirmation",
 		"See /settings/billing for more":                     "/settings/billing",
 	} {
-		assert.NotContains(t, secretsOf(value), word, value)
-		assert.Contains(t, secretsOf(value), value)
+		assert.NotContains(t, secretsOfCookie(value), word, value)
+		assert.Contains(t, secretsOfCookie(value), value)
 	}
 	for value, token := range map[string]string{
 		"abcdefghij":                                                     "abcdefghij",
@@ -97,6 +92,64 @@ func TestAWordOfACookiesSentenceIsNoSecret(t *testing.T) {
 		"Enter QZXWVKPTM to confirm":                                     "QZXWVKPTM",
 		url.PathEscape(`{"id": "abcdefghij", "notice": "Welcome back"}`): "abcdefghij",
 	} {
-		assert.Contains(t, secretsOf(value), token, value)
+		assert.Contains(t, secretsOfCookie(value), token, value)
 	}
+}
+
+func TestACookiesSentenceInEachEncoding(t *testing.T) {
+	for name, escape := range map[string]func(string) string{"path": url.PathEscape, "form": url.QueryEscape} {
+		t.Run(name, func(t *testing.T) {
+			for sentence, word := range map[string]string{
+				"Thanks for your subscription":                       "subscription",
+				"Thanks for your <b>subscription</b>":                "subscription",
+				`<span class="ok">Subscription</span> <i>saved</i>`:  "Subscription",
+				"Saved<br/>favorites":                                "favorites",
+				`Saved to "bookmarks"`:                               "bookmarks",
+				"Saved - favorites":                                  "favorites",
+				"Saved (3) comments":                                 "comments",
+				"Paid $5.00 — checkout.":                             "checkout",
+				"Done! 🎉 payments":                                   "payments",
+				"✅ payments":                                         "payments",
+				"Thanks!\nnewsletter":                                "newsletter",
+				"Forgot your password? Instructions are on the way.": "Instructions",
+			} {
+				assert.NotContains(t, secretsOfCookie(escape(sentence)), word, sentence)
+			}
+			for sentence, token := range map[string]string{
+				"Your token is abcd1234efgh":             "abcd1234efgh",
+				"Your code is abcdefghij":                "abcdefghij",
+				"Your code is <b>abcdefghij</b>":         "abcdefghij",
+				"Your <b>code</b> is:\nabcdefghij":       "abcdefghij",
+				"Your code - abcdefghij":                 "abcdefghij",
+				"Your key (abcdefghij) is ready":         "abcdefghij",
+				"Enter <code>abcdefghij</code> here":     "abcdefghij",
+				"Your key is Zk39dLq0+abcdefgh":          "Zk39dLq0+abcdefgh",
+				"ann | abcdefghij":                       "abcdefghij",
+				`{'ids': ['abcdefghij'], 'user': 'ann'}`: "abcdefghij",
+				"<user>ann</user> <sid>abcdefghij</sid>": "abcdefghij",
+			} {
+				assert.Contains(t, secretsOfCookie(escape(sentence)), token, sentence)
+			}
+		})
+	}
+	assert.Contains(t, secretsOfCookie("Zk39dLq0+abcdefgh.c2ln"), "Zk39dLq0+abcdefgh", "base64 has plus signs of its own")
+	assert.Contains(t, secretsOfCookie("100% done, use abcd1234efgh"), "abcd1234efgh", "a value needn't be escaped")
+}
+
+func TestCookieWordsAreThoseThatOlderVersionsHid(t *testing.T) {
+	for value, want := range map[string][]string{
+		"Thanks for your <b>subscription</b>": {"subscription"},
+		"Saved+to+%22bookmarks%22":            {"bookmarks"},
+		"Thanks+for+your+subscription":        nil,
+		"100% done with checkout":             nil,
+	} {
+		x := Exchange{Response: Response{Cookies: []string{"flash=" + value}}}
+		assert.Equal(t, want, x.CookieWords(), value)
+	}
+}
+
+func secretsOfCookie(value string) secret.Known {
+	known := secret.Known{}
+	Response{Cookies: []string{"flash=" + value + "; Path=/"}}.AddSecrets(known)
+	return known
 }
