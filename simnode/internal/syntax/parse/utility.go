@@ -172,7 +172,7 @@ func (t *translator) vacuum(s *pgquery.VacuumStmt) ast.Utility {
 			t.fail(unknown.ForOption(out.Command, o.Name))
 		}
 		out.Analyze = out.Analyze || o.Name == "analyze"
-		on := !slices.Contains([]string{"false", "off", "0"}, strings.ToLower(o.Value))
+		on := isOn(o)
 		switch o.Name {
 		case "full":
 			out.Full = on
@@ -190,6 +190,11 @@ func (t *translator) vacuum(s *pgquery.VacuumStmt) ast.Utility {
 		t.maintained(out, r.GetRelation(), t.names(r.GetVaCols()))
 	}
 	return out
+}
+
+// isOn returns the value of a Boolean option. One without a value is on.
+func isOn(o ast.Option) bool {
+	return !slices.Contains([]string{"false", "off", "0"}, strings.ToLower(o.Value))
 }
 
 func (t *translator) maintained(out *ast.Maintenance, r *pgquery.RangeVar, columns []string) ast.Utility {
@@ -213,10 +218,14 @@ func (t *translator) reindex(s *pgquery.ReindexStmt) ast.Utility {
 	default:
 		out.Alone, out.Database = "REINDEX DATABASE", s.Name
 	}
+	concurrently := false
 	for _, o := range t.options(s.Params) {
 		if o.Name == "concurrently" {
-			out.Alone = "REINDEX CONCURRENTLY"
+			concurrently = isOn(o)
 		}
+	}
+	if concurrently {
+		out.Alone = "REINDEX CONCURRENTLY"
 	}
 	return t.maintained(out, s.Relation, nil)
 }
