@@ -52,13 +52,18 @@ func (c *Command) AlterTable(n *ast.AlterTable) error {
 		}
 		commands, d.later = append(d.later, commands...), nil // a new column's constraints precede the others
 	}
+	beforeRewrite := c.Tx.Visibility.Hold(func() {})
+	defer beforeRewrite.Release()
 	if err := d.finish(); err != nil {
 		return err
 	}
 	if err := c.passNewIndexes(t, n.Only); err != nil {
 		return err
 	}
-	return d.eachHeir(func(heir *draft) error { return heir.follow(d, n) })
+	return d.eachHeir(func(heir *draft) error {
+		heir.functionView = beforeRewrite
+		return heir.follow(d, n)
+	})
 }
 
 // unplaced takes the place out of an error, as PostgreSQL gives none for what it looks at

@@ -75,6 +75,7 @@ func (d *draft) showNewColumns() error {
 		interim.fills = append(interim.fills, shown)
 	}
 	interim.moved = true
+	d.functionView = nil // it would lack the table's own rows, which are written anew here
 	return interim.store()
 }
 
@@ -100,6 +101,9 @@ func (d *draft) fillAhead() error {
 	}
 	d.filled = map[txlog.Key]types.Row{}
 	return d.Tx.Each(d.Ctx, d.old, func(key txlog.Key, row types.Row) (err error) {
+		if d.functionView != nil {
+			defer d.Tx.Visibility.Leave(d.functionView.Enter())
+		}
 		d.filled[key], err = form.fill(row)
 		return cmp.Or(err, context.Cause(d.Ctx))
 	})
