@@ -188,6 +188,8 @@ func (p *cutPlan) direct(at cutTarget, before, copies bool) {
 	if at.kind == cutCopy {
 		p.writes = "iii"
 	}
+	closes := at.types == "C" && at.dir == faultproxy.ToServer || at.types == "3"
+	p.args = p.args || closes // an Exec without arguments leaves no statement to close
 	if p.rule.Action != faultproxy.Cut && p.rule.Action != faultproxy.Hold {
 		p.rule.Action, p.ending = faultproxy.Reset, endNone
 	}
