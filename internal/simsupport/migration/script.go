@@ -162,6 +162,7 @@ func (t *tool) statements(f *folder, name string, s section) ([]Statement, error
 // markSharedQueries sets Statement.sharesQuery in the statements of a piece, or of a result of split.
 func (t *tool) markSharedQueries(statements []Statement, isBlock bool) {
 	switch {
+	case t.sends == sendsStatements:
 	case t.sends == sendsPieces, t.sends == sendsLines && isBlock:
 		markOneQuery(statements)
 	case t.sends == sendsLines:
