@@ -204,6 +204,33 @@ func TestChangedAddressesAndTLS(t *testing.T) {
 			*c = *other
 			c.Host = "x"
 		}, "x:5432 tls(old) plain"},
+		"another host with its own TLS": {"host=old", func(c conn) {
+			c.Host = "a"
+			verifyA(c)
+		}, "a:5432 verify(a)"},
+		"the same after allow": {"host=old sslmode=allow", func(c conn) {
+			c.Host = "a"
+			verifyA(c)
+		}, "a:5432 verify(a)"},
+		"the same with an added fallback": {"host=old", func(c conn) {
+			c.Host, c.Fallbacks = "a", append(c.Fallbacks, &pgconn.FallbackConfig{Host: "b", Port: 7})
+			verifyA(c)
+		}, "a:5432 verify(a), b:7 plain"},
+		"the same in a configuration of pgx": {"host=b", func(c conn) {
+			other, _ := pgx.ParseConfig("host=old")
+			*c = *other
+			c.Host = "a"
+			verifyA(c)
+		}, "a:5432 verify(a)"},
+		"a fallback that the program has moved": {"host=old", func(c conn) {
+			c.Host, c.Fallbacks[0].Host = "a", "a"
+			verifyA(c)
+		}, "a:5432 verify(a) plain"},
+		"a configuration of pgx with a fallback to another host": {"host=a", func(c conn) {
+			other, _ := pgx.ParseConfig("host=x sslmode=verify-full")
+			*c = *other
+			c.Fallbacks = []*pgconn.FallbackConfig{{Host: "b", Port: 7}}
+		}, "x:5432 verify(x), b:7 plain"},
 		"from a socket to TCP": {"host=/run", func(c conn) { c.Host = "x" }, "x:5432 plain"},
 
 		"the first host's name": {"host=a,b sslmode=disable", verifyA, "a:5432 verify(a), b:5432 verify(b)"},
@@ -259,6 +286,7 @@ func TestRefusedChanges(t *testing.T) {
 		{"host=a", func(c *Config) { c.MaxConns = 0 }, "Config.MaxConns must be from 1 to 10000, got 0"},
 		{"host=a", func(c *Config) { c.MinConns = -1 }, "Config.MinConns must be from 0 to 10000, got -1"},
 		{"host=/run sslmode=require", func(c *Config) { c.ConnConfig.Host = "x" }, "sslmode demands TLS"},
+		{"host=/run sslrootcert=system", func(c *Config) { c.ConnConfig.Host = "x" }, "sslmode demands TLS"},
 		{"host=a,b", func(c *Config) { c.ConnConfig.Host = "x" }, "change the hosts in the name"},
 		{"host=a,b", func(c *Config) { c.ConnConfig.Port = 7 }, "change the hosts in the name"},
 		{"host=a,b", func(c *Config) { c.ConnConfig.Fallbacks = nil }, "require TLS by sslmode"},
