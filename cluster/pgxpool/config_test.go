@@ -231,6 +231,12 @@ func TestChangedAddressesAndTLS(t *testing.T) {
 			*c = *other
 			c.Fallbacks = []*pgconn.FallbackConfig{{Host: "b", Port: 7}}
 		}, "x:5432 verify(x), b:7 plain"},
+		"a configuration of pgx with TLS for each host": {"host=x", func(c conn) {
+			other, _ := pgx.ParseConfig("host=a,b sslmode=require")
+			*c = *other
+			verifyA(c)
+			c.Fallbacks[0].TLSConfig = &tls.Config{ServerName: "b"}
+		}, "a:5432 verify(a), b:5432 verify(b)"},
 		"from a socket to TCP": {"host=/run", func(c conn) { c.Host = "x" }, "x:5432 plain"},
 
 		"the first host's name": {"host=a,b sslmode=disable", verifyA, "a:5432 verify(a), b:5432 verify(b)"},
@@ -290,6 +296,10 @@ func TestRefusedChanges(t *testing.T) {
 		{"host=a,b", func(c *Config) { c.ConnConfig.Host = "x" }, "change the hosts in the name"},
 		{"host=a,b", func(c *Config) { c.ConnConfig.Port = 7 }, "change the hosts in the name"},
 		{"host=a,b", func(c *Config) { c.ConnConfig.Fallbacks = nil }, "require TLS by sslmode"},
+		{"host=a", func(c *Config) {
+			c.ConnConfig, _ = pgx.ParseConfig("host=x,y")
+			c.ConnConfig.TLSConfig = &tls.Config{ServerName: "x"}
+		}, "give that name to pgxpool.ParseConfig"},
 		{"host=a;host=b sslmode=verify-full", func(c *Config) { c.ConnConfig.TLSConfig.MinVersion = tls.VersionTLS13 }, "different TLS settings"},
 	} {
 		config := parse(t, c.dsn)
