@@ -34,6 +34,7 @@ func openWithPoolConfig(t *testing.T, name string, change func(*pgxpool.Config))
 	pool, err := pgxpool.NewWithConfig(t.Context(), config)
 	require.NoError(t, err)
 	t.Cleanup(pool.Close)
+	*config = pgxpool.Config{} // the pool has a copy
 	return pool
 }
 

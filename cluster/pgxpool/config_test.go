@@ -2,8 +2,11 @@ package pgxpool
 
 import (
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
@@ -277,6 +280,43 @@ func TestOwnCheckReachesEveryHost(t *testing.T) {
 		c.ConnConfig.TLSConfig.VerifyPeerCertificate = func([][]byte, [][]*x509.Certificate) error { return errRefused }
 	})
 	require.ErrorIs(t, config.Nodes[1].Conn.TLSConfig.VerifyPeerCertificate(nil, nil), errRefused)
+}
+
+// writeCertificate writes a new self-signed certificate and its key to one file, and returns the certificate.
+// The fixture of package drivertest would be an import cycle.
+func writeCertificate(t *testing.T, file string) []byte {
+	t.Helper()
+	public, private, err := ed25519.GenerateKey(rand.Reader)
+	require.NoError(t, err)
+	template := &x509.Certificate{NotAfter: time.Now().Add(time.Hour)}
+	cert, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	require.NoError(t, err)
+	key, err := x509.MarshalPKCS8PrivateKey(private)
+	require.NoError(t, err)
+	text := slices.Concat(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}))
+	require.NoError(t, os.WriteFile(file, text, 0o600))
+	return cert
+}
+
+func TestChangedTLSKeepsReadingTheFileOfAuthorities(t *testing.T) {
+	file := filepath.ToSlash(filepath.Join(t.TempDir(), "root.pem"))
+	old := writeCertificate(t, file)
+	config := changed(t, "host=a,b sslmode=verify-ca sslrootcert='"+file+"'", func(c *Config) {
+		c.ConnConfig.TLSConfig.MinVersion = tls.VersionTLS13
+	})
+	renewed := writeCertificate(t, file)
+	verify := config.Nodes[1].Conn.TLSConfig.VerifyPeerCertificate
+	require.NoError(t, verify([][]byte{renewed}, nil))
+	require.Error(t, verify([][]byte{old}, nil))
+}
+
+func TestChangedTLSIsRefusedForDifferentClientCertificates(t *testing.T) {
+	file := filepath.ToSlash(filepath.Join(t.TempDir(), "client.pem"))
+	writeCertificate(t, file)
+	config := parse(t, "host=a sslcert='"+file+"' sslkey='"+file+"';host=b")
+	config.ConnConfig.TLSConfig.MinVersion = tls.VersionTLS13
+	_, err := config.toCluster()
+	require.ErrorContains(t, err, "different TLS settings")
 }
 
 func TestRefusedChanges(t *testing.T) {
