@@ -15,6 +15,8 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
 )
 
 // rawUse gives the *pgx.Conn of a DB to a function, and then waits for the session's reset.
@@ -317,4 +319,18 @@ func TestRawQueryBesideTheStatementsOfAHook(t *testing.T) {
 			require.Len(t, pids, 1, "%s: a hook that fails gets its connection replaced", name)
 		})
 	}
+}
+
+func TestRepeatedRawQueryOnTheSimulator(t *testing.T) {
+	drivertest.InVirtualTime(t, []string{"max_conns_per_node=1", "max_writers=1"}, func(t *testing.T, _ *simnode.Sim, db *sql.DB) {
+		conns := map[*pgx.Conn]bool{}
+		for i := range 3 {
+			rawByAcquire(t, db, func(pc *pgx.Conn) {
+				conns[pc] = true
+				require.Equal(t, i, scanned[int](t, pc, "select $1::int", i))
+			})
+			virtualtime.Sleep(10 * time.Millisecond) // the reset ends
+		}
+		require.Len(t, conns, 1)
+	})
 }

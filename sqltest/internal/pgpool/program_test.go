@@ -17,10 +17,35 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
 var modes = map[string]pgtest.PgpoolOptions{"streaming": {}, "native": {Native: true}, "snapshot": snapshot}
+
+// The reset after each use closes the statement that pgx has prepared, so the next one can prepare it again.
+func TestRepeatedRawUse(t *testing.T) {
+	parallel(t)
+	const uses = 6
+	for mode, opts := range modes {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			r := startRig(t, opts)
+			pool := drivertest.ClusterOf(t, open(t, r.Addr(), "max_conns_per_node=1"))
+			for id := range uses {
+				require.NoError(t, pgx.BeginFunc(t.Context(), pool, func(tx pgx.Tx) error {
+					if err := tx.Conn().QueryRow(t.Context(), "select $1::int", id).Scan(new(int)); err != nil {
+						return err
+					}
+					_, err := tx.Conn().Exec(t.Context(), "insert into t values ($1, 1)", id)
+					return err
+				}))
+			}
+			require.Equal(t, fmt.Sprint(uses), queryValue(t, r.first.Addr(), "select count(*) from t"))
+			r.requireAttached(t)
+		})
+	}
+}
 
 // A program that sets no key and retries nothing gets the same results as with pgx.
 func TestOrdinaryProgram(t *testing.T) {
