@@ -8,11 +8,13 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -134,6 +136,87 @@ func TestPgxpoolBuiltFromEmptyName(t *testing.T) {
 	})
 }
 
+// As in pgx, the host gets all work while it lives, whatever kind of server the fallback is.
+func TestPgxpoolFallbackToAnotherServer(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	for name, start := range map[string]func(*testing.T, *pgtest.Server) *pgtest.Server{
+		"a copy":    func(t *testing.T, _ *pgtest.Server) *pgtest.Server { return pgtest.Start(t, pgtest.Options{}) },
+		"a standby": func(t *testing.T, host *pgtest.Server) *pgtest.Server { return host.Standby(t) },
+		"an unrelated server": func(t *testing.T, _ *pgtest.Server) *pgtest.Server {
+			server := pgtest.Start(t, pgtest.Options{})
+			require.NoError(t, server.Reinitialize())
+			return server
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			host := pgtest.Start(t, pgtest.Options{})
+			fallback := start(t, host)
+			open := func(host, fallback *pgtest.Server) *pgxpool.Pool {
+				return openWithPoolConfig(t, host.DSN(), func(c *pgxpool.Config) {
+					c.MaxConns = 1
+					c.ConnConfig.Fallbacks = []*pgconn.FallbackConfig{{Host: c.ConnConfig.Host, Port: uint16(fallback.Port())}}
+				})
+			}
+			requireWorkOn := func(server *pgtest.Server, pool *pgxpool.Pool) {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				var calls sync.WaitGroup
+				for range 10 { // more than the host has connections
+					calls.Go(func() {
+						var port int
+						assert.NoError(t, pool.QueryRow(ctx, "select inet_server_port()").Scan(&port))
+						assert.Equal(t, server.Port(), port)
+					})
+				}
+				calls.Wait()
+			}
+			pool := open(host, fallback)
+			requireWorkOn(host, pool)
+			if name != "a standby" {
+				requireWorkOn(fallback, open(fallback, host))
+			}
+
+			require.NoError(t, host.Stop())
+			if name == "a standby" {
+				require.NoError(t, fallback.Promote())
+			}
+			requireWorkOn(fallback, pool)
+			requireWorkOn(fallback, open(host, fallback))
+
+			if name != "a standby" { // the host would return as an old primary
+				require.NoError(t, host.Restart())
+				require.Eventually(t, func() bool {
+					var port int
+					return pool.QueryRow(t.Context(), "select inet_server_port()").Scan(&port) == nil && port == host.Port()
+				}, 20*time.Second, 50*time.Millisecond)
+			}
+		})
+	}
+}
+
+// A server that stalls is alive, and the fallback may have other data.
+func TestPgxpoolFallbackGetsNoWorkOfStalledHost(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	host, fallback := pgtest.Start(t, pgtest.Options{}), pgtest.Start(t, pgtest.Options{})
+	pool := openWithPoolConfig(t, host.DSN()+"&failover_delay=1h", func(c *pgxpool.Config) {
+		c.ConnConfig.Fallbacks = []*pgconn.FallbackConfig{{Host: c.ConnConfig.Host, Port: uint16(fallback.Port())}}
+	})
+	for _, server := range []*pgtest.Server{host, fallback} {
+		_, err := pool.Exec(cluster.WithNode(t.Context(), server.Addr()), "select 1")
+		require.NoError(t, err)
+	}
+	require.NoError(t, host.Freeze())
+	defer func() { require.NoError(t, host.Thaw()) }()
+	for range 15 { // 3 s, in which the probes notice the stall
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		_, err := pool.Exec(ctx, "create table if not exists t (i int)")
+		cancel()
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+	}
+}
+
 func TestPgxpoolRunTxRetries(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
@@ -170,6 +253,14 @@ func TestStatOfFullPrimary(t *testing.T) {
 		before := pool.Stat()
 		require.Equal(t, []int32{2, 6}, []int32{before.AcquiredConns(), before.MaxConns()})
 
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := pool.Exec(ctx, "select 1")
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Equal(t, before.CanceledAcquireCount()+1, pool.Stat().CanceledAcquireCount())
+		require.Equal(t, before.EmptyAcquireWaitTime(), pool.Stat().EmptyAcquireWaitTime(), "as in pgx, only a wait that succeeds counts")
+
+		// Queue also shows a call without a deadline.
 		time.AfterFunc(time.Second, func() {
 			assert.Equal(t, 1, pool.Cluster().Stats().Queue)
 			first.Release()

@@ -21,6 +21,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -240,6 +241,16 @@ func TestChangedAddressesAndTLS(t *testing.T) {
 			verifyA(c)
 			c.Fallbacks[0].TLSConfig = &tls.Config{ServerName: "b"}
 		}, "a:5432 verify(a), b:5432 verify(b)"},
+		"the old address in a new entry": {"host=a", func(c conn) {
+			c.Port, c.Fallbacks = 7, []*pgconn.FallbackConfig{{Host: "a", Port: 5432}}
+		}, "a:7 tls(a), a:5432 plain"},
+		"an entry before the parsed fallback": {"host=a", func(c conn) {
+			c.Host, c.Fallbacks = "x", append([]*pgconn.FallbackConfig{{Host: "a", Port: 5432, TLSConfig: &tls.Config{ServerName: "a"}}}, c.Fallbacks...)
+		}, "x:5432 tls(a) plain, a:5432 verify(a)"},
+		"the fallback follows in a copy": {"host=a", func(c conn) {
+			*c = *c.Copy()
+			c.Host = "x"
+		}, "x:5432 tls(a) plain"},
 		"from a socket to TCP": {"host=/run", func(c conn) { c.Host = "x" }, "x:5432 plain"},
 
 		"the first host's name": {"host=a,b sslmode=disable", verifyA, "a:5432 verify(a), b:5432 verify(b)"},
@@ -260,6 +271,14 @@ func TestChangedAddressesAndTLS(t *testing.T) {
 			verifyA(c)
 			c.Fallbacks[0].TLSConfig = &tls.Config{ServerName: "own"}
 		}, "a:5432 verify(a), b:5432 verify(own), c:5432 verify(c)"},
+		"a new configuration like the parsed one": {"host=127.0.0.2,127.0.0.3", func(c conn) {
+			c.TLSConfig = c.TLSConfig.Clone()
+		}, "127.0.0.2:5432 tls(), 127.0.0.3:5432 tls()"},
+		"a copy is no change":       {"host=a,b", func(c conn) { *c = *c.Copy() }, "a:5432 tls(a) plain, b:5432 tls(b) plain"},
+		"no TLS for the first host": {"host=a,b", func(c conn) { c.TLSConfig = nil }, "a:5432 plain, b:5432 tls(b) plain"},
+		"no TLS for each host": {"host=a,b sslmode=verify-full", func(c conn) {
+			c.TLSConfig, c.Fallbacks[0].TLSConfig = nil, nil
+		}, "a:5432 plain, b:5432 plain"},
 		"fallbacks without TLS removed": {"host=a,b", func(c conn) {
 			c.Fallbacks = slices.DeleteFunc(c.Fallbacks, func(f *pgconn.FallbackConfig) bool { return f.TLSConfig == nil })
 		}, "a:5432 tls(a), b:5432 tls(b)"},
@@ -271,6 +290,59 @@ func TestChangedAddressesAndTLS(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			require.Equal(t, c.want, describeTLS(changed(t, c.dsn, func(config *Config) { c.change(config.ConnConfig) })))
 		})
+	}
+}
+
+func TestValidatorOfPgconnMeansItsKey(t *testing.T) {
+	const key = "host=a,b target_session_attrs="
+	for _, before := range []string{"any", "read-write", "prefer-standby", "standby"} {
+		for _, after := range []string{"any", "read-write", "primary", "prefer-standby", "standby", "read-only"} {
+			want, err := cluster.ParseConfig(key + after)
+			require.NoError(t, err)
+			ofPgx, err := pgx.ParseConfig(key + after)
+			require.NoError(t, err)
+			for _, change := range []func(*Config){
+				func(c *Config) { c.ConnConfig.ValidateConnect = ofPgx.ValidateConnect },
+				func(c *Config) { c.ConnConfig = ofPgx },
+				func(c *Config) { c.ConnConfig = parse(t, key+after).ConnConfig },
+			} {
+				got := changed(t, key+before, change)
+				require.Equal(t, want.Settings, got.Settings, "%s to %s", before, after)
+				for _, n := range got.Nodes {
+					require.Nil(t, n.Conn.ValidateConnect, "pgx would repeat a rejected login without TLS")
+				}
+			}
+		}
+	}
+}
+
+func TestOwnValidatorIsKept(t *testing.T) {
+	errRejected := errors.New("rejected")
+	config := changed(t, "host=a,b target_session_attrs=standby", func(c *Config) {
+		c.ConnConfig.ValidateConnect = func(context.Context, *pgconn.PgConn) error { return errRejected }
+	})
+	require.Equal(t, "standby", config.Settings.TargetSessionAttrs)
+	require.ErrorIs(t, config.Nodes[1].Conn.ValidateConnect(t.Context(), nil), errRejected)
+}
+
+func TestAddedFallbackIsInReserve(t *testing.T) {
+	add := func(c *Config) { c.ConnConfig.Fallbacks = []*pgconn.FallbackConfig{{Host: "b", Port: 7}} }
+	const reserve = "engine=mesh writer_order=listed max_writers=1"
+	for _, c := range []struct {
+		before string
+		change func(*Config)
+		after  string
+	}{
+		{"", add, reserve},
+		{"", func(c *Config) { c.ConnConfig, _ = pgx.ParseConfig("host=x"); add(c) }, reserve},
+		{"", func(c *Config) { c.ConnConfig, _ = pgx.ParseConfig("host=x,y") }, ""},
+		{"", func(c *Config) { c.ConnConfig.Host = "x" }, ""},
+		{"engine=auto", add, ""},
+		{"commit_fence=xid", add, "commit_fence=xid"},
+	} {
+		want, err := cluster.ParseConfig("host=a " + c.after)
+		require.NoError(t, err)
+		require.Equal(t, want.Settings, changed(t, "host=a "+c.before, c.change).Settings, "%q to %q", c.before, c.after)
 	}
 }
 
@@ -340,12 +412,20 @@ func TestRefusedChanges(t *testing.T) {
 			c.ConnConfig, _ = pgx.ParseConfig("host=x,y")
 			c.ConnConfig.TLSConfig = &tls.Config{ServerName: "x"}
 		}, "give that name to pgxpool.ParseConfig"},
+		{"host=a,b sslmode=verify-full", func(c *Config) { c.ConnConfig.TLSConfig = nil }, "write sslmode=disable"},
+		{"host=a,b sslmode=require", func(c *Config) {
+			c.ConnConfig.TLSConfig = &tls.Config{ServerName: "a"}
+			c.ConnConfig.Fallbacks[0].TLSConfig.MinVersion = tls.VersionTLS13
+		}, "entry of Fallbacks for b:5432 doesn't"},
+		{"host=a,b read_from=writers", func(c *Config) {
+			c.ConnConfig.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPreferStandby
+		}, "ValidateConnect stands for target_session_attrs=prefer-standby"},
 		{"host=a;host=b sslmode=verify-full", func(c *Config) { c.ConnConfig.TLSConfig.MinVersion = tls.VersionTLS13 }, "different TLS settings"},
 	} {
 		config := parse(t, c.dsn)
 		c.change(config)
 		_, err := config.Copy().toCluster()
-		require.ErrorContains(t, err, c.want)
+		assert.ErrorContains(t, err, c.want, c.want)
 	}
 	_, err := NewWithConfig(context.Background(), nil)
 	require.ErrorIs(t, err, errNotParsed)

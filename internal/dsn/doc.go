@@ -9,5 +9,5 @@
 // balance.go; reload.go reads the files again for each login. The package never dials or resolves a
 // name, and no error shows text of the name but names of keys and services. Open parse.go first.
 // difference.go finds the differences between the names of a list that cause a warning.
-// template.go and poolfields.go apply the changes that a program makes in a configuration of pgxpool.
+// template.go, routing.go and poolfields.go apply the changes that a program makes in a configuration of pgxpool.
 package dsn
