@@ -17,6 +17,9 @@ var errNilPool = errors.New("anywriter: OpenDBFromPool was given a nil pool")
 // transaction or the use of a sql.Conn. Closing the DB leaves the pool open. SetMaxIdleConns,
 // SetConnMaxIdleTime and SetConnMaxLifetime have no effect on the pool's connections. Once the pool is
 // closed, calls on the DB return [ErrClosed].
+//
+// An advisory lock that is taken on the DB keeps a connection of the pool, and outlasts the DB's Close.
+// Release it before you close the DB.
 func OpenDBFromPool[P *cluster.Pool | *pgxpool.Pool](pool P) *sql.DB {
 	connector := &Connector{borrowed: true}
 	switch pool := any(pool).(type) {

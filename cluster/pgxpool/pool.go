@@ -58,8 +58,9 @@ func (p *Pool) Close() { p.cluster.Close() }
 func (p *Pool) Reset() { p.cluster.Reset() }
 
 // Stat returns figures that are sums over all nodes. With a MaxConns of 2, a full primary with two idle
-// standbys reads 2 of 6. An alert should watch the growth of EmptyAcquireWaitTime, or the Queue of
-// [cluster.Cluster.Stats].
+// standbys reads 2 of 6. An alert should watch the growth of CanceledAcquireCount, and the Queue of
+// [cluster.Cluster.Stats], which also shows calls without a deadline. EmptyAcquireWaitTime omits the
+// waits that time out.
 func (p *Pool) Stat() *Stat { return p.cluster.Stat() }
 
 // Ping is [cluster.Cluster.Ping]. It returns nil if a node that takes writes responds.
