@@ -596,7 +596,7 @@ func TestCancelledReadLeavesTheStandby(t *testing.T) {
 				err := tx.QueryRowContext(ctx, "select inet_server_port() from kept").Scan(&port)
 				for err == nil && port != primary.Port() {
 					pause()
-					_, err = tx.ExecContext(ctx, "select 1")
+					err = tx.QueryRowContext(ctx, "select 1").Scan(new(int)) // its portal keeps the snapshot that conflicts
 				}
 				return err
 			})

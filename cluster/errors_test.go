@@ -295,8 +295,7 @@ func TestTranslatedMessages(t *testing.T) {
 	require.NoError(t, err)
 	_, err = tx.Exec("select 1")
 	require.NoError(t, err)
-	_, err = tx.Exec("select * from german")
-	require.ErrorContains(t, err, "0A000")
+	require.ErrorContains(t, tx.QueryRow("select * from german").Err(), "0A000")
 	require.NoError(t, tx.Rollback())
 	run()
 }
