@@ -1054,7 +1054,8 @@ type amount struct {
 }
 
 func (a amount) Value() (sqldriver.Value, error) {
-	return fmt.Sprintf("%ve%d", a.digits, a.exponent), nil
+	scale := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(a.exponent)), nil)
+	return scale.Mul(scale, a.digits).String(), nil
 }
 
 func TestHotRowQueuesWithADecimal(t *testing.T) {

@@ -129,6 +129,7 @@ func TestRawUseKeepsStatementsOnlyIfItsCallsAreKnown(t *testing.T) {
 		for way, use := range rawUses {
 			for _, c := range cases {
 				valueIn[int](t, db, cached, 1)
+				valueIn[int](t, db, "select $1::int", 1) // or else rawByTx would describe it beside a setting
 				use(t, db, func(pc *pgx.Conn) {
 					for _, call := range c.calls {
 						require.NoError(t, call(pc), "%s: %s", way, c.name)
