@@ -53,10 +53,10 @@ func (t *Topology) Visit(ctx context.Context, server dsn.Node, redial bool, f fu
 	if err := c.identify(ctx, t.namedEngine, config, nil, false, t.independent()); err != nil {
 		return err
 	}
-	claim, _ := c.queryRole(ctx, c.profile) // a server that fails the probe counts as no writer
+	selfReport, _ := c.queryRole(ctx, c.profile) // a server that fails the probe counts as no writer
 	foreign := !t.config.Mixed && slices.ContainsFunc(t.Members(), func(n *Node) bool {
 		s := n.state()
 		return s.Reachable && s.Accepted() && c.identity.Foreign(s.Identity)
 	})
-	return f(conn, ServerInfo{Profile: *c.profile, Writer: claim.Role == role.Writer, Foreign: foreign})
+	return f(conn, ServerInfo{Profile: *c.profile, Writer: selfReport.Role == role.Writer, Foreign: foreign})
 }

@@ -45,8 +45,8 @@ type address struct {
 	lastUsed     uint64    // lastUsed is the number of the last lookup that put the address first.
 	resolvedAt   time.Time // resolvedAt is when DNS last returned the address.
 
-	history   role.History
-	claimedAt time.Time // claimedAt is when the query for history.Last was sent.
+	history        role.History
+	selfReportedAt time.Time // selfReportedAt is when the query for history.Last was sent.
 }
 
 // fail records a failed dial. The role must be queried again; the timeline is kept.

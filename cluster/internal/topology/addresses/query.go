@@ -15,8 +15,8 @@ import (
 // queryServer queries the identity and role of a new session's server. What the engine can't
 // report or the server refuses for good stays unknown. An error that comes with TimelinePending
 // leaves the results valid.
-func (r *Resolver) queryServer(ctx context.Context, conn *pgconn.PgConn, profile engine.Profile) (server, role.Claim, error) {
-	s, claim := server{system: conn.ParameterStatus(profile.ClusterParameter)}, role.Claim{Role: role.Writer}
+func (r *Resolver) queryServer(ctx context.Context, conn *pgconn.PgConn, profile engine.Profile) (server, role.SelfReport, error) {
+	s, selfReport := server{system: conn.ParameterStatus(profile.ClusterParameter)}, role.SelfReport{Role: role.Writer}
 	var run string
 	row, err := r.queryRow(ctx, conn, "identity", profile.Identity, 3)
 	if row != nil {
@@ -30,24 +30,24 @@ func (r *Resolver) queryServer(ctx context.Context, conn *pgconn.PgConn, profile
 	if err == nil && profile.Roles {
 		row, err = r.queryRow(ctx, conn, "role", profile.Probe, 1)
 		if row != nil {
-			claim, _ = role.ParseClaim(string(row[0]))
+			selfReport, _ = role.ParseSelfReport(string(row[0]))
 		}
 	}
 	if err != nil {
-		return s, claim, err
+		return s, selfReport, err
 	}
 	row, err = r.queryRow(ctx, conn, "timeline", profile.History, 1)
 	if row != nil {
 		timeline, _ := strconv.ParseUint(string(row[0]), 10, 32) // 0 means unknown
 		s.timeline = uint32(timeline)
 	}
-	s.writable = claim.Role == role.Writer
-	claim.System, claim.Timeline, claim.RunID = s.physicalID, s.timeline, run
-	claim.TimelinePending = err != nil && !conn.IsClosed()
-	if claim.TimelinePending {
+	s.writable = selfReport.Role == role.Writer
+	selfReport.System, selfReport.Timeline, selfReport.RunID = s.physicalID, s.timeline, run
+	selfReport.TimelinePending = err != nil && !conn.IsClosed()
+	if selfReport.TimelinePending {
 		s.timeline = 1 // the session becomes stale if another server shows a promotion
 	}
-	return s, claim, err
+	return s, selfReport, err
 }
 
 // queryRow returns the single row of a query for a fact. It returns nil if the query is empty, the

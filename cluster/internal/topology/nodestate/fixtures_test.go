@@ -41,12 +41,12 @@ func identified(t *testing.T, cluster, server string) Identified {
 	return Identified{Server: Server{Profile: profile(t, "postgres"), Identity: id}, NewConn: true}
 }
 
-func primary(timeline uint32) role.Claim {
-	return role.Claim{Role: role.Writer, System: "s", Timeline: timeline}
+func primary(timeline uint32) role.SelfReport {
+	return role.SelfReport{Role: role.Writer, System: "s", Timeline: timeline}
 }
 
-func readOnly(reason role.Reason) role.Claim {
-	return role.Claim{Role: role.ReadOnly, Reason: reason, System: "s", Timeline: 1}
+func readOnly(reason role.Reason) role.SelfReport {
+	return role.SelfReport{Role: role.ReadOnly, Reason: reason, System: "s", Timeline: 1}
 }
 
 // testCluster applies events as the topology does. Its nodes are named a, b, c and so on.
@@ -82,7 +82,7 @@ func (c *testCluster) apply(node int, events ...Event) (effects Effects) {
 	return effects
 }
 
-// join makes a node healthy, with a server and a claim.
-func (c *testCluster) join(t *testing.T, node int, cluster, server string, claim role.Claim) {
-	c.apply(node, identified(t, cluster, server), Probed{Claim: claim}, up)
+// join makes a node healthy, with a server and a self-report.
+func (c *testCluster) join(t *testing.T, node int, cluster, server string, selfReport role.SelfReport) {
+	c.apply(node, identified(t, cluster, server), Probed{SelfReport: selfReport}, up)
 }

@@ -30,7 +30,7 @@ func (m Membership) sharesList(other Membership) bool {
 	}
 }
 
-// yieldsTo reports whether another node's claim affects the node's role. A member can still
+// yieldsTo reports whether another node's self-report affects the node's role. A member can still
 // supersede a leaving node, whose commits would be lost.
 func (m Membership) yieldsTo(other Membership) bool {
 	return m.sharesList(other) || m == Leaving && other.Active()

@@ -87,14 +87,14 @@ func TestNextProbe(t *testing.T) {
 
 func TestTooOldToProbe(t *testing.T) {
 	lagging := LagMeasured{Lag: lag.Lag{Known: true, Age: time.Minute}, MaxLag: time.Second}
-	replica := stateAfter(t, []Event{Probed{Claim: readOnly(role.ReasonRecovery)}, lagging})
+	replica := stateAfter(t, []Event{Probed{SelfReport: readOnly(role.ReasonRecovery)}, lagging})
 	require.True(t, replica.TooOldToProbe(time.Minute), "a lagging replica's address is tried again")
 	require.False(t, replica.TooOldToProbe(time.Second))
 	require.False(t, stateAfter(t, []Event{lagging}).TooOldToProbe(time.Minute), "a lagging writer's isn't")
 }
 
 func TestRedialDue(t *testing.T) {
-	standby := []Event{Probed{Claim: readOnly(role.ReasonRecovery)}}
+	standby := []Event{Probed{SelfReport: readOnly(role.ReasonRecovery)}}
 	for _, c := range []struct {
 		name   string
 		events []Event

@@ -16,15 +16,15 @@ func TestCompareClusters(t *testing.T) {
 		events []Event
 	}
 	in := func(node int, cluster string) step {
-		return step{node, []Event{identified(t, cluster, fmt.Sprint(cluster, node)), Probed{Claim: primary(1)}, up}}
+		return step{node, []Event{identified(t, cluster, fmt.Sprint(cluster, node)), Probed{SelfReport: primary(1)}, up}}
 	}
 	standbyIn := func(node int, cluster string) step {
 		s := in(node, cluster)
-		s.events[1] = Probed{Claim: readOnly(role.ReasonRecovery)}
+		s.events[1] = Probed{SelfReport: readOnly(role.ReasonRecovery)}
 		return s
 	}
 	fails := func(node int) step { return step{node, []Event{down}} }
-	answers := func(node int) step { return step{node, []Event{Probed{Claim: primary(1)}}} }
+	answers := func(node int) step { return step{node, []Event{Probed{SelfReport: primary(1)}}} }
 	for _, c := range []struct {
 		name         string
 		unused       bool
@@ -78,18 +78,18 @@ func TestCompareClusters(t *testing.T) {
 func TestDuplicates(t *testing.T) {
 	c := newCluster(t, 2)
 	sameAs := func() [2]string { return [2]string{c.nodes[0].SameAs, c.nodes[1].SameAs} }
-	claim := primary(1)
-	claim.RunID = "1"
-	c.join(t, 1, "x", "1", claim)
-	c.join(t, 0, "x", "1", claim)
+	selfReport := primary(1)
+	selfReport.RunID = "1"
+	c.join(t, 1, "x", "1", selfReport)
+	c.join(t, 0, "x", "1", selfReport)
 	require.Equal(t, [2]string{"b", ""}, sameAs(), "the address that was known first is used")
 	c.apply(1, down)
 	require.Equal(t, [2]string{"", "a"}, sameAs(), "the other address takes over")
-	c.join(t, 1, "x", "1", claim)
+	c.join(t, 1, "x", "1", selfReport)
 	require.Equal(t, [2]string{"", "a"}, sameAs(), "and keeps its place")
 
-	claim.RunID = "2"
-	c.join(t, 0, "x", "2", claim)
+	selfReport.RunID = "2"
+	c.join(t, 0, "x", "2", selfReport)
 	require.Equal(t, [2]string{}, sameAs())
 	require.NoError(t, NewRanker(c.nodes, c.policy).Divided, "the server may only have restarted")
 }
@@ -101,14 +101,14 @@ func TestSwitchover(t *testing.T) {
 	c.join(t, 1, "x", "2", readOnly(role.ReasonRecovery))
 	require.Equal(t, [2]role.Role{role.Writer, role.ReadOnly}, roles())
 
-	c.apply(1, Probed{Claim: primary(2)})
+	c.apply(1, Probed{SelfReport: primary(2)})
 	require.Equal(t, [2]role.Role{role.Superseded, role.Writer}, roles())
 	require.Equal(t, "it is an old primary on timeline 1; node b is on timeline 2; "+role.OldPrimaryRemedy, c.nodes[0].WhyReadOnly())
 	c.apply(1, down)
-	c.apply(0, Probed{Claim: primary(1)}, WriteRefused{})
+	c.apply(0, Probed{SelfReport: primary(1)}, WriteRefused{})
 	require.Equal(t, Superseded, c.nodes[0].Prohibition(), "also while the promoted server is down")
 
-	c.apply(0, Probed{Claim: readOnly(role.ReasonDefault)})
+	c.apply(0, Probed{SelfReport: readOnly(role.ReasonDefault)})
 	require.False(t, c.nodes[0].Overridable, "a read-only default doesn't hide an old primary")
 }
 
@@ -116,9 +116,9 @@ func TestCopiesAreTwoRunsOnOneTimeline(t *testing.T) {
 	for runs, want := range map[[2]string][2]string{{"1", "2"}: {"b", "a"}, {"1", "1"}: {}, {"", "2"}: {}} {
 		c := newCluster(t, 2)
 		for i, run := range runs {
-			claim := primary(2)
-			claim.RunID = run
-			c.join(t, i, "x", c.nodes[i].Addr, claim)
+			selfReport := primary(2)
+			selfReport.RunID = run
+			c.join(t, i, "x", c.nodes[i].Addr, selfReport)
 		}
 		a, b := Copies(c.nodes)
 		require.Equal(t, want, [2]string{a, b}, runs)
@@ -129,16 +129,16 @@ func TestPromotedServerCountsAfterItsAddressHasMoved(t *testing.T) {
 	c := newCluster(t, 2)
 	c.join(t, 0, "x", "1", primary(1))
 	c.join(t, 1, "x", "2", primary(2))
-	c.join(t, 1, "y", "3", role.Claim{Role: role.Writer, System: "t", Timeline: 1})
+	c.join(t, 1, "y", "3", role.SelfReport{Role: role.Writer, System: "t", Timeline: 1})
 	require.Equal(t, []Prohibition{Superseded, ForeignCluster}, []Prohibition{c.nodes[0].Prohibition(), c.nodes[1].Prohibition()})
 }
 
 func TestSubscriberStaysForbiddenIfItRefusesAQuery(t *testing.T) {
 	c := newCluster(t, 2)
-	c.join(t, 0, "", "1", role.Claim{Role: role.Writer, RunID: "1", Slots: "orders"})
-	c.join(t, 1, "", "2", role.Claim{Role: role.Writer, RunID: "2", UpstreamSlots: "orders"})
+	c.join(t, 0, "", "1", role.SelfReport{Role: role.Writer, RunID: "1", Slots: "orders"})
+	c.join(t, 1, "", "2", role.SelfReport{Role: role.Writer, RunID: "2", UpstreamSlots: "orders"})
 	c.apply(0, down)
-	c.apply(1, Probed{Claim: role.Claim{Role: role.Writer}, OnPoolConn: true})
+	c.apply(1, Probed{SelfReport: role.SelfReport{Role: role.Writer}, OnPoolConn: true})
 	require.Equal(t, OneWaySubscriber, c.nodes[1].Prohibition())
 	require.Empty(t, usable(c, Request{Access: ReadWrite}))
 }
@@ -153,9 +153,9 @@ func TestStandbyOfNewClusterInheritsNoRole(t *testing.T) {
 
 	c.join(t, 0, "y", "4", primary(1))
 	require.Equal(t, Allowed, c.nodes[1].Prohibition())
-	require.False(t, c.nodes[1].Available(), "its claim is still that of the former writer")
+	require.False(t, c.nodes[1].Available(), "its self-report is still that of the former writer")
 
-	c.apply(1, Probed{Claim: readOnly(role.ReasonRecovery)})
+	c.apply(1, Probed{SelfReport: readOnly(role.ReasonRecovery)})
 	require.True(t, c.nodes[1].Available())
 	require.False(t, c.nodes[1].TakesWrites())
 }

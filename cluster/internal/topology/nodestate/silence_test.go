@@ -28,7 +28,7 @@ func TestSparedSessions(t *testing.T) {
 		{"broken connections are closed", []Event{Cut{}}, false, ReasonDown},
 		{"a replacement ends them", []Event{spare, Replaced{}}, false, ReasonDown},
 		{"only once", []Event{spare, Replaced{}, Replaced{}}, false, ""},
-		{"an answer ends the wait", []Event{spare, Probed{Claim: primary(2)}, Replaced{}}, false, ""},
+		{"an answer ends the wait", []Event{spare, Probed{SelfReport: primary(2)}, Replaced{}}, false, ""},
 		{"the same server keeps them", []Event{spare, identified(t, "x", "1")}, true, ""},
 		{"also after a reset", []Event{spare, Reset{}, identified(t, "x", "1")}, true, ""},
 		{"another server ends them", []Event{spare, identified(t, "x", "2")}, false, reasonMoved},
@@ -38,7 +38,7 @@ func TestSparedSessions(t *testing.T) {
 		{"another of a name's servers ends them", []Event{oneOfMany("1"), spare, oneOfMany("2")}, false, reasonMoved},
 		{"also behind a pooler", []Event{PoolerDetected{}, spare, identified(t, "x", "2")}, false, reasonMoved},
 		{"also in another cluster", []Event{spare, identified(t, "y", "2")}, false, reasonMoved},
-		{"a second silence counts before the node is restored", []Event{spare, Probed{Claim: primary(2)}, ProbeEnded{SentAt: epoch}, timedOut}, true, ""},
+		{"a second silence counts before the node is restored", []Event{spare, Probed{SelfReport: primary(2)}, ProbeEnded{SentAt: epoch}, timedOut}, true, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			nodes := newCluster(t, 1)

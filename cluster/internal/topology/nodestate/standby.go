@@ -35,21 +35,21 @@ func (p Policy) keepsOneStandby() bool {
 }
 
 // matchesTarget reports whether libpq would accept a server for target_session_attrs=standby or read-only.
-func matchesTarget(target string, c role.Claim) bool {
+func matchesTarget(target string, c role.SelfReport) bool {
 	readOnlyByDefault := c.Reason == role.ReasonDefault || c.ClientReadOnly
 	return c.Reason == role.ReasonRecovery || target == dsn.TargetReadOnly && readOnlyByDefault
 }
 
 // OffTarget reports whether the node has reported a role that target_session_attrs rules out.
 func (s *State) OffTarget() bool {
-	return s.target != "" && s.RoleKnown && !matchesTarget(s.target, s.Claim)
+	return s.target != "" && s.RoleKnown && !matchesTarget(s.target, s.SelfReport)
 }
 
 // HasWantedRole reports whether the node's server is what the program looks for: a writer, or one
 // that target_session_attrs accepts.
 func (s *State) HasWantedRole() bool {
 	if s.target != "" {
-		return matchesTarget(s.target, s.Claim)
+		return matchesTarget(s.target, s.SelfReport)
 	}
 	return s.Role.Role == role.Writer
 }

@@ -10,9 +10,9 @@ import (
 )
 
 func TestChoiceOfTheStandby(t *testing.T) {
-	standby, byDefault, silent := readOnly(role.ReasonRecovery), readOnly(role.ReasonDefault), role.Claim{}
+	standby, byDefault, silent := readOnly(role.ReasonRecovery), readOnly(role.ReasonDefault), role.SelfReport{}
 	for name, c := range map[string]struct {
-		first, second role.Claim
+		first, second role.SelfReport
 		policy        StandbyPolicy
 		firstLags     bool
 		want          string
@@ -32,9 +32,9 @@ func TestChoiceOfTheStandby(t *testing.T) {
 		if c.policy.Target == "" {
 			nodes.policy.Standbys.Target = dsn.TargetStandby
 		}
-		for i, claim := range []role.Claim{c.first, c.second} {
-			if claim != silent {
-				nodes.join(t, i, "cluster", nodes.nodes[i].Addr, claim)
+		for i, selfReport := range []role.SelfReport{c.first, c.second} {
+			if selfReport != silent {
+				nodes.join(t, i, "cluster", nodes.nodes[i].Addr, selfReport)
 			}
 		}
 		nodes.nodes[0].Lagging = c.firstLags

@@ -17,8 +17,8 @@ import (
 func TestStep(t *testing.T) {
 	standby, readOnlyDefault := readOnly(role.ReasonRecovery), readOnly(role.ReasonDefault)
 	standby.Timeline, readOnlyDefault.Timeline = 2, 2
-	seen := func(server string, claim role.Claim) ServerSeen {
-		return ServerSeen{Identity: identified(t, "x", server).Server.Identity, Claim: claim, ProberConnected: true}
+	seen := func(server string, selfReport role.SelfReport) ServerSeen {
+		return ServerSeen{Identity: identified(t, "x", server).Server.Identity, SelfReport: selfReport, ProberConnected: true}
 	}
 	emptyPool, writerMissing := seen("2", standby), seen("2", primary(3))
 	emptyPool.PoolEmpty, writerMissing.WriterMissing = true, true
@@ -38,14 +38,14 @@ func TestStep(t *testing.T) {
 		want    bool
 		effects Effects
 	}{
-		{"the same answer publishes nothing", []Event{Probed{Claim: primary(2)}}, available, true, Effects{}},
+		{"the same answer publishes nothing", []Event{Probed{SelfReport: primary(2)}}, available, true, Effects{}},
 		{"a denied login ranks the node", []Event{denied}, available, false, publish},
 		{"a login ends the denial", []Event{denied, Dialed{}}, available, true, publish},
 		{"a dead server ends the denial", []Event{denied, Dialed{Err: io.EOF, Unreachable: true}}, available, true, publish},
 		{"a node that isn't online gets no work", []Event{NotOnline{Err: io.EOF}}, available, false, Effects{Publish: true, ProbeNow: true}},
 		{"it keeps its place among the writers", []Event{NotOnline{Err: io.EOF}, NotOnline{Err: io.EOF}}, isFit, true, Effects{}},
 		{"no trial overrules that", []Event{down, TrialPassed{}, NotOnline{Err: io.EOF}}, overruled, false, Effects{Publish: true, ProbeNow: true}},
-		{"a probe shows that it is online", []Event{NotOnline{Err: io.EOF}, Probed{Claim: primary(2)}}, available, true, publish},
+		{"a probe shows that it is online", []Event{NotOnline{Err: io.EOF}, Probed{SelfReport: primary(2)}}, available, true, publish},
 		{"a woken node must answer again", []Event{Woke{}, up}, available, false, Effects{}},
 
 		{"a trial overrules failed probes", []Event{down, TrialPassed{}}, overruled, true, Effects{Publish: true, ProbeNow: true}},
@@ -70,29 +70,29 @@ func TestStep(t *testing.T) {
 		},
 
 		{"a refused write counts at once", []Event{WriteRefused{}}, writer, false, Effects{Publish: true, ProbeNow: true}},
-		{"an older probe doesn't undo a refused write", []Event{WriteRefused{}, Probed{Claim: primary(2), SentAt: epoch}}, writer, false, Effects{}},
-		{"a newer probe undoes a refused write", []Event{WriteRefused{}, Probed{Claim: primary(2)}}, writer, true, publish},
+		{"an older probe doesn't undo a refused write", []Event{WriteRefused{}, Probed{SelfReport: primary(2), SentAt: epoch}}, writer, false, Effects{}},
+		{"a newer probe undoes a refused write", []Event{WriteRefused{}, Probed{SelfReport: primary(2)}}, writer, true, publish},
 		{
 			"writable sessions overrule the prober's default",
-			[]Event{Probed{Claim: readOnlyDefault}, Probed{Claim: primary(2), OnPoolConn: true}, Probed{Claim: readOnlyDefault}},
+			[]Event{Probed{SelfReport: readOnlyDefault}, Probed{SelfReport: primary(2), OnPoolConn: true}, Probed{SelfReport: readOnlyDefault}},
 			writer, true,
 			Effects{},
 		},
 		{
 			"a refused write ends that",
-			[]Event{Probed{Claim: readOnlyDefault}, Probed{Claim: primary(2), OnPoolConn: true}, WriteRefused{}, Probed{Claim: readOnlyDefault}},
+			[]Event{Probed{SelfReport: readOnlyDefault}, Probed{SelfReport: primary(2), OnPoolConn: true}, WriteRefused{}, Probed{SelfReport: readOnlyDefault}},
 			writer, false, publish,
 		},
 
-		{"a new connection to the same server is used", []Event{seen("1", role.Claim{})}, writer, true, Effects{}},
+		{"a new connection to the same server is used", []Event{seen("1", role.SelfReport{})}, writer, true, Effects{}},
 		{"a new connection to a standby is refused", []Event{seen("2", standby)}, writer, true, Effects{Reject: ErrNotWriter}},
 		{"a node without connections follows its address", []Event{emptyPool, emptyPool}, writer, true, move},
 		{"a new connection to an old primary is refused", []Event{seen("2", primary(1))}, writer, true, Effects{Reject: ErrOldPrimary}},
 		{"a promoted server moves the node", []Event{seen("2", primary(3))}, writer, true, move},
-		{"a standby moves to a missing writer", []Event{Probed{Claim: standby}, writerMissing}, writer, false, move},
+		{"a standby moves to a missing writer", []Event{Probed{SelfReport: standby}, writerMissing}, writer, false, move},
 		{"a node without any connection follows at once", []Event{ServerSeen{Identity: Identity{Cluster: "y"}, PoolEmpty: true}}, writer, true, Effects{Move: true}},
-		{"the former server's answer is ignored", []Event{Probed{Identity: Identity{Server: "0"}, Claim: standby}}, writer, true, Effects{}},
-		{"a standby stays while there is a writer", []Event{Probed{Claim: standby}, seen("2", primary(3))}, writer, false, Effects{}},
+		{"the former server's answer is ignored", []Event{Probed{Identity: Identity{Server: "0"}, SelfReport: standby}}, writer, true, Effects{}},
+		{"a standby stays while there is a writer", []Event{Probed{SelfReport: standby}, seen("2", primary(3))}, writer, false, Effects{}},
 		{
 			"a new connection to another cluster is refused",
 			[]Event{ServerSeen{Identity: Identity{Cluster: "y"}}},
@@ -101,14 +101,14 @@ func TestStep(t *testing.T) {
 		},
 		{
 			"two writers behind one address",
-			[]Event{seen("2", primary(2)), Probed{Claim: primary(2)}},
+			[]Event{seen("2", primary(2)), Probed{SelfReport: primary(2)}},
 			func(s *State) bool { return s.MultipleWriters }, true, publish,
 		},
-		{"the address returns to an old primary", []Event{Probed{Claim: primary(1)}}, writer, false, publish},
-		{"also if that is read-only by default", []Event{Probed{Claim: readOnly(role.ReasonDefault)}}, func(s *State) bool { return s.Overridable }, false, publish},
-		{"a read-only primary refuses a standby's connection", []Event{Probed{Claim: readOnlyDefault}, seen("2", standby)}, writer, false, Effects{Reject: ErrNotWriter}},
-		{"also a day later", []Event{wait(24 * time.Hour), Probed{Claim: primary(1)}}, writer, false, publish},
-		{"after Reset that is meant", []Event{Probed{Claim: primary(1)}, Reset{}, Probed{Claim: primary(1)}}, writer, true, publish},
+		{"the address returns to an old primary", []Event{Probed{SelfReport: primary(1)}}, writer, false, publish},
+		{"also if that is read-only by default", []Event{Probed{SelfReport: readOnly(role.ReasonDefault)}}, func(s *State) bool { return s.Overridable }, false, publish},
+		{"a read-only primary refuses a standby's connection", []Event{Probed{SelfReport: readOnlyDefault}, seen("2", standby)}, writer, false, Effects{Reject: ErrNotWriter}},
+		{"also a day later", []Event{wait(24 * time.Hour), Probed{SelfReport: primary(1)}}, writer, false, publish},
+		{"after Reset that is meant", []Event{Probed{SelfReport: primary(1)}, Reset{}, Probed{SelfReport: primary(1)}}, writer, true, publish},
 		{"another server replaces the connections", []Event{identified(t, "x", "2")}, writer, true, Effects{Publish: true, ResetPool: true}},
 		{
 			"the address leaves a frozen server",
@@ -153,7 +153,7 @@ func TestGenerationChangesWithServer(t *testing.T) {
 
 // Where the probe doesn't report the role, a refused write is all that is known for a while.
 func TestRefusedWriteWithoutRoles(t *testing.T) {
-	c, probed := newCluster(t, 1), Probed{Claim: role.Claim{Role: role.Writer}}
+	c, probed := newCluster(t, 1), Probed{SelfReport: role.SelfReport{Role: role.Writer}}
 	c.nodes[0].Profile = profile(t, "cockroachdb")
 	c.apply(0, probed, WriteRefused{}, wait(refusedWriteHold-10*time.Millisecond), probed)
 	require.False(t, c.nodes[0].TakesWrites())

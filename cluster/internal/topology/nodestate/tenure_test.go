@@ -53,7 +53,7 @@ func TestTenure(t *testing.T) {
 		closed, eof   = ProbeEnded{Err: syscall.ECONNREFUSED}, ProbeEnded{Err: io.EOF}
 		timedOut      = ProbeEnded{Err: context.Canceled, TimedOut: true, OnOpenConn: true}
 		terminated    = ProbeEnded{Err: &pgconn.PgError{Code: "57P01"}, OnOpenConn: true}
-		answer        = Probed{Claim: primary(2)}
+		answer        = Probed{SelfReport: primary(2)}
 		busy          = reported(health.Suspect, health.ReasonBusy)
 		behind        = LagMeasured{Backlog: lag.Backlog{Age: time.Hour, Estimate: time.Hour}}
 		woke          = Woke{LoginTime: time.Second}
@@ -101,7 +101,7 @@ func TestTenure(t *testing.T) {
 func TestAbsenceBeforeTheFirstReviewCounts(t *testing.T) {
 	mesh := clusterOf(t, "W W", Policy{Engine: "mesh", FailoverDelay: testDelay})
 	mesh.apply(0, ProbeEnded{Err: syscall.ECONNREFUSED, SentAt: mesh.now})
-	mesh.review(0, Probed{Claim: primary(2)})
+	mesh.review(0, Probed{SelfReport: primary(2)})
 	require.Equal(t, Returning, mesh.nodes[0].Tenure)
 }
 
@@ -111,7 +111,7 @@ func TestWriterReturnsDuringAShortSleep(t *testing.T) {
 	mesh.review(0, ProbeEnded{Err: io.EOF}, down, wait(testDelay))
 	mesh.apply(0, wait(time.Minute))
 	mesh.apply(0, ProbeEnded{Err: io.EOF, SentAt: mesh.now})
-	mesh.review(0, Woke{LoginTime: time.Second}, Probed{Claim: primary(2)})
+	mesh.review(0, Woke{LoginTime: time.Second}, Probed{SelfReport: primary(2)})
 	require.Equal(t, Returning, mesh.nodes[0].Tenure)
 }
 
@@ -131,14 +131,14 @@ func TestTenureAppliesOnlyToOneWriterOfAMesh(t *testing.T) {
 
 // One server can't show a mesh of plain subscriptions.
 func TestFirstWriteWaitsForAPossibleMesh(t *testing.T) {
-	for want, claim := range map[string]role.Claim{
+	for want, selfReport := range map[string]role.SelfReport{
 		"":   {Role: role.Writer, RunID: "1", UpstreamSlots: "from_a", Slots: "to_a"},
 		"ab": {Role: role.Writer, RunID: "1", Slots: "cdc"},
 	} {
 		c := newCluster(t, 2)
 		c.policy.FailoverDelay = testDelay
 		c.review(0, Placed{Placement{Position: 1}}, LoginBegan{})
-		c.review(1, identified(t, "x", "b/1"), Probed{Claim: claim}, up)
+		c.review(1, identified(t, "x", "b/1"), Probed{SelfReport: selfReport}, up)
 		require.Equal(t, want, c.oneWriter())
 		c.review(0, loginRefused("53300"), wait(testDelay))
 		require.Equal(t, "b", usable(c, Request{}))
@@ -151,15 +151,15 @@ func TestFailureBeforeTheMeshIsKnownGetsTheDelay(t *testing.T) {
 	c.review(0, ProbeEnded{Err: io.EOF}, down)
 	member := identified(t, "", "b/1")
 	member.Server.Profile = profile(t, "pglogical")
-	c.review(1, member, Probed{Claim: primary(1)}, up)
+	c.review(1, member, Probed{SelfReport: primary(1)}, up)
 	require.Empty(t, c.oneWriter())
 }
 
 func TestMeshWithoutTimelinesOutlastsOwnTrouble(t *testing.T) {
 	c := newCluster(t, 2)
 	c.policy.FailoverDelay = testDelay
-	c.review(0, identified(t, "", "a/1"), Probed{Claim: role.Claim{Role: role.Writer, RunID: "1", UpstreamSlots: "ba", Slots: "ab"}}, up)
-	c.review(1, identified(t, "", "b/2"), Probed{Claim: role.Claim{Role: role.Writer, RunID: "2", UpstreamSlots: "ab", Slots: "ba"}}, up)
+	c.review(0, identified(t, "", "a/1"), Probed{SelfReport: role.SelfReport{Role: role.Writer, RunID: "1", UpstreamSlots: "ba", Slots: "ab"}}, up)
+	c.review(1, identified(t, "", "b/2"), Probed{SelfReport: role.SelfReport{Role: role.Writer, RunID: "2", UpstreamSlots: "ab", Slots: "ba"}}, up)
 	c.review(0, ProbeEnded{Err: io.EOF}, down, loginRefused("53300"))
 	require.Equal(t, "a", c.oneWriter())
 }
@@ -189,7 +189,7 @@ func TestOrderByUptime(t *testing.T) {
 	c := newCluster(t, 3)
 	c.policy = Policy{Engine: "mesh", OrdersByUptime: true}
 	start := func(node int, at string) {
-		c.review(node, identified(t, "", fmt.Sprintf("%d/5432/%s", node, at)), Probed{Claim: role.Claim{Role: role.Writer}}, up)
+		c.review(node, identified(t, "", fmt.Sprintf("%d/5432/%s", node, at)), Probed{SelfReport: role.SelfReport{Role: role.Writer}}, up)
 	}
 	start(0, "unknown")
 	start(1, `\x0003070000000010`)

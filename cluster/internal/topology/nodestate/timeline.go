@@ -13,8 +13,8 @@ import (
 
 // timelines is what is known about the timelines of one system.
 type timelines struct {
-	// newest is the claim with the highest timeline, which was first seen at newestAt.
-	newest   role.Claim
+	// newest is the self-report with the highest timeline, which was first seen at newestAt.
+	newest   role.SelfReport
 	newestAt time.Time
 	// oldestPrimary is the lowest timeline on which the address has shown a primary, or 0.
 	oldestPrimary uint32
@@ -27,14 +27,14 @@ type timelines struct {
 type timelineHistory struct {
 	// bySystem is shared by the copies of a State, so it is replaced and never changed.
 	bySystem map[string]timelines
-	// lastSystem is the system of the latest claim.
+	// lastSystem is the system of the latest self-report.
 	lastSystem string
 	// unaskedPrimary is set if the address has left a primary whose timeline was never reported.
 	unaskedPrimary bool
 }
 
-// record adds the claim of a server, which was queried at sentAt.
-func (h *timelineHistory) record(c role.Claim, sentAt, now time.Time) {
+// record adds the self-report of a server, which was queried at sentAt.
+func (h *timelineHistory) record(c role.SelfReport, sentAt, now time.Time) {
 	if c.Timeline == 0 || c.System == "" {
 		return
 	}
@@ -62,13 +62,13 @@ func (h *timelineHistory) set(system string, t timelines) {
 	}
 }
 
-// noteOtherServer is called when the address shows another server than the one that has made a claim.
-func (h *timelineHistory) noteOtherServer(former role.Claim) {
+// noteOtherServer is called when the address shows another server than the one that has made a self-report.
+func (h *timelineHistory) noteOtherServer(former role.SelfReport) {
 	h.unaskedPrimary = h.unaskedPrimary || former.IsPrimary() && former.Timeline == 0
 }
 
 // system returns the system of the node's server, as far as it is known.
-func (s *State) system() string { return cmp.Or(s.Claim.System, s.timelines.lastSystem) }
+func (s *State) system() string { return cmp.Or(s.SelfReport.System, s.timelines.lastSystem) }
 
 // deriveMinTimeline sets MinTimeline and LedBack.
 func (s *State) deriveMinTimeline() {
@@ -82,27 +82,27 @@ func (s *State) deriveMinTimeline() {
 	}
 }
 
-// BehindPromoted reports whether c is the claim of a primary on a lower timeline than one that the
+// BehindPromoted reports whether c is the self-report of a primary on a lower timeline than one that the
 // node has seen.
-func (s *State) BehindPromoted(c role.Claim) bool {
+func (s *State) BehindPromoted(c role.SelfReport) bool {
 	return c.IsPrimary() && c.Timeline != 0 && c.Timeline < s.timelines.bySystem[c.System].newest.Timeline
 }
 
-// mayBeBehind reports whether c is the claim of a primary that has yet to tell its timeline, while
+// mayBeBehind reports whether c is the self-report of a primary that has yet to tell its timeline, while
 // the node has seen a promotion.
-func (s *State) mayBeBehind(c role.Claim) bool {
+func (s *State) mayBeBehind(c role.SelfReport) bool {
 	return c.IsPrimary() && c.TimelinePending && c.Timeline == 0 && s.timelines.bySystem[c.System].newest.Timeline > 1
 }
 
-// proofAgainst returns the claim on a higher timeline that the node's address has shown, even if
-// it leads elsewhere now, and whether that claim supersedes c as a writer.
+// proofAgainst returns the self-report on a higher timeline that the node's address has shown, even if
+// it leads elsewhere now, and whether that self-report supersedes c as a writer.
 //
 // A standby on a lower timeline is evidence that the promoted server has been rebuilt, unless the
-// address is one that moves between primaries. A claim without a RunID proves nothing about other
+// address is one that moves between primaries. A self-report without a RunID proves nothing about other
 // nodes, because it lacks the subscriptions that would show a mesh.
-func (s *State) proofAgainst(c role.Claim) (role.Claim, bool) {
+func (s *State) proofAgainst(c role.SelfReport) (role.SelfReport, bool) {
 	newest := s.timelines.bySystem[c.System].newest
-	rebuilt := s.Claim.Reason == role.ReasonRecovery && s.Claim.System == c.System && s.Claim.Timeline < newest.Timeline && s.MinTimeline == 0
+	rebuilt := s.SelfReport.Reason == role.ReasonRecovery && s.SelfReport.System == c.System && s.SelfReport.Timeline < newest.Timeline && s.MinTimeline == 0
 	c.Role = role.Writer
 	return newest, !rebuilt && newest.RunID != "" && newest.Supersedes(c)
 }
@@ -110,9 +110,9 @@ func (s *State) proofAgainst(c role.Claim) (role.Claim, bool) {
 // inheritProof keeps an old primary superseded when the node that has shown its successor leaves
 // the list.
 func (s *State) inheritProof() {
-	s.timelines.set(s.successor.System, timelines{newest: s.successor, oldestPrimary: s.Claim.Timeline})
-	if s.BehindPromoted(s.Claim) {
-		s.Claim.Role, s.Claim.Reason = role.Superseded, role.ReasonTimeline
+	s.timelines.set(s.successor.System, timelines{newest: s.successor, oldestPrimary: s.SelfReport.Timeline})
+	if s.BehindPromoted(s.SelfReport) {
+		s.SelfReport.Role, s.SelfReport.Reason = role.Superseded, role.ReasonTimeline
 	}
 }
 
@@ -120,16 +120,16 @@ func (s *State) inheritProof() {
 // The primary gets work after its next probe.
 func forgetAbandonedTimelines(nodes []State) {
 	for i := range nodes {
-		system := nodes[i].Claim.System
-		if nodes[i].Claim.Timeline >= nodes[i].timelines.bySystem[system].newest.Timeline {
+		system := nodes[i].SelfReport.System
+		if nodes[i].SelfReport.Timeline >= nodes[i].timelines.bySystem[system].newest.Timeline {
 			continue
 		}
 		histories := make([]role.History, len(nodes))
 		for k := range nodes {
 			o := &nodes[k]
 			t := o.timelines.bySystem[system]
-			if o.Claim.System == system && (o.Claim.Timeline == t.newest.Timeline || o.claimedAt.After(t.newestAt)) {
-				t.history.Last = o.Claim // otherwise the claim may be older than the promotion
+			if o.SelfReport.System == system && (o.SelfReport.Timeline == t.newest.Timeline || o.selfReportedAt.After(t.newestAt)) {
+				t.history.Last = o.SelfReport // otherwise the self-report may be older than the promotion
 			}
 			histories[k] = t.history
 		}
@@ -157,18 +157,18 @@ func (e TimelineAbandoned) apply(s *State, _ time.Time) Effects {
 }
 
 // TimelineSeen says that a query through the node's address, sent at SentAt, has been answered with
-// a claim. The server doesn't have to be the node's. Effects.Reject is set if it may be an old primary.
+// a self-report. The server doesn't have to be the node's. Effects.Reject is set if it may be an old primary.
 type TimelineSeen struct {
-	Claim  role.Claim
-	SentAt time.Time
+	SelfReport role.SelfReport
+	SentAt     time.Time
 }
 
 func (e TimelineSeen) apply(s *State, now time.Time) (effects Effects) {
-	effects.Publish = e.Claim.Timeline > s.timelines.bySystem[e.Claim.System].newest.Timeline
-	s.timelines.record(e.Claim, e.SentAt, now)
-	if s.BehindPromoted(e.Claim) {
+	effects.Publish = e.SelfReport.Timeline > s.timelines.bySystem[e.SelfReport.System].newest.Timeline
+	s.timelines.record(e.SelfReport, e.SentAt, now)
+	if s.BehindPromoted(e.SelfReport) {
 		effects.Reject = ErrOldPrimary
-	} else if s.mayBeBehind(e.Claim) {
+	} else if s.mayBeBehind(e.SelfReport) {
 		effects.Reject = ErrUnsettled
 	}
 	return effects

@@ -9,7 +9,7 @@ type Assignment struct {
 	// Role is the node's role, and Reason says why it takes no writes.
 	Role   Role
 	Reason Reason
-	// ClientReadOnly is copied from the node's claim.
+	// ClientReadOnly is copied from the node's self-report.
 	ClientReadOnly bool
 	// Successor is the index of the superseding node. Timeline is this node's, and NewTimeline the
 	// successor's. All three are set only if a peer has superseded the node.
@@ -17,30 +17,30 @@ type Assignment struct {
 	Timeline, NewTimeline uint32
 }
 
-// Assign returns the role of node i. A node gets the role that it claims, with two exceptions.
+// Assign returns the role of node i. A node gets the role that it reports, with two exceptions.
 // A writer is Superseded if a node of the same System is on a higher timeline, because the
 // promoted server never sees its commits. A writer that is a one-way subscriber is ReadOnly.
 //
-// The caller passes the last claim of a node that is down. So an old primary stays superseded
+// The caller passes the last self-report of a node that is down. So an old primary stays superseded
 // while the new one is down, and a subscriber stays read-only while its provider is.
-func Assign(claims []Claim, i int) Assignment {
-	c := claims[i]
-	if by := supersededBy(claims, c); by >= 0 {
+func Assign(selfReports []SelfReport, i int) Assignment {
+	c := selfReports[i]
+	if by := supersededBy(selfReports, c); by >= 0 {
 		return Assignment{
 			Role: Superseded, Reason: ReasonTimeline, Successor: by,
-			Timeline: c.Timeline, NewTimeline: claims[by].Timeline,
+			Timeline: c.Timeline, NewTimeline: selfReports[by].Timeline,
 		}
 	}
-	if c.Role == Writer && isOneWaySubscriber(claims, i) {
+	if c.Role == Writer && isOneWaySubscriber(selfReports, i) {
 		return Assignment{Role: ReadOnly, Reason: ReasonSubscriber}
 	}
 	return Assignment{Role: c.Role, Reason: c.Reason, ClientReadOnly: c.ClientReadOnly}
 }
 
 // supersededBy returns the index of the first node on the highest timeline that supersedes c, or -1.
-func supersededBy(claims []Claim, c Claim) int {
+func supersededBy(selfReports []SelfReport, c SelfReport) int {
 	best, highest := -1, c.Timeline
-	for i, other := range claims {
+	for i, other := range selfReports {
 		if other.Supersedes(c) && other.Timeline > highest {
 			best, highest = i, other.Timeline
 		}
@@ -48,14 +48,14 @@ func supersededBy(claims []Claim, c Claim) int {
 	return best
 }
 
-// Supersedes reports whether c proves that old is the claim of a former primary.
-func (c Claim) Supersedes(old Claim) bool {
+// Supersedes reports whether c proves that old is the self-report of a former primary.
+func (c SelfReport) Supersedes(old SelfReport) bool {
 	return old.Role == Writer && old.Timeline > 0 && c.Timeline > old.Timeline && c.sharesHistory(old)
 }
 
 // sharesHistory reports whether two servers are physical copies of one server, and haven't become
 // separate databases by logical replication.
-func (c Claim) sharesHistory(other Claim) bool {
+func (c SelfReport) sharesHistory(other SelfReport) bool {
 	ours, theirs := without(c.feeds(), other.feeds()), without(other.feeds(), c.feeds())
 	mesh := len(ours) > 0 && len(theirs) > 0
 	return c.System != "" && c.System == other.System && !mesh && !overlap(ours, other.slots()) && !overlap(theirs, c.slots())
@@ -63,13 +63,13 @@ func (c Claim) sharesHistory(other Claim) bool {
 
 // IndependentWriters returns the indices of two servers that write independent WALs, or -1 twice. Standbys
 // and former primaries don't count.
-func IndependentWriters(claims []Claim) (int, int) {
-	decidesCommits := func(c Claim) bool {
+func IndependentWriters(selfReports []SelfReport) (int, int) {
+	decidesCommits := func(c SelfReport) bool {
 		return c.RunID != "" && (c.Role == Writer || c.Reason == ReasonDefault) &&
-			!slices.ContainsFunc(claims, func(o Claim) bool { return c.Timeline > 0 && o.Timeline > c.Timeline && o.sharesHistory(c) })
+			!slices.ContainsFunc(selfReports, func(o SelfReport) bool { return c.Timeline > 0 && o.Timeline > c.Timeline && o.sharesHistory(c) })
 	}
-	for i, a := range claims {
-		for k, b := range claims[:i] {
+	for i, a := range selfReports {
+		for k, b := range selfReports[:i] {
 			if a.RunID != b.RunID && decidesCommits(a) && decidesCommits(b) {
 				return k, i
 			}
@@ -78,7 +78,7 @@ func IndependentWriters(claims []Claim) (int, int) {
 	return -1, -1
 }
 
-// IsRivalOf reports whether both nodes claim to be the primary of the same physical history (a split brain).
-func (c Claim) IsRivalOf(other Claim) bool {
+// IsRivalOf reports whether both nodes say that they are the primary of the same physical history (a split brain).
+func (c SelfReport) IsRivalOf(other SelfReport) bool {
 	return c.Role == Writer && other.Role == Writer && c.sharesHistory(other)
 }

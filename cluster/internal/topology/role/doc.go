@@ -1,6 +1,6 @@
 // Package role decides which nodes of a cluster take writes.
 //
-// A Claim is a node's latest report about itself. Assign compares the claims of all members
+// A SelfReport is a node's latest report about itself. Assign compares the self-reports of all members
 // to find superseded primaries and one-way subscribers.
 //
 // The package queries no server, keeps no state and reads no clock. Package topology probes

@@ -5,22 +5,22 @@ import "slices"
 // History is what one address has shown of the timelines of one system. It tells a cluster that
 // was restored from an old primary. It is comparable, and the zero value is empty.
 type History struct {
-	// Last is the address's present claim, or the zero value if that isn't known. The caller sets it.
-	Last Claim
+	// Last is the address's present self-report, or the zero value if that isn't known. The caller sets it.
+	Last SelfReport
 
 	newest uint32
-	// primary is the latest claim of a primary that wasn't behind.
-	primary Claim
+	// primary is the latest self-report of a primary that wasn't behind.
+	primary SelfReport
 	// moves is set if the address has shown a primary and then its successor, so it doesn't stand
 	// for one server. ledBack is set if it has shown a primary that was behind.
 	moves, ledBack bool
 }
 
 // IsPrimary reports whether the server can commit, if only when a transaction overrides its default.
-func (c Claim) IsPrimary() bool { return c.Role == Writer || c.Reason == ReasonDefault }
+func (c SelfReport) IsPrimary() bool { return c.Role == Writer || c.Reason == ReasonDefault }
 
-// Record adds a claim that has a timeline.
-func (h *History) Record(c Claim) {
+// Record adds a self-report that has a timeline.
+func (h *History) Record(c SelfReport) {
 	switch {
 	case !c.IsPrimary():
 	case c.Timeline < h.newest:
@@ -36,7 +36,7 @@ func (h *History) Record(c Claim) {
 
 // RecordGap precedes Record for an address that only logins show, so that its time as a standby may go
 // unseen. If another address has led to a primary in between, c isn't the successor of this one's last.
-func (h *History) RecordGap(other History, c Claim) {
+func (h *History) RecordGap(other History, c SelfReport) {
 	if between := other.primary; between.System == c.System && between.Timeline < c.Timeline {
 		h.newest = max(h.newest, between.Timeline)
 	}

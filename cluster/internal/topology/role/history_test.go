@@ -7,15 +7,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// historyOf records claims such as "p1a": a primary or a standby, its timeline, and its run. A
-// last claim "?" isn't known.
-func historyOf(claims string) (h History) {
-	for _, text := range strings.Fields(claims) {
-		h.Last = Claim{}
+// historyOf records self-reports such as "p1a": a primary or a standby, its timeline, and its run. A
+// last self-report "?" isn't known.
+func historyOf(selfReports string) (h History) {
+	for _, text := range strings.Fields(selfReports) {
+		h.Last = SelfReport{}
 		if text == "?" {
 			continue
 		}
-		h.Last = Claim{Role: Writer, Timeline: uint32(text[1] - '0'), RunID: text[2:]}
+		h.Last = SelfReport{Role: Writer, Timeline: uint32(text[1] - '0'), RunID: text[2:]}
 		if text[0] == 's' {
 			h.Last.Role, h.Last.Reason = ReadOnly, ReasonRecovery
 		}
@@ -46,8 +46,8 @@ func TestAbandoned(t *testing.T) {
 		"the standby has never been promoted": {[]string{"p2a p1b", "s1c"}, 0},
 	} {
 		var histories []History
-		for _, claims := range c.addresses {
-			histories = append(histories, historyOf(claims))
+		for _, selfReports := range c.addresses {
+			histories = append(histories, historyOf(selfReports))
 		}
 		require.Equal(t, c.want, Abandoned(histories), name)
 	}

@@ -7,62 +7,62 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func writer(system string, timeline uint32) Claim {
-	return Claim{Role: Writer, System: system, Timeline: timeline}
+func writer(system string, timeline uint32) SelfReport {
+	return SelfReport{Role: Writer, System: system, Timeline: timeline}
 }
 
-func standby(system string) Claim {
-	return Claim{Role: ReadOnly, Reason: ReasonRecovery, System: system}
+func standby(system string) SelfReport {
+	return SelfReport{Role: ReadOnly, Reason: ReasonRecovery, System: system}
 }
 
 func TestAssign(t *testing.T) {
 	for name, c := range map[string]struct {
-		claims []Claim
-		want   []Role
-		by     []int // of the superseded ones, in order
+		selfReports []SelfReport
+		want        []Role
+		by          []int // of the superseded ones, in order
 	}{
 		"nobody":                      {nil, []Role{}, nil},
-		"nobody has answered":         {[]Claim{{}, {}}, []Role{Unknown, Unknown}, nil},
-		"a primary and its standbys":  {[]Claim{writer("a", 1), standby("a"), standby("a")}, []Role{Writer, ReadOnly, ReadOnly}, nil},
-		"two standbys, nobody writes": {[]Claim{standby("a"), standby("a")}, []Role{ReadOnly, ReadOnly}, nil},
-		"an old primary":              {[]Claim{writer("a", 1), writer("a", 2)}, []Role{Superseded, Writer}, []int{1}},
-		"in the other order":          {[]Claim{writer("a", 7), writer("a", 3)}, []Role{Writer, Superseded}, []int{0}},
-		"two old primaries":           {[]Claim{writer("a", 1), writer("a", 3), writer("a", 2)}, []Role{Superseded, Writer, Superseded}, []int{1, 1}},
-		"equal timelines":             {[]Claim{writer("a", 2), writer("a", 2)}, []Role{Writer, Writer}, nil},
-		"equal ones above an old one": {[]Claim{writer("a", 2), writer("a", 2), writer("a", 1)}, []Role{Writer, Writer, Superseded}, []int{0}},
-		"other systems":               {[]Claim{writer("a", 1), writer("b", 2)}, []Role{Writer, Writer}, nil},
-		"no systems":                  {[]Claim{writer("", 1), writer("", 2)}, []Role{Writer, Writer}, nil},
-		"an unknown timeline":         {[]Claim{writer("a", 0), writer("a", 2)}, []Role{Writer, Writer}, nil},
+		"nobody has answered":         {[]SelfReport{{}, {}}, []Role{Unknown, Unknown}, nil},
+		"a primary and its standbys":  {[]SelfReport{writer("a", 1), standby("a"), standby("a")}, []Role{Writer, ReadOnly, ReadOnly}, nil},
+		"two standbys, nobody writes": {[]SelfReport{standby("a"), standby("a")}, []Role{ReadOnly, ReadOnly}, nil},
+		"an old primary":              {[]SelfReport{writer("a", 1), writer("a", 2)}, []Role{Superseded, Writer}, []int{1}},
+		"in the other order":          {[]SelfReport{writer("a", 7), writer("a", 3)}, []Role{Writer, Superseded}, []int{0}},
+		"two old primaries":           {[]SelfReport{writer("a", 1), writer("a", 3), writer("a", 2)}, []Role{Superseded, Writer, Superseded}, []int{1, 1}},
+		"equal timelines":             {[]SelfReport{writer("a", 2), writer("a", 2)}, []Role{Writer, Writer}, nil},
+		"equal ones above an old one": {[]SelfReport{writer("a", 2), writer("a", 2), writer("a", 1)}, []Role{Writer, Writer, Superseded}, []int{0}},
+		"other systems":               {[]SelfReport{writer("a", 1), writer("b", 2)}, []Role{Writer, Writer}, nil},
+		"no systems":                  {[]SelfReport{writer("", 1), writer("", 2)}, []Role{Writer, Writer}, nil},
+		"an unknown timeline":         {[]SelfReport{writer("a", 0), writer("a", 2)}, []Role{Writer, Writer}, nil},
 		"a standby on a later timeline": {
-			[]Claim{{Role: ReadOnly, Reason: ReasonRecovery, System: "a", Timeline: 5}, writer("a", 2)},
+			[]SelfReport{{Role: ReadOnly, Reason: ReasonRecovery, System: "a", Timeline: 5}, writer("a", 2)},
 			[]Role{ReadOnly, Superseded},
 			[]int{0},
 		},
 		"copies that have become a mesh": {
-			[]Claim{{Role: Writer, System: "a", Timeline: 1, UpstreamSlots: "b,c"}, {Role: Writer, System: "a", Timeline: 2, UpstreamSlots: "a,c"}},
+			[]SelfReport{{Role: Writer, System: "a", Timeline: 1, UpstreamSlots: "b,c"}, {Role: Writer, System: "a", Timeline: 2, UpstreamSlots: "a,c"}},
 			[]Role{Writer, Writer},
 			nil,
 		},
 		"a subscriber whose standby was promoted": {
-			[]Claim{{Role: Writer, System: "a", Timeline: 1, UpstreamSlots: "b"}, {Role: Writer, System: "a", Timeline: 2, UpstreamSlots: "b,c"}},
+			[]SelfReport{{Role: Writer, System: "a", Timeline: 1, UpstreamSlots: "b"}, {Role: Writer, System: "a", Timeline: 2, UpstreamSlots: "b,c"}},
 			[]Role{Superseded, Writer},
 			[]int{1},
 		},
 		"a read-only node that refuses": {
-			[]Claim{{Role: ReadOnly, Reason: ReasonRefused, System: "a"}, writer("a", 1)}, []Role{ReadOnly, Writer}, nil,
+			[]SelfReport{{Role: ReadOnly, Reason: ReasonRefused, System: "a"}, writer("a", 1)}, []Role{ReadOnly, Writer}, nil,
 		},
 	} {
 		roles, by := []Role{}, []int(nil)
-		for i := range c.claims {
-			v := Assign(c.claims, i)
+		for i := range c.selfReports {
+			v := Assign(c.selfReports, i)
 			roles = append(roles, v.Role)
 			if v.Role != Superseded {
-				require.Equal(t, Assignment{Role: v.Role, Reason: c.claims[i].Reason}, v, name)
+				require.Equal(t, Assignment{Role: v.Role, Reason: c.selfReports[i].Reason}, v, name)
 				continue
 			}
 			by = append(by, v.Successor)
 			require.Equal(t, ReasonTimeline, v.Reason, name)
-			require.Equal(t, []uint32{c.claims[i].Timeline, c.claims[v.Successor].Timeline}, []uint32{v.Timeline, v.NewTimeline}, name)
+			require.Equal(t, []uint32{c.selfReports[i].Timeline, c.selfReports[v.Successor].Timeline}, []uint32{v.Timeline, v.NewTimeline}, name)
 			require.Less(t, v.Timeline, v.NewTimeline, name)
 		}
 		require.Equal(t, c.want, roles, name)
@@ -71,30 +71,30 @@ func TestAssign(t *testing.T) {
 }
 
 func TestIsRivalOf(t *testing.T) {
-	claims := []Claim{writer("a", 1), standby("a"), writer("b", 1), writer("a", 2), writer("", 1), writer("", 1)}
-	got := make([]int, 0, len(claims))
-	for i := range claims {
-		others := slices.Clone(claims)
-		others[i] = Claim{}
-		got = append(got, slices.IndexFunc(others, claims[i].IsRivalOf))
+	selfReports := []SelfReport{writer("a", 1), standby("a"), writer("b", 1), writer("a", 2), writer("", 1), writer("", 1)}
+	got := make([]int, 0, len(selfReports))
+	for i := range selfReports {
+		others := slices.Clone(selfReports)
+		others[i] = SelfReport{}
+		got = append(got, slices.IndexFunc(others, selfReports[i].IsRivalOf))
 	}
 	require.Equal(t, []int{3, -1, -1, 0, -1, -1}, got)
 }
 
-func TestParseClaim(t *testing.T) {
-	for answer, want := range map[string]Claim{
+func TestParseSelfReport(t *testing.T) {
+	for answer, want := range map[string]SelfReport{
 		AnswerWriter:         {Role: Writer},
 		AnswerClientReadOnly: {Role: Writer, ClientReadOnly: true},
 		AnswerReadOnly:       {Role: ReadOnly, Reason: ReasonDefault},
 		AnswerStandby:        {Role: ReadOnly, Reason: ReasonRecovery},
 		AnswerMinority:       {Role: ReadOnly, Reason: ReasonMinority},
 	} {
-		got, ok := ParseClaim(answer)
+		got, ok := ParseSelfReport(answer)
 		require.True(t, ok, answer)
 		require.Equal(t, want, got, answer)
 	}
 	for _, answer := range []string{"", "t", "Writer", "read only"} {
-		_, ok := ParseClaim(answer)
+		_, ok := ParseSelfReport(answer)
 		require.False(t, ok, answer)
 	}
 }
@@ -110,12 +110,12 @@ func TestNames(t *testing.T) {
 	require.Empty(t, Reason(99).String()+ReasonNone.String())
 }
 
-func TestClaimFromLogin(t *testing.T) {
+func TestSelfReportFromLogin(t *testing.T) {
 	for _, c := range []struct {
 		standby, readOnly string
 		want              bool
 	}{{"off", "off", true}, {"on", "off", false}, {"off", "on", false}, {"", "", false}, {"off", "", false}} {
-		_, known := ClaimFromLogin(func(name string) string {
+		_, known := SelfReportFromLogin(func(name string) string {
 			return map[string]string{"in_hot_standby": c.standby, "default_transaction_read_only": c.readOnly}[name]
 		})
 		require.Equal(t, c.want, known, "%+v", c)

@@ -13,23 +13,23 @@ import (
 // reach no cycle of the graph. Such writes end at subscribers that take no writes either. The
 // members of a mesh are on a cycle, and the head of a chain subscribes to no member, so both
 // remain writers.
-func isOneWaySubscriber(claims []Claim, i int) bool {
-	if claims[i].UpstreamSlots == "" || claims[i].Independent || !hasProvider(claims, i) {
+func isOneWaySubscriber(selfReports []SelfReport, i int) bool {
+	if selfReports[i].UpstreamSlots == "" || selfReports[i].Independent || !hasProvider(selfReports, i) {
 		return false
 	}
-	if slices.ContainsFunc(claims, func(c Claim) bool { return c.Absence != 0 || c.SlotsPending() }) {
-		claims = append(slices.Clip(claims), absentMembers(claims))
+	if slices.ContainsFunc(selfReports, func(c SelfReport) bool { return c.Absence != 0 || c.SlotsPending() }) {
+		selfReports = append(slices.Clip(selfReports), absentMembers(selfReports))
 	}
-	return !reachesCycle(claims, i, make([]visit, len(claims)))
+	return !reachesCycle(selfReports, i, make([]visit, len(selfReports)))
 }
 
 // hasProvider reports whether node i subscribes to another member. Without the provider's slot
 // as proof, a subscription that isn't streaming is attributed to a member that is unreachable,
 // or to a writer that subscribes to nothing: pglogical drops the slot if the first copy fails.
 // Any subscription is attributed to a member that has yet to report its slots.
-func hasProvider(claims []Claim, i int) bool {
-	c := claims[i]
-	for k, other := range claims {
+func hasProvider(selfReports []SelfReport, i int) bool {
+	c := selfReports[i]
+	for k, other := range selfReports {
 		separateWriter := other.Role == Writer && other.UpstreamSlots == "" && !c.Supersedes(other)
 		suspected := other.Absence == Pending || separateWriter && other.SlotsPending() ||
 			c.Disconnected && (other.Absence == Unreachable || separateWriter)
@@ -40,20 +40,20 @@ func hasProvider(claims []Claim, i int) bool {
 	return false
 }
 
-// absentMembers returns one claim for all members that have never answered. They may read
+// absentMembers returns one self-report for all members that have never answered. They may read
 // each slot, and provide each feed, whose other end isn't known.
-func absentMembers(claims []Claim) Claim {
+func absentMembers(selfReports []SelfReport) SelfReport {
 	var unread, unprovided []string
-	for i, c := range claims {
+	for i, c := range selfReports {
 		slots, feeds := c.slots(), c.feeds()
-		for k, other := range claims {
+		for k, other := range selfReports {
 			if k != i {
 				slots, feeds = without(slots, other.feeds()), without(feeds, other.slots())
 			}
 		}
 		unread, unprovided = append(unread, slots...), append(unprovided, feeds...)
 	}
-	return Claim{UpstreamSlots: strings.Join(unread, ","), Slots: strings.Join(unprovided, ",")}
+	return SelfReport{UpstreamSlots: strings.Join(unread, ","), Slots: strings.Join(unprovided, ",")}
 }
 
 // visit is the state of a node in a depth-first search.
@@ -66,13 +66,13 @@ const (
 )
 
 // reachesCycle reports whether the changes of node i flow into a cycle.
-func reachesCycle(claims []Claim, i int, visits []visit) bool {
+func reachesCycle(selfReports []SelfReport, i int, visits []visit) bool {
 	if visits[i] != unvisited {
 		return visits[i] == onPath
 	}
 	visits[i] = onPath
-	for k, other := range claims {
-		if k != i && overlap(claims[i].slots(), other.feeds()) && reachesCycle(claims, k, visits) {
+	for k, other := range selfReports {
+		if k != i && overlap(selfReports[i].slots(), other.feeds()) && reachesCycle(selfReports, k, visits) {
 			return true
 		}
 	}
@@ -80,8 +80,8 @@ func reachesCycle(claims []Claim, i int, visits []visit) bool {
 	return false
 }
 
-func (c Claim) feeds() []string { return strings.FieldsFunc(c.UpstreamSlots, isComma) }
-func (c Claim) slots() []string { return strings.FieldsFunc(c.Slots, isComma) }
+func (c SelfReport) feeds() []string { return strings.FieldsFunc(c.UpstreamSlots, isComma) }
+func (c SelfReport) slots() []string { return strings.FieldsFunc(c.Slots, isComma) }
 
 func isComma(r rune) bool { return r == ',' }
 

@@ -8,57 +8,61 @@ import (
 )
 
 func TestOneWaySubscribers(t *testing.T) {
-	node := func(feeds, slots string) Claim { return Claim{Role: Writer, UpstreamSlots: feeds, Slots: slots} }
-	disconnected := func(feeds, slots string) Claim {
-		return Claim{Role: Writer, UpstreamSlots: feeds, Slots: slots, Disconnected: true}
+	node := func(feeds, slots string) SelfReport {
+		return SelfReport{Role: Writer, UpstreamSlots: feeds, Slots: slots}
 	}
-	standbyOf := func(feeds string) Claim { return Claim{Role: ReadOnly, Reason: ReasonRecovery, UpstreamSlots: feeds} }
-	pending, unreachable := Claim{Absence: Pending}, Claim{Absence: Unreachable}
+	disconnected := func(feeds, slots string) SelfReport {
+		return SelfReport{Role: Writer, UpstreamSlots: feeds, Slots: slots, Disconnected: true}
+	}
+	standbyOf := func(feeds string) SelfReport {
+		return SelfReport{Role: ReadOnly, Reason: ReasonRecovery, UpstreamSlots: feeds}
+	}
+	pending, unreachable := SelfReport{Absence: Pending}, SelfReport{Absence: Unreachable}
 
 	// In want, W is a writer, S a one-way subscriber, and - any other node.
 	for name, c := range map[string]struct {
-		claims []Claim
-		want   string
+		selfReports []SelfReport
+		want        string
 	}{
-		"a provider and its subscriber": {[]Claim{node("", "ab"), node("ab", "")}, "WS"},
-		"two subscribers":               {[]Claim{node("", "ab,ac"), node("ab", ""), node("ac", "")}, "WSS"},
-		"two providers":                 {[]Claim{node("", "ac"), node("", "bc"), node("ac,bc", "")}, "WWS"},
-		"a chain":                       {[]Claim{node("", "ab"), node("ab", "bc"), node("bc", "")}, "WSS"},
-		"a chain of equal names":        {[]Claim{node("", "s"), node("s", "s"), node("s", "")}, "WSS"},
-		"a diamond":                     {[]Claim{node("", "ab"), node("ab", "bc,bd"), node("bc", "cd"), node("bd,cd", "")}, "WSSS"},
-		"a slot for change capture":     {[]Claim{node("", "ab"), node("ab", "cdc")}, "WS"},
-		"and an absent member":          {[]Claim{node("", "ab"), node("ab", "cdc"), unreachable}, "WS-"},
-		"a subscriber with a standby":   {[]Claim{node("", "ab"), node("ab", ""), standbyOf("ab")}, "WS-"},
-		"independent servers":           {[]Claim{node("", "ab"), {Role: Writer, UpstreamSlots: "ab", Independent: true}}, "WW"},
+		"a provider and its subscriber": {[]SelfReport{node("", "ab"), node("ab", "")}, "WS"},
+		"two subscribers":               {[]SelfReport{node("", "ab,ac"), node("ab", ""), node("ac", "")}, "WSS"},
+		"two providers":                 {[]SelfReport{node("", "ac"), node("", "bc"), node("ac,bc", "")}, "WWS"},
+		"a chain":                       {[]SelfReport{node("", "ab"), node("ab", "bc"), node("bc", "")}, "WSS"},
+		"a chain of equal names":        {[]SelfReport{node("", "s"), node("s", "s"), node("s", "")}, "WSS"},
+		"a diamond":                     {[]SelfReport{node("", "ab"), node("ab", "bc,bd"), node("bc", "cd"), node("bd,cd", "")}, "WSSS"},
+		"a slot for change capture":     {[]SelfReport{node("", "ab"), node("ab", "cdc")}, "WS"},
+		"and an absent member":          {[]SelfReport{node("", "ab"), node("ab", "cdc"), unreachable}, "WS-"},
+		"a subscriber with a standby":   {[]SelfReport{node("", "ab"), node("ab", ""), standbyOf("ab")}, "WS-"},
+		"independent servers":           {[]SelfReport{node("", "ab"), {Role: Writer, UpstreamSlots: "ab", Independent: true}}, "WW"},
 
-		"a mesh":                        {[]Claim{node("ba", "ab"), node("ab", "ba")}, "WW"},
-		"a mesh of equal names":         {[]Claim{node("s", "s"), node("s", "s")}, "WW"},
-		"a ring":                        {[]Claim{node("ca", "ab"), node("ab", "bc"), node("bc", "ca")}, "WWW"},
-		"a mesh with a subscriber":      {[]Claim{node("ba", "ab,ac"), node("ab", "ba"), node("ac", "")}, "WWS"},
-		"a mesh reads a joining member": {[]Claim{node("ba,ca", "ab"), node("ab", "ba"), node("", "ca")}, "WWW"},
-		"a mesh with an absent member":  {[]Claim{unreachable, disconnected("ab", "ba")}, "-W"},
-		"a ring with an absent member":  {[]Claim{disconnected("ca", "ab"), node("ab", "bc"), pending}, "WW-"},
+		"a mesh":                        {[]SelfReport{node("ba", "ab"), node("ab", "ba")}, "WW"},
+		"a mesh of equal names":         {[]SelfReport{node("s", "s"), node("s", "s")}, "WW"},
+		"a ring":                        {[]SelfReport{node("ca", "ab"), node("ab", "bc"), node("bc", "ca")}, "WWW"},
+		"a mesh with a subscriber":      {[]SelfReport{node("ba", "ab,ac"), node("ab", "ba"), node("ac", "")}, "WWS"},
+		"a mesh reads a joining member": {[]SelfReport{node("ba,ca", "ab"), node("ab", "ba"), node("", "ca")}, "WWW"},
+		"a mesh with an absent member":  {[]SelfReport{unreachable, disconnected("ab", "ba")}, "-W"},
+		"a ring with an absent member":  {[]SelfReport{disconnected("ca", "ab"), node("ab", "bc"), pending}, "WW-"},
 
-		"an unlisted provider":           {[]Claim{disconnected("xa", "")}, "W"},
-		"and a standby":                  {[]Claim{disconnected("xa", ""), standbyOf("xa")}, "W-"},
-		"and an unreachable standby":     {[]Claim{node("xa", ""), unreachable}, "W-"},
-		"and a second subscriber":        {[]Claim{disconnected("xa", ""), disconnected("xb", "")}, "WW"},
-		"the provider is unreachable":    {[]Claim{unreachable, disconnected("ab", "")}, "-S"},
-		"and the head of a chain":        {[]Claim{unreachable, disconnected("ab", "bc"), node("bc", "")}, "-SS"},
-		"the provider may yet answer":    {[]Claim{pending, node("ab", "")}, "-S"},
-		"the provider has lost the slot": {[]Claim{node("", ""), disconnected("ab", "")}, "WS"},
-		"a promoted copy subscribes": {[]Claim{
+		"an unlisted provider":           {[]SelfReport{disconnected("xa", "")}, "W"},
+		"and a standby":                  {[]SelfReport{disconnected("xa", ""), standbyOf("xa")}, "W-"},
+		"and an unreachable standby":     {[]SelfReport{node("xa", ""), unreachable}, "W-"},
+		"and a second subscriber":        {[]SelfReport{disconnected("xa", ""), disconnected("xb", "")}, "WW"},
+		"the provider is unreachable":    {[]SelfReport{unreachable, disconnected("ab", "")}, "-S"},
+		"and the head of a chain":        {[]SelfReport{unreachable, disconnected("ab", "bc"), node("bc", "")}, "-SS"},
+		"the provider may yet answer":    {[]SelfReport{pending, node("ab", "")}, "-S"},
+		"the provider has lost the slot": {[]SelfReport{node("", ""), disconnected("ab", "")}, "WS"},
+		"a promoted copy subscribes": {[]SelfReport{
 			{Role: Writer, System: "s", Timeline: 1, Slots: "ab"}, {Role: Writer, System: "s", Timeline: 2, UpstreamSlots: "ab"},
 		}, "WS"},
-		"a promoted standby subscribes elsewhere": {[]Claim{
+		"a promoted standby subscribes elsewhere": {[]SelfReport{
 			{Role: Writer, System: "s", Timeline: 1}, {Role: Writer, System: "s", Timeline: 2, UpstreamSlots: "xb", Disconnected: true},
 		}, "-W"},
 	} {
 		want := []byte(c.want)
 		for range 2 { // the order of the list doesn't matter
-			got := slices.Repeat([]byte{'-'}, len(c.claims))
-			for i := range c.claims {
-				switch Assign(c.claims, i) {
+			got := slices.Repeat([]byte{'-'}, len(c.selfReports))
+			for i := range c.selfReports {
+				switch Assign(c.selfReports, i) {
 				case Assignment{Role: Writer}:
 					got[i] = 'W'
 				case Assignment{Role: ReadOnly, Reason: ReasonSubscriber}:
@@ -66,7 +70,7 @@ func TestOneWaySubscribers(t *testing.T) {
 				}
 			}
 			require.Equal(t, string(want), string(got), name)
-			slices.Reverse(c.claims)
+			slices.Reverse(c.selfReports)
 			slices.Reverse(want)
 		}
 	}
