@@ -45,7 +45,7 @@ func (g *gatherer) following(now int64) bool {
 
 func (g *gatherer) beginLeader(now int64) {
 	if !g.following(now) {
-		g.handover.Store(nil) // first, so that no follower finds the handover of an earlier time
+		g.handover.Store(nil) // first, so that no other write finds the handover of an earlier time
 	}
 	g.leaders.Add(1)
 }

@@ -31,7 +31,7 @@ func (p *connPool) renew(ctx context.Context, h *Handle, old *pool.Conn[*Conn], 
 	switch {
 	case err == nil:
 		p.Retire(old, false)
-		if tooOld, sawExpiry := p.node.topology.follower.tooOld(h, replacement.Value, clock.Nanos()); tooOld { // it was the prober's
+		if tooOld, sawExpiry := p.node.topology.handleTracker.tooOld(h, replacement.Value, clock.Nanos()); tooOld { // it was the prober's
 			return p.renew(ctx, h, replacement, sawExpiry)
 		}
 		return replacement

@@ -45,7 +45,7 @@ func TestStandbyAmongPeers(t *testing.T) {
 	dead := Peer{Server: primaryAt(10), Writer: true, Down: true}
 	paused := Report{Standby: true, Position: 10, Received: 20, Stopped: true}
 	subscriber := seen(Report{Position: 10, UpstreamSlots: []string{"a"}}, Report{Position: 20, UpstreamSlots: []string{"a"}})
-	follower := Report{Standby: true, Position: 10, UpstreamSlots: []string{"a"}}
+	handleTracker := Report{Standby: true, Position: 10, UpstreamSlots: []string{"a"}}
 	for name, c := range map[string]struct {
 		standby *Server
 		peers   []Peer
@@ -57,7 +57,7 @@ func TestStandbyAmongPeers(t *testing.T) {
 		"another standby is ahead of the promoted one":      {steady(standbyAt(10)), append(writers(primaryAt(10)), ahead), 0},
 		"two primaries of one system":                       {steady(standbyAt(10)), append(writers(primaryAt(10), primaryAt(20)), ahead), 0},
 		"a server of another system":                        {steady(standbyAt(10)), writers(steady(Report{System: "b", Position: 20})), 0},
-		"its primary subscribes to a copy":                  {steady(follower), writers(primaryAt(10), subscriber), 2 * time.Second},
+		"its primary subscribes to a copy":                  {steady(handleTracker), writers(primaryAt(10), subscriber), 2 * time.Second},
 	} {
 		require.Equal(t, c.want, c.standby.Lag(c.peers).Age, name)
 	}

@@ -14,7 +14,7 @@ func TestHandleOwnsAConnThatNoOtherHasUsed(t *testing.T) {
 	for name, shared := range map[string]bool{"alone": false, "shared": true} {
 		t.Run(name, func(t *testing.T) {
 			onSimulator(t, "&min_idle=0", func(t *testing.T, top *Topology) {
-				f, noWaiter := top.Follower(), func() bool { return false }
+				f, noWaiter := top.HandleTracker(), func() bool { return false }
 				h := f.Open(noWaiter)
 				set := func() *Conn {
 					l := mustAcquire(t, top, Request{Key: "k", Handle: h})
