@@ -10,8 +10,8 @@ import (
 	"github.com/anywriter/anywriter/health"
 )
 
-func TestSparedSessions(t *testing.T) {
-	spare := Cut{Intact: true}
+func TestSessionsKeptOpen(t *testing.T) {
+	silent := Cut{Intact: true}
 	oneOfMany := func(server string) Identified {
 		e := identified(t, "x", "")
 		e.Server.OneOfMany, e.OneServer = true, server
@@ -19,33 +19,33 @@ func TestSparedSessions(t *testing.T) {
 	}
 	timedOut := ProbeEnded{Err: context.DeadlineExceeded, SentAt: epoch, TimedOut: true, OnOpenConn: true}
 	for _, c := range []struct {
-		name   string
-		events []Event
-		spared bool
-		abort  string
+		name     string
+		events   []Event
+		keptOpen bool
+		abort    string
 	}{
-		{"silence spares the sessions", []Event{spare}, true, ""},
+		{"silence keeps the sessions open", []Event{silent}, true, ""},
 		{"broken connections are closed", []Event{Cut{}}, false, ReasonDown},
-		{"a replacement ends them", []Event{spare, Replaced{}}, false, ReasonDown},
-		{"only once", []Event{spare, Replaced{}, Replaced{}}, false, ""},
-		{"an answer ends the wait", []Event{spare, Probed{SelfReport: primary(2)}, Replaced{}}, false, ""},
-		{"the same server keeps them", []Event{spare, identified(t, "x", "1")}, true, ""},
-		{"also after a reset", []Event{spare, Reset{}, identified(t, "x", "1")}, true, ""},
-		{"another server ends them", []Event{spare, identified(t, "x", "2")}, false, reasonMoved},
-		{"a success without a login ends the wait", []Event{spare, ProbeEnded{SentAt: epoch}}, false, ""},
-		{"another server still ends them then", []Event{spare, ProbeEnded{SentAt: epoch}, identified(t, "x", "2")}, false, reasonMoved},
-		{"the same one of a name's servers keeps them", []Event{oneOfMany("1"), spare, oneOfMany("1")}, true, ""},
-		{"another of a name's servers ends them", []Event{oneOfMany("1"), spare, oneOfMany("2")}, false, reasonMoved},
-		{"also behind a pooler", []Event{PoolerDetected{}, spare, identified(t, "x", "2")}, false, reasonMoved},
-		{"also in another cluster", []Event{spare, identified(t, "y", "2")}, false, reasonMoved},
-		{"a second silence counts before the node is restored", []Event{spare, Probed{SelfReport: primary(2)}, ProbeEnded{SentAt: epoch}, timedOut}, true, ""},
+		{"a replacement ends them", []Event{silent, Replaced{}}, false, ReasonDown},
+		{"only once", []Event{silent, Replaced{}, Replaced{}}, false, ""},
+		{"an answer ends the wait", []Event{silent, Probed{SelfReport: primary(2)}, Replaced{}}, false, ""},
+		{"the same server keeps them", []Event{silent, identified(t, "x", "1")}, true, ""},
+		{"also after a reset", []Event{silent, Reset{}, identified(t, "x", "1")}, true, ""},
+		{"another server ends them", []Event{silent, identified(t, "x", "2")}, false, reasonMoved},
+		{"a success without a login ends the wait", []Event{silent, ProbeEnded{SentAt: epoch}}, false, ""},
+		{"another server still ends them then", []Event{silent, ProbeEnded{SentAt: epoch}, identified(t, "x", "2")}, false, reasonMoved},
+		{"the same one of a name's servers keeps them", []Event{oneOfMany("1"), silent, oneOfMany("1")}, true, ""},
+		{"another of a name's servers ends them", []Event{oneOfMany("1"), silent, oneOfMany("2")}, false, reasonMoved},
+		{"also behind a pooler", []Event{PoolerDetected{}, silent, identified(t, "x", "2")}, false, reasonMoved},
+		{"also in another cluster", []Event{silent, identified(t, "y", "2")}, false, reasonMoved},
+		{"a second silence counts before the node is restored", []Event{silent, Probed{SelfReport: primary(2)}, ProbeEnded{SentAt: epoch}, timedOut}, true, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			nodes := newCluster(t, 1)
 			nodes.join(t, 0, "x", "1", primary(2))
 			nodes.apply(0, down)
 			effects := nodes.apply(0, c.events...)
-			require.Equal(t, c.spared, nodes.nodes[0].Spared())
+			require.Equal(t, c.keptOpen, nodes.nodes[0].SessionsKeptOpen())
 			require.Equal(t, c.abort, effects.Abort)
 		})
 	}

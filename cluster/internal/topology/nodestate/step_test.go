@@ -63,10 +63,10 @@ func TestStep(t *testing.T) {
 			Effects{Publish: true, FindReplacement: true},
 		},
 		{
-			"a cut during a login spares logins",
+			"a cut during a login keeps logins",
 			[]Event{down, Cut{OnlyNewConns: true}},
 			available, false,
-			Effects{Publish: true, Abort: "the node was declared down", SpareLogins: true},
+			Effects{Publish: true, Abort: "the node was declared down", KeepLogins: true},
 		},
 
 		{"a refused write counts at once", []Event{WriteRefused{}}, writer, false, Effects{Publish: true, ProbeNow: true}},

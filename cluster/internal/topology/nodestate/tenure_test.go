@@ -180,9 +180,9 @@ func TestWriterWithoutARouteLosesItsSessionsAfterTheDelay(t *testing.T) {
 	mesh := clusterOf(t, "W W W", Policy{Engine: "mesh", FailoverDelay: testDelay})
 	noRoute := ProbeEnded{Err: syscall.EHOSTUNREACH}
 	mesh.review(0, noRoute, down, noRoute)
-	require.False(t, mesh.nodes[0].Spared())
+	require.False(t, mesh.nodes[0].SessionsKeptOpen())
 	mesh.review(0, wait(testDelay), noRoute)
-	require.True(t, mesh.nodes[0].Spared(), "its sessions must be cut once another node replaces it")
+	require.True(t, mesh.nodes[0].SessionsKeptOpen(), "its sessions must be cut once another node replaces it")
 }
 
 func TestOrderByUptime(t *testing.T) {

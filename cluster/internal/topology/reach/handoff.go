@@ -18,7 +18,7 @@ import (
 // handoffKey is the key of a connection's Conn in its CustomData.
 const handoffKey = "anywriter.handoff"
 
-// Handoff holds the prober's spare session between two probes, until the pool takes it. The pool may
+// Handoff holds the prober's session between two probes, until the pool takes it. The pool may
 // call Take at any time. The other methods are for the prober, one call at a time.
 type Handoff struct {
 	traffic *socket.Set
@@ -101,7 +101,7 @@ func (h *Handoff) Withdraw(due time.Duration) bool {
 	return true
 }
 
-// Take returns the spare session, which the caller then owns, or nil if there is none or it is dead.
+// Take returns the prober's session, which the caller then owns, or nil if there is none or it is dead.
 // One caller waits for a probe that is using it.
 func (h *Handoff) Take(ctx context.Context) *Conn {
 	c, probeEnded, dueAt := h.claim()

@@ -570,7 +570,7 @@ func TestDownloadOnTheOnlySession(t *testing.T) {
 }
 
 // TestFreezeBesideADownload: a download that leaves room on the link delays the cut of another node only
-// until its own node has a spare session.
+// until its own node has a prober's session.
 func TestFreezeBesideADownload(t *testing.T) {
 	t.Parallel()
 	virtualtime.Test(t, func(t *testing.T) {

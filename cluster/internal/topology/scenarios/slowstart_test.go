@@ -138,7 +138,7 @@ func TestSlowStartInDoubt(t *testing.T) {
 	t.Parallel()
 	virtualtime.Test(t, func(t *testing.T) {
 		// The limit is the pool's. The prober dials for its login, which comes after a trial
-		// that has found the node first, for a spare session once work has taken that one, and for
+		// that has found the node first, for a prober's session once work has taken that one, and for
 		// the liveness check during the silence.
 		const prober = 3
 		crowd(t, 300, 3*time.Second, func(b *comeback, n *simnode.Node) { // no connection is used twice

@@ -173,7 +173,7 @@ func countMarks(ctx context.Context, t *testing.T, db *sql.DB) (n int) {
 	return n
 }
 
-// The sessions of a silent node are spared only for as long as no other node can take their work.
+// The sessions of a silent node are kept open only for as long as no other node can take their work.
 func TestSparedSessionsAreCutOnceReplaced(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

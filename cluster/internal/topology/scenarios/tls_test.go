@@ -73,7 +73,7 @@ func TestTLSFailures(t *testing.T) {
 	drivertest.Terminate(t, control, victim)
 	require.Equal(t, driver.CommitSent, driver.OutcomeOf(<-failed))
 
-	// The only node freezes. Its session is spared, and the prober connects again after the thaw.
+	// The only node freezes. Its session is kept open, and the prober connects again after the thaw.
 	victim = drivertest.BackendPID(t, db)
 	go func() { // ends with its session
 		_, err := db.Exec("insert into secret select 1 from pg_sleep(30)") // which isn't tried again

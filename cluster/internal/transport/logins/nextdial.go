@@ -86,7 +86,7 @@ type Verdict struct {
 	Wait time.Duration
 	// RetryAfter is when a Login that must not dial now may do so.
 	RetryAfter time.Duration
-	// keepDials, if not 0, is how many of the oldest dials a retry of stalled dials spares.
+	// keepDials, if not 0, is how many of the oldest dials a retry of stalled dials leaves running.
 	keepDials int
 }
 
