@@ -69,8 +69,8 @@ func (l *serverLink) lostError() error { return fmt.Errorf("%w: %w", ErrSessionL
 func (l *serverLink) beginWork(work *workload) (nodestate.Work, nodestate.Target) {
 	facts, t := work.Facts(), work.cluster.topology
 	facts.Keyed = facts.Keyed || work.route.choice.Keyed
-	l.lease.BeginWrite(t.Place(facts))
-	return facts, t.Place(facts)
+	l.lease.BeginWrite(t.TargetOf(facts))
+	return facts, t.TargetOf(facts)
 }
 
 // gatherIfUnrepeatable is called when an autocommit write outside Retry ends. If its conflict can't be

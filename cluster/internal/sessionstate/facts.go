@@ -53,7 +53,7 @@ type Node struct {
 	WasLockNode bool
 	// OffRoute is set, only with Use.Inherited, if a new session would not get this node for the work.
 	OffRoute bool
-	// OffTarget is set if the work gathers on another writer; see nodestate.Place.
+	// OffTarget is set if the work gathers on another writer; see nodestate.TargetOf.
 	OffTarget bool
 	// OnlyForReads is set, only with OffTarget, if all writes belong on one node, and the session has got
 	// this one for reads. A session that has written here may go on, as it would with pgx.

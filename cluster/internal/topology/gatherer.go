@@ -13,7 +13,7 @@ import (
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
-// This file carries out the targets of nodestate.Place. A write counts itself on its node before it
+// This file carries out the targets of nodestate.TargetOf. A write counts itself on its node before it
 // asks for its target once more, and a handover begins before it reads the counts. So either the
 // write learns that it must move, or the handover waits for it.
 
@@ -114,16 +114,16 @@ func isWriteFault(v sqlstate.Verdict) bool {
 	return v.NodeFault() || v.Kind == sqlstate.Draining || v.Kind == sqlstate.Resource || v.Kind == sqlstate.ServerFault
 }
 
-// Gathers reports whether Place may return anything but the zero value.
+// Gathers reports whether TargetOf may return anything but the zero value.
 func (t *Topology) Gathers() bool { return t.view.Load().gathering != nodestate.NoGathering }
 
-// Place returns the present target of some work.
-func (t *Topology) Place(w nodestate.Work) nodestate.Target {
+// TargetOf returns the present target of some work.
+func (t *Topology) TargetOf(w nodestate.Work) nodestate.Target {
 	return t.placeIn(t.view.Load(), w, t.clock.Nanos())
 }
 
 func (t *Topology) placeIn(v *view, w nodestate.Work, now int64) nodestate.Target {
-	return nodestate.Place(v.gathering, w, t.gatherer.following(now))
+	return nodestate.TargetOf(v.gathering, w, t.gatherer.following(now))
 }
 
 // Serves reports whether the node may get the writes of a scope.
@@ -287,7 +287,7 @@ type Placement struct{ Work, Node, Reason, HowToSpread string }
 func (v *view) placement() Placement {
 	d := v.gathering.Describe()
 	p := Placement{Work: d.Work, Reason: d.Reason, HowToSpread: d.HowToSpread}
-	target := nodestate.Place(v.gathering, nodestate.Work{Writes: true, Unrepeatable: true}, false)
+	target := nodestate.TargetOf(v.gathering, nodestate.Work{Writes: true, Unrepeatable: true}, false)
 	if n := v.routes[target.Scope][nodestate.Write].onlyNode(); n != nil && d.Work != "" {
 		p.Node = n.addr
 	}

@@ -9,9 +9,9 @@ type closing struct {
 	age, proven time.Duration
 	// provenByOthers is an age that an open handle has proven. It is the greatest one if that is below age.
 	provenByOthers time.Duration
-	// othersIdle is how many handles may be idle, for atReturn. places is the number of idle places, or 0.
-	othersIdle, places int
-	// returnsHidden is set if a wrapper hides which handles are idle. places may be too high then.
+	// othersIdle is how many handles may be idle, for atReturn. idleLimit is the known value of SetMaxIdleConns, or 0.
+	othersIdle, idleLimit int
+	// returnsHidden is set if a wrapper hides which handles are idle. idleLimit may be too high then.
 	returnsHidden bool
 }
 
@@ -33,13 +33,13 @@ const (
 type cause uint8
 
 const (
-	// other is a cause that says nothing about the lifetime or the idle places.
+	// other is a cause that says nothing about the lifetime or the idle limit.
 	other cause = iota
-	// surplus means that all idle places are taken.
+	// surplus means that the idle limit is reached.
 	surplus
 	// expiry means that the handle has reached its lifetime or its idle time.
 	expiry
-	// expiryOrSurplus may be either, because the number of idle places isn't known.
+	// expiryOrSurplus may be either, because the idle limit isn't known.
 	expiryOrSurplus
 	// hiddenExpiry is another cause, of a handle that may also have expired.
 	hiddenExpiry
@@ -48,16 +48,16 @@ const (
 // cause infers the cause. A wrong result costs logins or handles until the next events correct it.
 func (c closing) cause() cause {
 	mayHaveExpired := c.age >= c.provenByOthers
-	// Without a reused handle there may be no idle place at all.
-	placesTaken := c.places > 0 && c.othersIdle >= c.places || c.proven == 0 && c.provenByOthers == 0
+	// Without a reused handle the idle limit may be 0.
+	idleListFull := c.idleLimit > 0 && c.othersIdle >= c.idleLimit || c.proven == 0 && c.provenByOthers == 0
 	switch {
 	case c.when == atReturn && !mayHaveExpired:
 		return surplus
 	case c.when == afterRejection || !mayHaveExpired:
 		return other
-	case c.when == inUse || c.when == atReturn && placesTaken:
+	case c.when == inUse || c.when == atReturn && idleListFull:
 		return hiddenExpiry
-	case c.when == atReturn && c.othersIdle > 0 && (c.places == 0 || c.returnsHidden):
+	case c.when == atReturn && c.othersIdle > 0 && (c.idleLimit == 0 || c.returnsHidden):
 		return expiryOrSurplus
 	default:
 		return expiry

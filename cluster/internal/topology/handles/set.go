@@ -29,8 +29,8 @@ type Set struct {
 	// expiredUntil is the result of ExpiredUntil.
 	expiredUntil int64
 
-	places idlePlaces
-	// crowded is set while there are more handles than known places. The next two fields are valid
+	idleLimit idleLimit
+	// crowded is set while there are more handles than the known idle limit. The next two fields are valid
 	// only then.
 	crowded atomic.Bool
 	// idle has the idle handles, and some that have been checked out or closed since.
@@ -80,7 +80,7 @@ func (s *Set) remove(h *Handle) {
 // handle that returns then goes straight to one of them, and takes no idle place. The next surplus
 // close shows that the wait is over.
 func (s *Set) CallersWait() {
-	s.places = idlePlaces{}
+	s.idleLimit = idleLimit{}
 	s.updateCrowded()
 }
 
@@ -93,7 +93,7 @@ func (s *Set) Crowded() bool { return s.crowded.Load() }
 // updateCrowded lists the idle handles when they begin to matter. It sets crowded first, and a
 // caller of Crowded calls Return first. So each idle handle is found here, or passed to Admit.
 func (s *Set) updateCrowded() {
-	crowded := s.places.count > 0 && s.Len() > s.places.count
+	crowded := s.idleLimit.count > 0 && s.Len() > s.idleLimit.count
 	if was := s.crowded.Swap(crowded); crowded && !was {
 		s.oldest = nil
 		s.listIdle()
@@ -152,7 +152,7 @@ func (s *Set) Admit(h *Handle, now int64) (admitted bool) {
 	if s.chooseOldest(h, now); h == s.oldest {
 		admitted = true
 	} else {
-		s.places, admitted = s.places.admit(s.idleExcept(h, s.oldest), s.oldest.isIdle(), now)
+		s.idleLimit, admitted = s.idleLimit.admit(s.idleExcept(h, s.oldest), s.oldest.isIdle(), now)
 		s.updateCrowded()
 	}
 	if h.rejected = !admitted; admitted {
@@ -177,7 +177,7 @@ func (s *Set) chooseOldest(returned *Handle, now int64) {
 // Close removes a handle. returnsHidden is set if a wrapper keeps Return from being called.
 func (s *Set) Close(h *Handle, returnsHidden bool, now int64) {
 	s.remove(h)
-	c := closing{age: time.Duration(now - h.openedAt), proven: h.provenAge(), places: s.places.count, returnsHidden: returnsHidden}
+	c := closing{age: time.Duration(now - h.openedAt), proven: h.provenAge(), idleLimit: s.idleLimit.count, returnsHidden: returnsHidden}
 	s.lifetime = s.lifetime.afterProof(c.proven)
 	if c.age >= s.proven { // s.proven may be its own proof, or have grown beyond its age
 		s.refresh()
@@ -195,7 +195,7 @@ func (s *Set) Close(h *Handle, returnsHidden bool, now int64) {
 		c.when = whileIdle
 	}
 	if c.cause() == surplus {
-		s.places = s.places.afterSurplus(c.othersIdle, now)
+		s.idleLimit = s.idleLimit.afterSurplus(c.othersIdle, now)
 	}
 	s.lifetime = s.lifetime.afterClose(c, now)
 	s.noteLimit(c, now)

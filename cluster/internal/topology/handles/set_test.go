@@ -197,19 +197,19 @@ func TestHeldHandleLosesItsPlace(t *testing.T) {
 
 func TestMoreIdlePlacesAreNoticed(t *testing.T) {
 	s, _, _ := crowdedScript()
-	s.wait(placeTestInterval)
+	s.wait(limitTestInterval)
 	third := s.Open(s.now)
 	require.True(t, s.put(third))
 	s.close(third)
 	require.False(t, s.put(s.Open(s.now)), "the test has failed")
 
-	s.wait(placeTestInterval)
+	s.wait(limitTestInterval)
 	third = s.idleHandle()
-	for range placeTestPasses {
-		require.Equal(t, 2, s.places.count)
+	for range limitTestPasses {
+		require.Equal(t, 2, s.idleLimit.count)
 		s.useAfter(ms, third)
 	}
-	require.Equal(t, 3, s.places.count)
+	require.Equal(t, 3, s.idleLimit.count)
 	require.False(t, s.Crowded())
 }
 
@@ -220,7 +220,7 @@ func TestIdleTimeShowsNoPlaces(t *testing.T) {
 	unused := s.idleHandle()
 	s.useAfter(time.Minute, oldest)
 	s.close(unused)
-	require.Zero(t, s.places.count)
+	require.Zero(t, s.idleLimit.count)
 	require.Equal(t, AgeLimits{Max: time.Minute + time.Second}, s.limits())
 }
 

@@ -51,7 +51,7 @@ func (r *Ranker) findIncumbent() (index int, pending bool) {
 	first := &r.nodes[index]
 	for _, i := range r.filter(writers, func(s *State) bool { return !s.everIdentified() && r.contends(s) }) {
 		host := &r.nodes[i]
-		order := comparePositions(host.Placement.Position, first.Placement.Position)
+		order := comparePositions(host.NodeConfig.Position, first.NodeConfig.Position)
 		switch {
 		case host.Tenure == Returning, order > 0 && r.policy.OrdersAsListed:
 		case order < 0 && r.mayHoldUpWrites(host):

@@ -137,7 +137,7 @@ func TestFirstWriteWaitsForAPossibleMesh(t *testing.T) {
 	} {
 		c := newCluster(t, 2)
 		c.policy.FailoverDelay = testDelay
-		c.review(0, Placed{Placement{Position: 1}}, LoginBegan{})
+		c.review(0, Configured{NodeConfig{Position: 1}}, LoginBegan{})
 		c.review(1, identified(t, "x", "b/1"), Probed{SelfReport: selfReport}, up)
 		require.Equal(t, want, c.oneWriter())
 		c.review(0, loginRefused("53300"), wait(testDelay))
