@@ -43,7 +43,7 @@ package cluster
 //
 //   - tx.go: Begin, Commit and Rollback
 //   - pool.go, checkout.go: pgx's interface, batches and COPY
-//   - workload.go, locknode.go: which work needs the lock node, or Citus's coordinator
+//   - workload.go, onewriter.go: which work needs the one writer, or Citus's coordinator
 //   - setup.go: how a wrapper's SET follows its handle
 //   - attempt.go (guard): why a hedge or a repeated read is read-only
 //   - effects.go, commitcounter.go, raw.go: how Retry learns of commits in goroutines and on raw connections

@@ -37,7 +37,7 @@ type Listener struct {
 	OnNotification func(ctx context.Context, n *pgconn.Notification) error
 }
 
-// Listen listens on the node that gets the pool's NOTIFY: the primary, the lock node or the coordinator.
+// Listen listens on the node that gets the pool's NOTIFY: the primary, the one writer or the coordinator.
 // It moves when another node takes that place. With [WithNode] it listens only on that node.
 //
 // Listen returns the context's error when ctx ends, and ErrClosed when the pool is closed. Close doesn't

@@ -9,7 +9,7 @@ import (
 )
 
 // This file connects a session to sessionstate.Next. It collects the facts, and carries out the
-// verdicts. placeWork and checkLockNode do so for the one writer and for locks.
+// verdicts. placeWork does so for work that gathers on the one writer, and checkOneWriter for locks.
 
 // facts returns what the session itself contributes to the facts of an event.
 func (s *Session) facts(event sessionstate.Event) sessionstate.Facts {

@@ -41,7 +41,7 @@ type Stats struct {
 	Discovery DiscoveryStats
 	// Placement says which work the driver keeps on one writer.
 	Placement Placement
-	// WriterOrderHint is set if the one writer or the lock node isn't the first host. Its sentences say
+	// WriterOrderHint is set if the one writer isn't the first host. Its sentences say
 	// where pgx would write, and what the key writer_order does about that.
 	WriterOrderHint string
 	// Nodes are in the order of the DSN; behind them stand those that are being made

@@ -32,7 +32,7 @@ import (
 // pgx's throughput, 1.15 times its mean time plus a millisecond, and 48 connections on the loopback.
 //
 // A relay makes the distances. Reads on several nodes use standbys with read_from=any. The inputs with
-// a lock node use independent servers with engine=synchronous, so their commits wait for no replication.
+// the one writer use independent servers with engine=synchronous, so their commits wait for no replication.
 //
 // With 500_readers, half of the extra CPU time of a call is in no single function. It is probably cache
 // misses: each waiting goroutine has a handle and a deep stack, while pgx's wait before they have a
@@ -62,8 +62,8 @@ type distantInput struct {
 	name, text string
 	// roundTrips has the distance of each node, in the order of the list. 0 is the plain loopback.
 	roundTrips []time.Duration
-	// lockNodeLast puts the lock node at the end of the list.
-	lockNodeLast bool
+	// oneWriterLast puts the one writer at the end of the list.
+	oneWriterLast bool
 	// params are keys for the driver.
 	params []string
 
@@ -140,13 +140,13 @@ func distantInputs() []distantInput {
 			rampUp: loginRampUp, window: distantWindow, comparesTime: true,
 		},
 		{
-			name: "far_lock_node", text: "nodes at 8, 20 and 60 ms, and the lock node is the farthest: a plain transaction",
-			roundTrips: zones, lockNodeLast: true, callers: 8, call: plainTransaction(3, 0),
+			name: "far_one_writer", text: "nodes at 8, 20 and 60 ms, and the one writer is the farthest: a plain transaction",
+			roundTrips: zones, oneWriterLast: true, callers: 8, call: plainTransaction(3, 0),
 			rampUp: loginRampUp, window: distantWindow, comparesTime: true,
 		},
 		{
-			name: "listed_lock_node", text: "the same with `writer_order=listed`",
-			roundTrips: zones, lockNodeLast: true, params: []string{"writer_order=listed"}, callers: 8, call: plainTransaction(3, 0),
+			name: "listed_one_writer", text: "the same with `writer_order=listed`",
+			roundTrips: zones, oneWriterLast: true, params: []string{"writer_order=listed"}, callers: 8, call: plainTransaction(3, 0),
 			rampUp: loginRampUp, window: distantWindow, comparesTime: true,
 		},
 	}
@@ -220,13 +220,13 @@ type distantCluster struct {
 // startDistantPostgres starts servers, each behind a relay that delays both directions.
 //
 // PostgreSQL has one writer, so reads run on a primary and its standbys with read_from=any. For a
-// lock node, independent servers are declared a synchronous cluster. That works because all
+// one writer, independent servers are declared a synchronous cluster. That works because all
 // transactions use one node, but their commits don't pay for replication.
 func startDistantPostgres(b *testing.B, in distantInput) distantCluster {
 	var c distantCluster
 	var servers []*pgtest.Server
 	for i := range in.roundTrips {
-		if i > 0 && !in.lockNodeLast {
+		if i > 0 && !in.oneWriterLast {
 			servers, c.params = append(servers, servers[0].Standby(b)), []string{"read_from=any"}
 			continue
 		}
@@ -234,7 +234,7 @@ func startDistantPostgres(b *testing.B, in distantInput) distantCluster {
 		_, err := openStdlib(b, servers[i].DSN()).Exec(distantTable)
 		require.NoError(b, err)
 	}
-	if in.lockNodeLast {
+	if in.oneWriterLast {
 		c.params = []string{"engine=synchronous"}
 	}
 	if in.roundTrips[0] == 0 {
@@ -255,8 +255,8 @@ func startDistantPostgres(b *testing.B, in distantInput) distantCluster {
 	dsnOf := func(addrs []string) string {
 		return strings.Replace(servers[0].DSN(), servers[0].Addr(), strings.Join(addrs, ","), 1)
 	}
-	if in.lockNodeLast {
-		addrs = withLockNodeLast(b, drivertest.WithParams(dsnOf(addrs), c.params...), addrs)
+	if in.oneWriterLast {
+		addrs = withOneWriterLast(b, drivertest.WithParams(dsnOf(addrs), c.params...), addrs)
 	}
 	for i, addr := range addrs {
 		relays[addr].SetLatency(faultproxy.ToServer, in.roundTrips[i]/2)
@@ -287,8 +287,8 @@ func startDistantSim(b *testing.B, in distantInput) distantCluster {
 		numbered = append(numbered, node.Addr())
 	}
 	addrs := numbered
-	if in.lockNodeLast {
-		addrs = withLockNodeLast(b, sim.DSN(), addrs)
+	if in.oneWriterLast {
+		addrs = withOneWriterLast(b, sim.DSN(), addrs)
 	}
 	for i, addr := range addrs {
 		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1+slices.Index(numbered, addr)), in.roundTrips[i]/2, 0)
@@ -305,8 +305,8 @@ func startDistantSim(b *testing.B, in distantInput) distantCluster {
 	}
 }
 
-// withLockNodeLast asks the driver which of the addresses is the lock node by default, and moves it to the end.
-func withLockNodeLast(b *testing.B, dsn string, addrs []string) []string {
+// withOneWriterLast asks the driver which of the addresses is the one writer by default, and moves it to the end.
+func withOneWriterLast(b *testing.B, dsn string, addrs []string) []string {
 	db := drivertest.OpenDSN(b, dsn)
 	defer db.Close()
 	conn, err := db.Conn(b.Context())
@@ -320,7 +320,7 @@ func withLockNodeLast(b *testing.B, dsn string, addrs []string) []string {
 	explanation, err := driver.Explain(conn)
 	require.NoError(b, err)
 	i := slices.Index(addrs, explanation.Node)
-	require.GreaterOrEqual(b, i, 0, "the lock node is %s", explanation.Node)
+	require.GreaterOrEqual(b, i, 0, "the one writer is %s", explanation.Node)
 	return slices.Concat(addrs[:i], addrs[i+1:], addrs[i:i+1])
 }
 

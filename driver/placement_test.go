@@ -27,7 +27,7 @@ import (
 	"github.com/anywriter/anywriter/sqltest/workload"
 )
 
-// nodeSQL gives the number of the simulated node that runs it. Node 1 is the lock node.
+// nodeSQL gives the number of the simulated node that runs it. Node 1 is the one writer.
 const nodeSQL = "current_setting('simnode.node_id')"
 
 const (
@@ -38,8 +38,8 @@ const (
 )
 
 var (
-	lockNodeOnly = []string{"1"}
-	allNodes     = []string{"1", "2", "3"}
+	oneWriterOnly = []string{"1"}
+	allNodes      = []string{"1", "2", "3"}
 )
 
 // writers is a DB on three simulated nodes, with the tables of writeSQL and incrementSQL.
@@ -197,7 +197,7 @@ func TestRepeatableWorkUsesAllWriters(t *testing.T) {
 			return node
 		}))
 		assert.Equal(t, allNodes, nodesUsed(w.autocommit(ctx, "select "+nodeSQL+" from counter where 'skip locked' <> '' for update")))
-		assert.Equal(t, lockNodeOnly, nodesUsed(w.autocommit(ctx, "select "+nodeSQL+" from counter for update /* */ SKIP LOCKED")))
+		assert.Equal(t, oneWriterOnly, nodesUsed(w.autocommit(ctx, "select "+nodeSQL+" from counter for update /* */ SKIP LOCKED")))
 		assert.Equal(t, allNodes, nodesUsed(w.autocommit(ctx, writeSQL)))
 	})
 }
@@ -247,8 +247,8 @@ func TestUnrepeatableWorkGathersTheWrites(t *testing.T) {
 				execOK(t, w.db, "create procedure log_node() language plpgsql as $$ begin "+logNodeSQL+"; end $$")
 				work(w)
 				assert.Equal(t, "1", w.node(t.Context(), w.db, "select v from log"))
-				assert.Equal(t, lockNodeOnly, nodesUsed(w.autocommit(t.Context(), writeSQL)))
-				assert.Equal(t, lockNodeOnly, nodesUsed(w.runTx(t.Context(), writeSQL)))
+				assert.Equal(t, oneWriterOnly, nodesUsed(w.autocommit(t.Context(), writeSQL)))
+				assert.Equal(t, oneWriterOnly, nodesUsed(w.runTx(t.Context(), writeSQL)))
 				assert.Equal(t, allNodes, nodesUsed(w.autocommit(t.Context(), "select "+nodeSQL)))
 			})
 		})
@@ -307,10 +307,10 @@ func TestGatheringEndsAMinuteAfterThePlainTransaction(t *testing.T) {
 		write := w.autocommit(t.Context(), writeSQL)
 		tx, _ := w.begin(writeSQL)
 		time.Sleep(70 * time.Second)
-		assert.Equal(t, lockNodeOnly, nodesUsed(write))
+		assert.Equal(t, oneWriterOnly, nodesUsed(write))
 		require.NoError(t, tx.Rollback())
 		time.Sleep(55 * time.Second)
-		assert.Equal(t, lockNodeOnly, nodesUsed(write))
+		assert.Equal(t, oneWriterOnly, nodesUsed(write))
 		time.Sleep(5 * time.Second)
 		assert.Equal(t, allNodes, nodesUsed(write))
 	})
@@ -347,10 +347,10 @@ func TestGatheringKeepsKeysNamesAndUsedSessions(t *testing.T) {
 }
 
 // The session can't move afterwards, and may go on with a plain transaction.
-func TestSessionWithStateBeginsOnTheLockNode(t *testing.T) {
+func TestSessionWithStateBeginsOnTheOneWriter(t *testing.T) {
 	onWriters(t, nil, func(t *testing.T, w writers) {
 		for _, first := range []string{"set work_mem = '8MB'", "select pg_advisory_lock_shared(1)"} {
-			assert.Equal(t, lockNodeOnly, nodesUsed(func() string {
+			assert.Equal(t, oneWriterOnly, nodesUsed(func() string {
 				conn := w.conn()
 				defer conn.Close()
 				_, err := conn.ExecContext(t.Context(), first)
@@ -375,7 +375,7 @@ var asMultimaster = []string{"engine=multimaster", "multimaster.wait_peer_commit
 
 func TestSettingsSpreadTheReadsOfMultimaster(t *testing.T) {
 	for param, want := range map[string][]string{
-		"read_from=writers": lockNodeOnly, "max_writers=2": {"1", "2"},
+		"read_from=writers": oneWriterOnly, "max_writers=2": {"1", "2"},
 		"read_from=any": allNodes, "read_from=prefer_replicas": allNodes, "hedge=p95": allNodes, "balancer=round_robin": allNodes,
 	} {
 		onWriters(t, append([]string{param}, asMultimaster...), func(t *testing.T, w writers) {
@@ -384,7 +384,7 @@ func TestSettingsSpreadTheReadsOfMultimaster(t *testing.T) {
 	}
 }
 
-func TestReadsOfMultimasterLeaveOnlyALockNodeThatReleasesNothing(t *testing.T) {
+func TestReadsOfMultimasterLeaveOnlyAOneWriterThatReleasesNothing(t *testing.T) {
 	onWriters(t, append([]string{"max_conns_per_node=2"}, asMultimaster...), func(t *testing.T, w writers) {
 		ctx := t.Context()
 		inParallel(12, func() { assert.Equal(t, "1", w.node(ctx, w.db, "select "+nodeSQL+" from pg_sleep(0.4)")) })
@@ -483,7 +483,7 @@ func TestGatheredWorkLeavesAFaultyNode(t *testing.T) {
 
 				undo()
 				time.Sleep(20 * time.Second)
-				assert.Equal(t, lockNodeOnly, nodesUsed(w.plain(t.Context(), incrementSQL)))
+				assert.Equal(t, oneWriterOnly, nodesUsed(w.plain(t.Context(), incrementSQL)))
 			})
 		})
 	}
@@ -512,7 +512,7 @@ func TestGatheredWorkLeavesAFullNode(t *testing.T) {
 }
 
 // The default number of slots is no hard limit, however long the queue is.
-func TestGatheredWorkQueuesForTheLockNode(t *testing.T) {
+func TestGatheredWorkQueuesForTheOneWriter(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	onWriters(t, nil, func(t *testing.T, w writers) {
 		inParallel(600, func() {
@@ -575,7 +575,7 @@ func TestFirstPlainTransactionWaitsForWritesElsewhere(t *testing.T) {
 	}
 }
 
-func TestPlainTransactionsSurviveTheReturnOfTheLockNode(t *testing.T) {
+func TestPlainTransactionsSurviveTheReturnOfTheOneWriter(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	onWriters(t, nil, func(t *testing.T, w writers) {
 		restart := w.sim.Node(1).Kill()
@@ -591,7 +591,7 @@ func TestPlainTransactionsSurviveTheReturnOfTheLockNode(t *testing.T) {
 }
 
 // The breaker of a node that is back admits three trials at once. A fourth transaction must wait for them.
-func TestHalfOpenBreakerKeepsWorkOnTheLockNode(t *testing.T) {
+func TestHalfOpenBreakerKeepsWorkOnTheOneWriter(t *testing.T) {
 	onWriters(t, nil, func(t *testing.T, w writers) {
 		var open []*sql.Tx
 		for range 8 {

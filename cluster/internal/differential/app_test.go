@@ -37,14 +37,14 @@ const (
 	asMultimaster clusterKind = "engine=multimaster"
 )
 
-// hasOneWriter reports whether one node must get all writes. Otherwise the lock node is a preference.
+// hasOneWriter reports whether one node must get all writes. Otherwise the one writer is a preference.
 func (k clusterKind) hasOneWriter() bool { return k != asSimulator && k != asSynchronous }
 
-// hasLockNode reports whether sessions move to one node for their locks.
-func (k clusterKind) hasLockNode() bool { return k == asSynchronous || k == asMultimaster }
+// hasNodeLocalLocks reports whether sessions move to one node for their locks.
+func (k clusterKind) hasNodeLocalLocks() bool { return k == asSynchronous || k == asMultimaster }
 
 // hasLocalLocks reports whether the real engine's locks and notifications hold only within one node.
-func (k clusterKind) hasLocalLocks() bool { return k.hasLockNode() || k == asMesh }
+func (k clusterKind) hasLocalLocks() bool { return k.hasNodeLocalLocks() || k == asMesh }
 
 // hasStaleReads reports whether the real engine's other nodes may lack a commit of the writer.
 func (k clusterKind) hasStaleReads() bool { return k == asMesh || k == asMultimaster }

@@ -24,7 +24,7 @@ func (o *appOracle) allow(e excuse, applies bool) bool {
 func (o *appOracle) excusesError(e *event) bool {
 	switch {
 	case strings.Contains(e.err.Error(), "hold only within one node"): // the driver's refusals have no type
-		return o.app.cluster.hasLockNode() && o.excusesNode(e) || o.allow(locksOnFailingNode, o.hasLeftFailingLockNode(e))
+		return o.app.cluster.hasNodeLocalLocks() && o.excusesNode(e) || o.allow(locksOnFailingNode, o.hasLeftFailingOneWriter(e))
 	case strings.Contains(e.err.Error(), "all writes must run on one node"):
 		return o.app.cluster.hasOneWriter() && o.excusesNode(e)
 	case pgerr.Code(e.err) == sqlstate.SerializationFailure:
@@ -36,12 +36,12 @@ func (o *appOracle) excusesError(e *event) bool {
 	}
 }
 
-// demotionTime is how long work first avoids a lock node that has failed it.
+// demotionTime is how long work first avoids a one writer that has failed it.
 const demotionTime = time.Second
 
-// hasLeftFailingLockNode reports whether the event's transaction may have begun on another node while the
-// leaving node was still the lock node.
-func (o *appOracle) hasLeftFailingLockNode(e *event) bool {
+// hasLeftFailingOneWriter reports whether the event's transaction may have begun on another node while the
+// leaving node was still the one writer.
+func (o *appOracle) hasLeftFailingOneWriter(e *event) bool {
 	sinceLeft := e.began.Sub(o.history.leftAt)
 	justLeft := o.app.leavingNode == 1 && sinceLeft >= 0 && sinceLeft < demotionTime
 	return o.app.cluster == asSynchronous && e.inTx && justLeft
@@ -129,7 +129,7 @@ func (o *appOracle) excusesNode(e *event) bool {
 		o.allow(handleKeepsState, o.mayHaveHandleWithState(e, node))
 }
 
-// mayBeSpread reports whether a session's first statement may use any node where the lock node is a preference.
+// mayBeSpread reports whether a session's first statement may use any node where the one writer is a preference.
 func (e *event) mayBeSpread() bool {
 	if e.inTx {
 		return e.job.events[e.index-1].verb == doBeginReadOnly
@@ -137,10 +137,10 @@ func (e *event) mayBeSpread() bool {
 	return !e.verb.leavesState() && e.verb != doBeginAsSQL && e.verb != doAddInQueryOfTwo
 }
 
-// excusesRead covers a read on multimaster whose job has begun before the driver knew the next lock node.
+// excusesRead covers a read on multimaster whose job has begun before the driver knew the next one writer.
 func (o *appOracle) excusesRead(e *event) bool {
-	lockNodeIsDown := o.app.leavingNode == 1 && !e.ended.Before(o.history.leftAt) && e.job.began().Sub(o.history.leftAt) < probeInterval
-	return o.allow(readLeavesLockNode, o.app.cluster == asMultimaster && e.verb.reads() && lockNodeIsDown)
+	oneWriterIsDown := o.app.leavingNode == 1 && !e.ended.Before(o.history.leftAt) && e.job.began().Sub(o.history.leftAt) < probeInterval
+	return o.allow(readLeavesOneWriter, o.app.cluster == asMultimaster && e.verb.reads() && oneWriterIsDown)
 }
 
 // mayHaveHandleWithState reports whether the event may have got a handle on which an earlier job has made
@@ -163,7 +163,7 @@ func (o *appOracle) excusesMove(from, to *event) bool {
 	}
 	hasWritten := slices.ContainsFunc(upToMove, func(e *event) bool { return e.verb.writes() })
 	writer, known := o.firstWriter(from.began, to.ended)
-	followsWriter := o.app.cluster.hasLockNode() || o.app.cluster.hasOneWriter() && !hasWritten
+	followsWriter := o.app.cluster.hasNodeLocalLocks() || o.app.cluster.hasOneWriter() && !hasWritten
 	return o.allow(connMovesToWriter, followsWriter && (!known || to.node == writer)) ||
 		o.allow(wrappedConnMoves, o.app.program.lacksValidator())
 }

@@ -74,7 +74,7 @@ func TestAppOracleFindsPlantedFaults(t *testing.T) {
 		"a session has lost its lock":                       func(h *history) { of(h, doUnlock).value = 0 },
 		"two jobs hold one lock":                            func(h *history) { of(h, doLockSession).ended = h.updates[0].at },
 		"a write runs beside the one writer":                func(h *history) { h.updates[0].node = 2 },
-		"a lock or a NOTIFY runs beside the lock node":      func(h *history) { of(h, doLockSession).node = 2 },
+		"a lock or a NOTIFY runs beside the one writer":     func(h *history) { of(h, doLockSession).node = 2 },
 		"the listener misses a notification":                func(h *history) { h.listens[0].node = 2 },
 		"the listener gets a notification that wasn't sent": func(h *history) { h.heard[of(h, doNotify).payload()]++ },
 	} {
@@ -278,7 +278,7 @@ func (o *appOracle) checkNode(e *event) {
 	case e.verb.writes() && kind.hasOneWriter():
 		rule = "a write runs beside the one writer"
 	case (e.verb.showsLock() || e.verb == doNotify) && kind.hasLocalLocks():
-		rule = "a lock or a NOTIFY runs beside the lock node"
+		rule = "a lock or a NOTIFY runs beside the one writer"
 	case e.verb.reads() && kind.hasStaleReads() && !o.excusesRead(e):
 		rule = "a read runs on a node that may lag"
 	}

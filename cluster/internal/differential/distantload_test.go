@@ -91,7 +91,7 @@ func (s distantLoad) callTime(w steadyWork, distance time.Duration) time.Duratio
 func (s setup) candidates(w steadyWork) []time.Duration {
 	switch {
 	case s.engine == "synchronous" && w.isTx():
-		return s.distances[:1] // the lock node has the first name
+		return s.distances[:1] // the one writer has the first name
 	case s.engine != "", s.readsAnywhere:
 		return s.distances
 	default:

@@ -71,7 +71,7 @@ const (
 	usedConnStays
 	connOnFormerWriter
 	connMovesToWriter
-	readLeavesLockNode
+	readLeavesOneWriter
 	wrappedConnMoves
 	handleKeepsState
 	listenerReconnects
@@ -87,7 +87,7 @@ const (
 
 	// The excuses that only TestDifferentialQuiet needs.
 	sessionTooOldForHandle
-	lockNodeRefusesRead
+	oneWriterRefusesRead
 	busyPrimarySeemsDown
 	readLeavesBusyPrimary
 
@@ -263,11 +263,11 @@ var excuses = [excuseCount]struct {
 		"The first one that meets a conflict fails, and so may those that run beside it.",
 	},
 	locksOnFailingNode: {
-		"a transaction has left a failing lock node, and then needs a lock", 0, 1000, limitsPage,
+		"a transaction has left the failing one writer, and then needs a lock", 0, 1000, limitsPage,
 		"A transaction that has left it fails with 40001 at its first lock.",
 	},
 	usedConnStays: {
-		"a used sql.Conn stays on its node where the lock node is a preference", 131, 1000, limitsPage,
+		"a used sql.Conn stays on its node where the one writer is a preference", 131, 1000, limitsPage,
 		"A `sql.Conn` that has run a statement stays on its node",
 	},
 	connOnFormerWriter: {
@@ -275,11 +275,11 @@ var excuses = [excuseCount]struct {
 		"Otherwise a `sql.Conn` that has written stays, also on a mesh's former writer.",
 	},
 	connMovesToWriter: {
-		"a sql.Conn without state moves to the lock node or the one writer", 45, 1000, guaranteesPage,
+		"a sql.Conn without state moves to the one writer", 45, 1000, guaranteesPage,
 		"The exception is a `sql.Conn` that has neither session state nor an open transaction.",
 	},
-	readLeavesLockNode: {
-		"a read on multimaster takes any node while the lock node is down", 2, 1000, limitsPage,
+	readLeavesOneWriter: {
+		"a read on multimaster takes any node while the one writer is down", 2, 1000, limitsPage,
 		"By default a read leaves the one writer only while that node is down or not yet known, or is full and has released no connection for a second.",
 	},
 	wrappedConnMoves: {
@@ -328,8 +328,8 @@ var excuses = [excuseCount]struct {
 		"logins fail or are slow, and the free session is older than a handle", 0, 1000, handleSetFile,
 		"No connection is used that is older than the greatest age that an open handle has proven.",
 	},
-	lockNodeRefusesRead: {
-		"a read on multimaster takes any node while the lock node refuses new connections", 0, 1000, limitsPage,
+	oneWriterRefusesRead: {
+		"a read on multimaster takes any node while the one writer refuses new connections", 0, 1000, limitsPage,
 		"A read also leaves if it needs a new connection and can't open one there.",
 	},
 	busyPrimarySeemsDown: {
@@ -362,7 +362,7 @@ var (
 
 // quietSample has the rates of TestDifferentialQuiet.
 var quietSample = sample{1000, excuseUses{
-	failingLogins: 10, slowLogin: 25, sessionTooOldForHandle: 5, lockNodeRefusesRead: 3, busyPrimarySeemsDown: 3,
+	failingLogins: 10, slowLogin: 25, sessionTooOldForHandle: 5, oneWriterRefusesRead: 3, busyPrimarySeemsDown: 3,
 	readLeavesBusyPrimary: 1,
 }}
 

@@ -149,8 +149,8 @@ func (o *quietOracle) checkPlacement(r *quietResult) (rule string) {
 	switch {
 	case !slices.ContainsFunc(r.runs, func(run statementRun) bool { return !slices.Contains(servers, run.serverNumber) }):
 		return ""
-	case o.isReadRefusedByLockNode(r):
-		o.needed[lockNodeRefusesRead] = true
+	case o.isReadRefusedByOneWriter(r):
+		o.needed[oneWriterRefusesRead] = true
 		return ""
 	case o.hasOneWriter():
 		return "work leaves the one writer, whose sessions are healthy"
@@ -161,8 +161,8 @@ func (o *quietOracle) checkPlacement(r *quietResult) (rule string) {
 	}
 }
 
-// isReadRefusedByLockNode reports whether a read on multimaster may have been refused a new connection.
-func (o *quietOracle) isReadRefusedByLockNode(r *quietResult) bool {
+// isReadRefusedByOneWriter reports whether a read on multimaster may have been refused a new connection.
+func (o *quietOracle) isReadRefusedByOneWriter(r *quietResult) bool {
 	fault := o.lastFaultDuring(r)
 	_, needsLogin := o.excuseForLogin(r, fault)
 	return o.setup.replication == multimasterNodes && r.onlyReads() && needsLogin && fault.refusal != ""

@@ -47,10 +47,10 @@ type Node struct {
 	Subscriber bool
 	// Worker is set for a worker of Citus.
 	Worker bool
-	// OffLockNode is set if locks hold only within one node, and another node is the lock node.
-	OffLockNode bool
-	// WasLockNode is set, only with OffLockNode, if the connection was used while its node was the lock node.
-	WasLockNode bool
+	// OffOneWriter is set if locks hold only within one node, and another node is the one writer.
+	OffOneWriter bool
+	// WasOneWriter is set, only with OffOneWriter, if the connection was used while its node was the one writer.
+	WasOneWriter bool
 	// OffRoute is set, only with Use.Inherited, if a new session would not get this node for the work.
 	OffRoute bool
 	// OffTarget is set if the work gathers on another writer; see nodestate.TargetOf.
@@ -76,15 +76,15 @@ type Work struct {
 	MovesUpTo Level
 }
 
-// LockUse says how work depends on the lock node. Each value includes those before it.
+// LockUse says how work depends on the one writer. Each value includes those before it.
 type LockUse uint8
 
 const (
 	// NoLocks is work that may run on any node.
 	NoLocks LockUse = iota
-	// PrefersLockNode is work that later statements depend on: it keeps the session from moving, or
+	// PrefersOneWriter is work that later statements depend on: it keeps the session from moving, or
 	// reads OIDs, which differ between the nodes.
-	PrefersLockNode
+	PrefersOneWriter
 	// MayLock is work whose text doesn't show what it does, such as a call of the application's function.
 	MayLock
 	// Locks is work that shows a lock, a notification, a large object or SERIALIZABLE.

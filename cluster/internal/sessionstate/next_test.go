@@ -20,13 +20,13 @@ func verdicts(f Facts) (got bySession) {
 
 func TestNext(t *testing.T) {
 	var (
-		inherited   = Use{Inherited: true}
-		write       = Work{NeedsWriter: true, Writes: true}
-		standby     = Node{ReadOnly: true}
-		offLockNode = Node{OffLockNode: true}
-		formerNode  = Node{OffLockNode: true, WasLockNode: true}
-		offTarget   = Node{OffTarget: true}
-		readNode    = Node{OffTarget: true, OnlyForReads: true}
+		inherited    = Use{Inherited: true}
+		write        = Work{NeedsWriter: true, Writes: true}
+		standby      = Node{ReadOnly: true}
+		offOneWriter = Node{OffOneWriter: true}
+		formerNode   = Node{OffOneWriter: true, WasOneWriter: true}
+		offTarget    = Node{OffTarget: true}
+		readNode     = Node{OffTarget: true, OnlyForReads: true}
 
 		stays          = bySession{}
 		movesIfUnused  = bySession{Move, Stay, Stay, Stay, Stay}
@@ -47,8 +47,8 @@ func TestNext(t *testing.T) {
 		{"a write on a worker", Facts{Node: Node{Worker: true}, Work: write}, stays},
 		{"a read of a worker's catalog", Facts{Node: Node{Worker: true}, Work: Work{PrefersCoordinator: true}}, movesIfRead},
 		{"DDL on a worker", Facts{Node: Node{Worker: true}, Work: Work{PrefersCoordinator: true, WrongOnWorker: true}}, movesIfReadOr(RefuseOnWorker)},
-		{"no lock off the lock node", Facts{Node: offLockNode, Work: write}, stays},
-		{"a lock off the lock node", Facts{Node: offLockNode, Work: Work{Locks: Locks}}, movesIfNoState},
+		{"no lock off the one writer", Facts{Node: offOneWriter, Work: write}, stays},
+		{"a lock off the one writer", Facts{Node: offOneWriter, Work: Work{Locks: Locks}}, movesIfNoState},
 
 		{"a preferred writer", Facts{Node: offTarget}, movesIfUnused},
 		{"a mesh's one writer", Facts{Node: offTarget, Work: Work{MovesUpTo: HasRead}}, movesIfRead},
@@ -57,10 +57,10 @@ func TestNext(t *testing.T) {
 		{"a write after spread reads", Facts{Node: readNode, Work: Work{NeedsTarget: true}}, bySession{Move, Move, Move, RefuseOffTarget, RefuseOffTarget}},
 		{"a setting after spread reads", Facts{Node: readNode}, movesIfNoState},
 
-		{"a late lock", Facts{Event: BeforeSend, Node: offLockNode, Work: Work{Locks: MayLock}}, bySession{3: FailOffLockNode, 4: AbortTx}},
-		{"a late setting", Facts{Event: BeforeSend, Node: offLockNode, Work: Work{Locks: PrefersLockNode}}, stays},
-		{"a function on the former lock node", Facts{Event: BeforeSend, Node: formerNode, Work: Work{Locks: MayLock}}, bySession{4: AbortTx}},
-		{"a lock there", Facts{Event: BeforeSend, Node: formerNode, Work: Work{Locks: Locks}}, bySession{3: FailOffLockNode, 4: AbortTx}},
+		{"a late lock", Facts{Event: BeforeSend, Node: offOneWriter, Work: Work{Locks: MayLock}}, bySession{3: FailOffOneWriter, 4: AbortTx}},
+		{"a late setting", Facts{Event: BeforeSend, Node: offOneWriter, Work: Work{Locks: PrefersOneWriter}}, stays},
+		{"a function on the former one writer", Facts{Event: BeforeSend, Node: formerNode, Work: Work{Locks: MayLock}}, bySession{4: AbortTx}},
+		{"a lock there", Facts{Event: BeforeSend, Node: formerNode, Work: Work{Locks: Locks}}, bySession{3: FailOffOneWriter, 4: AbortTx}},
 
 		{"an inherited session on a suitable node", Facts{Use: inherited, Work: write}, stays},
 		{"on another node", Facts{Use: inherited, Node: Node{OffRoute: true}}, movesIfNoState},

@@ -52,8 +52,8 @@ type listenWork struct{ pingWork }
 // Scope excludes the workers, whose notifications are their own.
 func (listenWork) Scope() nodestate.Scope { return nodestate.Coordinator }
 
-// NeedsLockNode says yes.
-func (listenWork) NeedsLockNode() bool { return true }
+// NeedsOneWriter says yes.
+func (listenWork) NeedsOneWriter() bool { return true }
 
 // ListenerConn is a connection of a node's pool that waits for notifications. It isn't work: it takes
 // no slot, doesn't count as the node's load, and doesn't make the topology Busy. Its user must close

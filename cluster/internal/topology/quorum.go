@@ -20,7 +20,7 @@ import (
 // quorumState is what the sessions have answered to engine.Profile.SessionCheck. It holds until
 // the topology is closed, because other sessions may still have the settings.
 type quorumState struct {
-	// unbalanced is set if all work must go to the lock node.
+	// unbalanced is set if all work must go to the one writer.
 	unbalanced atomic.Bool
 	// staleReads, if not nil, says why a node may lack a commit that another one has confirmed.
 	staleReads atomic.Pointer[string]
@@ -35,9 +35,9 @@ func (t *Topology) StaleReads() string {
 }
 
 // SharesLocks reports whether the node's locks are those that other sessions use too. That is false
-// only if locks belong to one node, and another node is the lock node.
+// only if locks belong to one node, and another node is the one writer.
 func (n *Node) SharesLocks() bool {
-	return !n.Profile().NodeLocalLocks || n.Serves(nodestate.LockNode)
+	return !n.Profile().NodeLocalLocks || n.Serves(nodestate.OneWriter)
 }
 
 // checkSession looks at what the login hooks have left on a connection, before its first use. Its

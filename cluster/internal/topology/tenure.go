@@ -72,13 +72,13 @@ func (n *Node) sessionReadAt() time.Time {
 	return n.pulse.Base().Add(n.pool.sockets.LastRead())
 }
 
-// isIncumbent reports whether the node keeps the writes from all others; see nodestate.Ranker.Incumbent.
-func (n *Node) isIncumbent() bool { return n.topology.view.Load().incumbent == n }
+// isPinnedOneWriter reports whether the node keeps the writes from all others; see nodestate.Ranker.PinnedOneWriter.
+func (n *Node) isPinnedOneWriter() bool { return n.topology.view.Load().pinnedOneWriter == n }
 
 // keepsSessions reports whether the node's sessions must outlast its silence. Close doesn't wait for that.
 func (n *Node) keepsSessions() bool {
 	t := n.topology
-	return n.isIncumbent() && !t.Closing() && n.state().WithinDelay(t.settings.FailoverDelay, time.Now())
+	return n.isPinnedOneWriter() && !t.Closing() && n.state().WithinDelay(t.settings.FailoverDelay, time.Now())
 }
 
 // usualLoginTime is the node's nodestate.Woke.LoginTime. A node that has never accepted a login is taken

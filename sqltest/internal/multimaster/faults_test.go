@@ -49,7 +49,7 @@ var faults = []struct {
 }
 
 // TestFaults runs transfers while the first node fails and returns. That node is the one that pgx
-// uses, and the lock node.
+// uses, and the one writer.
 //
 // This command compares RunTx with pgx by failed transfers, unknown ones, and the longest time without a
 // commit. The program on pgx retries conflicts, and an error of its COMMIT counts as unknown.
@@ -90,7 +90,7 @@ type program struct {
 	fenced, lock bool
 }
 
-// spreadWrites sends writes to all nodes. Without a balancer they go to the lock node.
+// spreadWrites sends writes to all nodes. Without a balancer they go to the one writer.
 const spreadWrites = "balancer=p2c"
 
 func programs() []program {
@@ -259,7 +259,7 @@ func (b *bank) check(t *testing.T, db *sql.DB) {
 	assert.Equal(t, len(b.committed), found, "transfers are lost")
 }
 
-// While the members change, each node may be offline for a moment. That must not move the lock node.
+// While the members change, each node may be offline for a moment. That must not move the one writer.
 func TestLockHoldsWhileAnotherNodeFails(t *testing.T) {
 	m, n := startRealAndSlow(t)
 	f := newLockFixture(t, n)

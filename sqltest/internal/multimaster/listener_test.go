@@ -11,7 +11,7 @@ import (
 )
 
 // The stand-in's nodes share one server, so only the listener's moves show where it is.
-func TestListenerFollowsTheLockNode(t *testing.T) {
+func TestListenerFollowsTheOneWriter(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	s := startStandIn(t)
@@ -30,7 +30,7 @@ func TestListenerFollowsTheLockNode(t *testing.T) {
 	l.Hears(t, db, "on the first node")
 }
 
-func TestListenerIsOnTheLockNode(t *testing.T) {
+func TestListenerIsOnTheOneWriter(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	onBoth(t, func(t *testing.T, n nodes) {
 		f := newLockFixture(t, n)
@@ -45,7 +45,7 @@ func TestListenerIsOnTheLockNode(t *testing.T) {
 	})
 }
 
-func TestListenerFollowsTheRealLockNode(t *testing.T) {
+func TestListenerFollowsTheRealOneWriter(t *testing.T) {
 	m, n := startRealAndSlow(t)
 	f := newLockFixture(t, n)
 	db := f.openProbing(t)

@@ -20,7 +20,7 @@ import (
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
-// lockFixture has a table, a function that locks, and knows the lock node.
+// lockFixture has a table, a function that locks, and knows the one writer.
 type lockFixture struct {
 	nodes
 	// port is that of the node that max_writers=1 chooses, and index is its place in the list.
@@ -46,7 +46,7 @@ func (f lockFixture) spread(t *testing.T, params ...string) *sql.DB {
 	return f.open(t, append(params, "balancer=round_robin")...)
 }
 
-// beginElsewhere returns a transaction that has written on another node than the lock node.
+// beginElsewhere returns a transaction that has written on another node than the one writer.
 func (f lockFixture) beginElsewhere(t *testing.T, db *sql.DB) *sql.Tx {
 	for range draws {
 		tx, err := db.Begin()
@@ -56,7 +56,7 @@ func (f lockFixture) beginElsewhere(t *testing.T, db *sql.DB) *sql.Tx {
 		}
 		require.NoError(t, tx.Rollback())
 	}
-	require.FailNow(t, "all transactions begin on the lock node")
+	require.FailNow(t, "all transactions begin on the one writer")
 	return nil
 }
 
@@ -198,7 +198,7 @@ func TestLateLockIsAConflict(t *testing.T) {
 }
 
 // Two programs increment a counter under a lock that isn't the first statement of its transaction.
-func TestRunTxRetriesOnTheLockNode(t *testing.T) {
+func TestRunTxRetriesOnTheOneWriter(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	onBoth(t, func(t *testing.T, n nodes) {
 		f := newLockFixture(t, n)
@@ -231,7 +231,7 @@ func TestRunTxRetriesOnTheLockNode(t *testing.T) {
 	})
 }
 
-func TestConnMovesToTheLockNode(t *testing.T) {
+func TestConnMovesToTheOneWriter(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	onBoth(t, func(t *testing.T, n nodes) {
 		f := newLockFixture(t, n)
@@ -247,7 +247,7 @@ func TestConnMovesToTheLockNode(t *testing.T) {
 			}), first)
 		}
 
-		// The connections to the lock node have a lastval of their own by now.
+		// The connections to the one writer have a lastval of their own by now.
 		other := f.spread(t)
 		for range draws {
 			conn, err := other.Conn(t.Context())
@@ -285,7 +285,7 @@ func TestListenerHearsEveryNotification(t *testing.T) {
 	})
 }
 
-func TestLockNodeFailsOver(t *testing.T) {
+func TestOneWriterFailsOver(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	s := startStandIn(t)
@@ -355,8 +355,8 @@ func TestRunTxOnAConnRetriesASessionLock(t *testing.T) {
 	}
 }
 
-// A migration tool takes a lock as its first statement. Here the lock node answers later than the others.
-func TestFirstLockWaitsForTheLockNode(t *testing.T) {
+// A migration tool takes a lock as its first statement. Here the one writer answers later than the others.
+func TestFirstLockWaitsForTheOneWriter(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	f := newLockFixture(t, startStandIn(t).nodes)

@@ -20,7 +20,7 @@ import (
 
 const readPortSQL = "select " + portSQL
 
-func TestReadsPreferTheLockNode(t *testing.T) {
+func TestReadsPreferTheOneWriter(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	onBoth(t, func(t *testing.T, n nodes) {
 		f := newLockFixture(t, n)
@@ -46,7 +46,7 @@ func TestReadsPreferTheLockNode(t *testing.T) {
 	})
 }
 
-func TestReadsLeaveAFullLockNode(t *testing.T) {
+func TestReadsLeaveAFullOneWriter(t *testing.T) {
 	const transactions = 16
 	longtest.SkipBelow(t, longtest.Full)
 	onBoth(t, func(t *testing.T, n nodes) {
@@ -73,7 +73,7 @@ func TestReadsLeaveAFullLockNode(t *testing.T) {
 	})
 }
 
-func TestReadsLeaveAnOfflineLockNodeAndReturn(t *testing.T) {
+func TestReadsLeaveAnOfflineOneWriterAndReturn(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	s := startStandIn(t)

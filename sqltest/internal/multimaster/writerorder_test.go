@@ -28,7 +28,7 @@ func (n nodes) listing(order ...int) nodes {
 	return listed
 }
 
-func TestListedHostIsTheLockNode(t *testing.T) {
+func TestListedHostIsTheOneWriter(t *testing.T) {
 	longtest.NeedsRealTime(t) // its nodes listen on TCP
 	onBoth(t, func(t *testing.T, n nodes) {
 		f := newLockFixture(t, n)

@@ -2,7 +2,7 @@ package nodestate
 
 import "time"
 
-// Demotion keeps the work of PreferLockNode off a node whose writes keep failing, although it passes
+// Demotion keeps the work of PreferOneWriter off a node whose writes keep failing, although it passes
 // its probes. The zero value is a node whose last write has ended without such a fault.
 type Demotion struct {
 	// faults counts the writes that have failed in a row.

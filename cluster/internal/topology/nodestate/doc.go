@@ -10,7 +10,7 @@
 // Where to look:
 //
 //   - reconcile.go: how the nodes of a list are known to belong together
-//   - tenure.go: whether a writer keeps its place; contact.go has the evidence, incumbent.go the choice
+//   - tenure.go: whether a writer keeps its place; contact.go has the evidence, pinning.go the choice
 //   - catchup.go: how long a writer that lags or has returned waits for its place
 //   - nextprobe.go: what the prober does next; content.go: what a probe asks for
 //   - silence.go: when a silent node's sessions are cut

@@ -364,7 +364,7 @@ func TestProgramsAgreeAtOppositeDistances(t *testing.T) {
 			r.run(t.Context(), 2, 2*time.Second, 0, "do $$ begin update t set n = n + 1; perform pg_sleep(0.01); end $$")
 		})
 		require.Equal(t, east.stats().Placement.Node, west.stats().Placement.Node)
-		require.Zero(t, conflicts(), "on the lock node")
+		require.Zero(t, conflicts(), "on the one writer")
 	})
 }
 

@@ -630,7 +630,7 @@ func TestFreezeDuringUpload(t *testing.T) {
 		"small":    {1000, 700 * time.Millisecond},
 		"answered": {0, 700 * time.Millisecond},
 	} {
-		for frozen := range 3 { // one of them is the lock node
+		for frozen := range 3 { // one of them is the one writer
 			t.Run(fmt.Sprint(name, frozen), func(t *testing.T) {
 				virtualtime.Test(t, func(t *testing.T) {
 					sim, pool := openThrottled(t, func() *slowLink { return &slowLink{roundTrip: 2 * time.Millisecond, bitsPerSecond: 4_000_000} })

@@ -25,7 +25,7 @@ func TestStatusAndDoctorNameWriterOrder(t *testing.T) {
 	}{
 		{name: "default", want: "The one writer is N1, not the first host N3. pgx would write to N3. Set writer_order=listed"},
 		{name: "mesh", keys: "&engine=mesh", want: "pgx would write to N3. Set writer_order=listed"},
-		{name: "lock node", keys: "&engine=synchronous&balancer=p2c", want: "The lock node is N1, not the first host N3."},
+		{name: "only locks", keys: "&engine=synchronous&balancer=p2c", want: "The one writer is N1, not the first host N3."},
 		{name: "first host down", firstDown: true, want: "N3, which is unavailable. pgx would write to N2. Set writer_order=listed"},
 		{name: "key set, first host down", keys: "&writer_order=listed", firstDown: true, want: "pgx would write to N2 too. With writer_order=listed"},
 		{name: "key set", keys: "&writer_order=listed"},

@@ -11,28 +11,28 @@ import (
 )
 
 // On some engines every node takes writes, but SERIALIZABLE, locks and notifications hold only
-// within one node. Work that uses them must meet on the lock node, which all programs choose alike.
+// within one node. Work that uses them must meet on the one writer, which all programs choose alike.
 // workload.lockUse says which work that is. This file deals with a session that is on another node.
 
-// checkExposure is checkLockNode for the server connection itself, whose locks the session doesn't see.
+// checkExposure is checkOneWriter for the server connection itself, whose locks the session doesn't see.
 func (s *Session) checkExposure() {
 	switch {
-	case !s.route.offLockNode(s.server.lease.Node, &noHints, &s.tx):
-		s.route.wasOnLockNode = true
+	case !s.route.offOneWriter(s.server.lease.Node, &noHints, &s.tx):
+		s.route.wasOnOneWriter = true
 	case s.tx.started():
-		s.cluster.txOnLockNode.Store(true)
+		s.cluster.txOnOneWriter.Store(true)
 	}
 }
 
-const wrongLockNode = "anywriter: locks hold only within one node, and this transaction runs on another node"
+const wrongOneWriter = "anywriter: locks hold only within one node, and this transaction runs on another node"
 
 var errTiedToOtherNode = errors.New("locks hold only within one node, and the session's state ties it to another node")
 
-// checkLockNode returns an error if a statement would take a lock that other sessions don't see.
-// A transaction fails as a conflict, and the cluster's later transactions begin on the lock node.
-func (s *Session) checkLockNode(ctx context.Context, o *operation, h *hints) error {
-	if !s.route.offLockNode(s.server.lease.Node, h, &s.tx) {
-		s.route.wasOnLockNode = true
+// checkOneWriter returns an error if a statement would take a lock that other sessions don't see.
+// A transaction fails as a conflict, and the cluster's later transactions begin on the one writer.
+func (s *Session) checkOneWriter(ctx context.Context, o *operation, h *hints) error {
+	if !s.route.offOneWriter(s.server.lease.Node, h, &s.tx) {
+		s.route.wasOnOneWriter = true
 		return nil
 	}
 	f := s.facts(sessionstate.BeforeSend)
@@ -41,18 +41,18 @@ func (s *Session) checkLockNode(ctx context.Context, o *operation, h *hints) err
 	switch sessionstate.Next(&f) {
 	case sessionstate.Stay:
 		return nil
-	case sessionstate.FailOffLockNode:
+	case sessionstate.FailOffOneWriter:
 		s.server.conn.Destroy()
 		return errTiedToOtherNode
 	}
-	s.cluster.txOnLockNode.Store(true)
+	s.cluster.txOnOneWriter.Store(true)
 	// The server's transaction must fail too, so that it can't commit without the statement. SQL has no RAISE.
-	_ = s.server.conn.PG.Exec(ctx, "select '"+wrongLockNode+"'::pg_catalog.int4").Close()
+	_ = s.server.conn.PG.Exec(ctx, "select '"+wrongOneWriter+"'::pg_catalog.int4").Close()
 	if s.use.Dirty || s.server.conn.PG.TxStatus() != 'E' {
 		s.server.conn.Destroy()
 	}
 	return &pgconn.PgError{
-		Severity: "ERROR", SeverityUnlocalized: "ERROR", Code: sqlstate.SerializationFailure, Message: wrongLockNode,
+		Severity: "ERROR", SeverityUnlocalized: "ERROR", Code: sqlstate.SerializationFailure, Message: wrongOneWriter,
 		Hint: "Run the transaction again, as RunTx does. It then begins on the right node.",
 	}
 }
