@@ -14,7 +14,7 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 )
 
-func TestAllWritesGoToTheLockNode(t *testing.T) {
+func TestAllWritesGoToTheOneWriter(t *testing.T) {
 	longtest.NeedsRealTime(t) // its nodes listen on TCP
 	const insert = "insert into t (v) values (1) returning " + portSQL
 	onBoth(t, func(t *testing.T, n nodes) {

@@ -174,7 +174,7 @@ func countMarks(ctx context.Context, t *testing.T, db *sql.DB) (n int) {
 }
 
 // The sessions of a silent node are kept open only for as long as no other node can take their work.
-func TestSparedSessionsAreCutOnceReplaced(t *testing.T) {
+func TestSilentSessionsAreCutOnceReplaced(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		sim simnode.Config
@@ -262,7 +262,7 @@ func TestReadsLeaveSilentPrimary(t *testing.T) {
 }
 
 // A silent server is left as soon as its address leads to another one.
-func TestSparedSessionsAreCutOnceAddressMoves(t *testing.T) {
+func TestSilentSessionsAreCutOnceAddressMoves(t *testing.T) {
 	t.Parallel()
 	virtualtime.Test(t, func(t *testing.T) {
 		sim := startThree(t)
