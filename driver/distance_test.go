@@ -23,7 +23,7 @@ import (
 )
 
 // BenchmarkAtADistance compares the driver with pgx's stdlib on nodes that are milliseconds away, and
-// prints the figures of "At a distance" in docs/benchmarks.md. It takes about four minutes:
+// prints the figures of "At a distance" in docs/benchmarks.md. It takes about six minutes:
 //
 //	go test ./driver -run '^$' -bench AtADistance -benchtime 1x -v
 //
@@ -111,6 +111,16 @@ func distantInputs() []distantInput {
 		{
 			name: "five_statements", text: "50 callers with five statements in a transaction, 4 ms away",
 			roundTrips: []time.Duration{4 * ms}, callers: 50, call: plainTransaction(5, 0),
+			rampUp: slotsRampUp, window: distantWindow,
+		},
+		{
+			name: "five_statements_later", text: "the same after 10 s",
+			roundTrips: []time.Duration{4 * ms}, callers: 50, call: plainTransaction(5, 0),
+			rampUp: 10 * time.Second, window: distantWindow,
+		},
+		{
+			name: "five_statements_sized", text: "the same with `max_conns_per_node=50`",
+			roundTrips: []time.Duration{4 * ms}, params: []string{"max_conns_per_node=50"}, callers: 50, call: plainTransaction(5, 0),
 			rampUp: slotsRampUp, window: distantWindow,
 		},
 		{
