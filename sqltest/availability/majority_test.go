@@ -3,6 +3,7 @@ package availability_test
 import (
 	"context"
 	"database/sql"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -223,12 +224,15 @@ func (r *result) writesAgain() (d time.Duration, ok bool) {
 
 // report keeps a measurement for the report.
 func (l loss) report(who string, r *result) {
-	again := "never"
+	againMillis := math.Inf(1)
 	if d, ok := r.writesAgain(); ok {
-		again = round(d).String()
+		againMillis = d.Seconds() * 1e3
 	}
 	reads := r.reads()
 	writes := r.then.Count(availability.Failed) - reads.Count(availability.Failed)
-	cell := majorityCell(reads.Count(availability.Failed), writes, r.then.Count(availability.Unknown), again)
-	withoutMajority.add(l.name, who, cell)
+	withoutMajority.add(l.name, who,
+		figure{"reads: %s failed", 0, float64(reads.Count(availability.Failed))},
+		figure{"<br>writes: %s failed", 0, float64(writes)},
+		figure{", %s unknown", 0, float64(r.then.Count(availability.Unknown))},
+		figure{"<br>%s ms", 0, againMillis})
 }

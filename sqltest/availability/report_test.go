@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -19,7 +17,7 @@ import (
 
 var (
 	write      = flag.Bool("matrix.write", false, "measure for longer, beside peers, and write docs/internals/fault-matrix.md; with -matrix.pgx, docs/internals/fault-matrix-pgx.md")
-	reportPath = flag.String("matrix.report", "", "where -matrix.write writes instead")
+	reportPath = flag.String("matrix.report", "", "where -matrix.write writes instead, even if a test has failed")
 )
 
 // summary is a measurement in one line.
@@ -55,55 +53,10 @@ func round(d time.Duration) time.Duration {
 	return d.Round(time.Millisecond)
 }
 
-// table is a table of the report, with a row for each fault and a column for each driver. The log
-// has further figures of each measurement.
-type table struct {
-	mu              sync.Mutex // Cells may run in parallel.
-	faults, drivers []string
-	cells           map[[2]string]string
-}
-
 var onServers, inVirtualTime, withoutMajority table
 
 // fenceSuffix ends the name of a fault that is measured with the commit fence.
 const fenceSuffix = ", commit fence on"
-
-// add sets a cell. A measurement with the commit fence gets a column of its own.
-func (tb *table) add(fault, driver, cell string) {
-	fault, fenced := strings.CutSuffix(fault, fenceSuffix)
-	if fenced {
-		driver += fenceSuffix
-	}
-	tb.mu.Lock()
-	defer tb.mu.Unlock()
-	if tb.cells == nil {
-		tb.cells = map[[2]string]string{}
-	}
-	if !slices.Contains(tb.faults, fault) {
-		tb.faults = append(tb.faults, fault)
-	}
-	if !slices.Contains(tb.drivers, driver) {
-		tb.drivers = append(tb.drivers, driver)
-	}
-	tb.cells[[2]string{fault, driver}] = cell
-}
-
-// section returns the table in Markdown below its head, or nothing if the table is empty.
-func (tb *table) section(head string) string {
-	if len(tb.faults) == 0 {
-		return ""
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "%s\n| fault | %s |\n|---|%s\n", head, strings.Join(tb.drivers, " | "), strings.Repeat("---|", len(tb.drivers)))
-	for _, fault := range tb.faults {
-		row := []string{fault}
-		for _, driver := range tb.drivers {
-			row = append(row, tb.cells[[2]string{fault, driver}])
-		}
-		fmt.Fprintf(&b, "| %s |\n", strings.Join(row, " | "))
-	}
-	return b.String()
-}
 
 // report keeps a measurement for the report.
 func (g *target) report(f fault, who string, r *result) {
@@ -111,18 +64,11 @@ func (g *target) report(f fault, who string, r *result) {
 	if g.virtual {
 		tb = &inVirtualTime
 	}
-	longest := r.then.Longest()
-	cell := matrixCell(r.record.Rate(r.hurt, r.healed), r.record.Rate(r.well, r.hurt),
-		r.record.Count(availability.Failed), r.record.Count(availability.Unknown), longest.Wait())
-	tb.add(f.name, who, cell)
-}
-
-func matrixCell(rate, rateBefore float64, failed, unknown int, longest time.Duration) string {
-	return fmt.Sprintf("%.0f/%.0f, %d+%d, %.2fs", rate, rateBefore, failed, unknown, longest.Seconds())
-}
-
-func majorityCell(failedReads, failedWrites, unknown int, writesAgain string) string {
-	return fmt.Sprintf("%d, %d+%d, %s", failedReads, failedWrites, unknown, writesAgain)
+	tb.add(f.name, who,
+		figure{"%s a second", 0, r.record.Rate(r.hurt, r.healed)},
+		figure{"<br>%s failed", 0, float64(r.record.Count(availability.Failed))},
+		figure{", %s unknown", 0, float64(r.record.Count(availability.Unknown))},
+		figure{"<br>%s s", 2, r.then.Longest().Wait().Seconds()})
 }
 
 // head says what the tables mean.
@@ -132,16 +78,16 @@ While one of three nodes fails, anywriter goes on with the other two. pgx nearly
 
 This command writes the page. With ` + "`-matrix.pgx`" + ` it measures pgx's interface of anywriter instead.
 
-    go test ./sqltest/availability -run 'TestMatrix|TestTwoOfThreeDown|TestMajorityLost' -matrix.write -v -timeout 60m
+    go test ./sqltest/availability -run 'TestMatrix|TestTwoOfThreeDown|TestMajorityLost' -matrix.write -count 3 -v -timeout 90m
 
-Each cell is from one run, with pgx %s, on %d cores. The [benchmarks](../benchmarks.md) describe the machine, and show how much runs differ.
+Each figure is the median of %d runs, with their range in parentheses if they differ. They ran with pgx %s on %d cores, with nothing else running. The [benchmarks](../benchmarks.md) describe the machine.
 
 Sixteen goroutines run autocommit INSERTs and reads of one row, in equal parts. An operation has a deadline of 2 s, or 4 s where two nodes freeze. pgx runs with a list of the three hosts, and with one ` + "`sql.DB`" + ` for each node.
 
-A cell such as "3000/3200, 2+5, 0.60s" has:
+The three lines of a cell are:
 
-- the successes a second during the fault, and before it. A low rate before the fault means that the machine was busy;
-- the operations that failed without effect, plus the writes whose outcome is unknown. pgx doesn't report outcomes, so the test classifies its errors;
+- the successes a second during the fault;
+- the operations that failed without effect, and the writes whose outcome is unknown. pgx doesn't report outcomes, so the test classifies its errors;
 - the longest time that one operation took.
 
 The test fails if anywriter loses a row or writes one twice. If anywriter misses one of the test's bounds in real time, the fault is played up to three times, and the last counts.
@@ -168,7 +114,7 @@ The goroutines try 800 operations a second, in virtual time. A fault lasts 10 s.
 const headLost = `
 ## The simulator without a majority
 
-For 10 s no node can commit. A cell has the failed reads, the failed plus the unknown writes, and the time from the majority's return to the first successful write. anywriter fails fewer writes than pgx only because each waits for longer.
+For 10 s no node can commit. The last line of a cell is the time from the majority's return to the first successful write. Where anywriter fails fewer writes than pgx, that is only because each waits for longer.
 `
 
 // headKept begins the end of the page, which is measured with a driver that this module doesn't import.
@@ -190,7 +136,7 @@ func writeReport() error {
 		path = "../../docs/internals/fault-matrix-pgx.md"
 		b.WriteString(headPool)
 	} else {
-		fmt.Fprintf(&b, head, pgxVersion(), runtime.NumCPU())
+		fmt.Fprintf(&b, head, max(onServers.runs(), inVirtualTime.runs(), withoutMajority.runs()), pgxVersion(), runtime.NumCPU())
 	}
 	b.WriteString(onServers.section(fmt.Sprintf(headServers, phasesOf(&target{}, fault{}).hurt.Seconds(), slowTime.Seconds())))
 	b.WriteString(inVirtualTime.section(headVirtual))
@@ -211,7 +157,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, "goroutines are left over:", err)
 		code = 1
 	}
-	if code == 0 && *write {
+	if *write && (code == 0 || *reportPath != "") { // a failed run must not replace the page
 		if err := writeReport(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			code = 1
