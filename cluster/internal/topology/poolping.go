@@ -24,7 +24,8 @@ func pingTimeout(roundTrip, left time.Duration) time.Duration {
 // ping is pingIdle, except for the session of the probes. That has just worked, so it is only late if it
 // doesn't answer in time. The pool then takes it back, and treats the ping as a late probe.
 func (p *connPool) ping(ctx context.Context, conn *pool.Conn[*Conn]) (alive, late bool) {
-	c, t := conn.Value, p.node.topology
+	c := conn.Value
+	t := p.node.topology
 	if !c.justProbed() {
 		return p.pingIdle(ctx, c), false
 	}
@@ -55,7 +56,8 @@ func (p *connPool) ping(ctx context.Context, conn *pool.Conn[*Conn]) (alive, lat
 // background, so that the next operation doesn't have to.
 func (p *connPool) pingIdle(ctx context.Context, c *Conn) bool {
 	t := p.node.topology
-	roundTrip, idleSince := reportOf(t.monitor.View(), p.node).RoundTrip, c.answeredAt
+	roundTrip := reportOf(t.monitor.View(), p.node).RoundTrip
+	idleSince := c.answeredAt
 	if c.ping(ctx, pingTimeout(roundTrip, p.timeLeft(ctx))) == nil {
 		return true
 	}
