@@ -119,10 +119,10 @@ func (t *Topology) Gathers() bool { return t.view.Load().gathering != nodestate.
 
 // TargetOf returns the present target of some work.
 func (t *Topology) TargetOf(w nodestate.Work) nodestate.Target {
-	return t.placeIn(t.view.Load(), w, t.clock.Nanos())
+	return t.targetIn(t.view.Load(), w, t.clock.Nanos())
 }
 
-func (t *Topology) placeIn(v *view, w nodestate.Work, now int64) nodestate.Target {
+func (t *Topology) targetIn(v *view, w nodestate.Work, now int64) nodestate.Target {
 	return nodestate.TargetOf(v.gathering, w, t.gatherer.following(now))
 }
 
