@@ -38,7 +38,8 @@ type handover struct {
 // handoverTimeout outlasts ordinary transactions. A longer one may be waiting for the new write itself.
 const handoverTimeout = time.Second
 
-// following reports whether the pool's writes follow work with Target.Gathers.
+// following reports whether the pool's other writes must go to the preferred writer too, because work
+// with Target.Gathers is open or has ended within GatherFor.
 func (g *gatherer) following(now int64) bool {
 	return g.leaders.Load() > 0 || now < g.followUntil.Load()
 }
@@ -114,7 +115,8 @@ func isWriteFault(v sqlstate.Verdict) bool {
 	return v.NodeFault() || v.Kind == sqlstate.Draining || v.Kind == sqlstate.Resource || v.Kind == sqlstate.ServerFault
 }
 
-// Gathers reports whether TargetOf may return anything but the zero value.
+// Gathers reports whether any work of this cluster gathers on one writer. If not, TargetOf always
+// returns the zero value.
 func (t *Topology) Gathers() bool { return t.view.Load().gathering != nodestate.NoGathering }
 
 // TargetOf returns the present target of some work.
@@ -122,6 +124,7 @@ func (t *Topology) TargetOf(w nodestate.Work) nodestate.Target {
 	return t.targetIn(t.view.Load(), w, t.clock.Nanos())
 }
 
+// targetIn is TargetOf for a given view and time.
 func (t *Topology) targetIn(v *view, w nodestate.Work, now int64) nodestate.Target {
 	return nodestate.TargetOf(v.gathering, w, t.gatherer.following(now))
 }
@@ -241,7 +244,7 @@ func (t *Topology) reviewDegraded() {
 	}
 }
 
-// findDegraded returns the places in v.nodes of the nodes that are demoted, or whose probes
+// findDegraded returns the indices in v.nodes of the nodes that are demoted, or whose probes
 // have become far slower than another writer's. Statements can't be compared: only one node has the writes.
 //
 // Probes don't count for a node with a ListPosition. The program has chosen it, however far it is, and

@@ -7,22 +7,30 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
 )
 
+// This file has the pings with which the pool checks an idle connection before an operation uses it.
+
 const (
-	// minPingTimeout is how long a server on a local network may take to answer a ping, with the
-	// pauses of a busy machine. After that a new connection is quicker.
+	// minPingTimeout is how long a server on a local network may take to answer a ping. It allows for
+	// the pauses of a busy machine. Opening a new connection is quicker than waiting longer.
 	minPingTimeout = 100 * time.Millisecond
 	// maxPingTimeout bounds the timeout for a distant or slow server.
 	maxPingTimeout = 2 * time.Second
 )
 
 // pingTimeout returns how long the ping of an idle connection may take. left is the time that the
-// operation has left, a part of which is kept for another connection.
+// operation has left. The ping usually gets at most a quarter of that, so that the operation can still
+// try another connection.
 func pingTimeout(roundTrip, left time.Duration) time.Duration {
 	return min(minPingTimeout+4*roundTrip, maxPingTimeout, max(left/4, 2*roundTrip))
 }
 
-// ping is pingIdle, except for the session of the probes. That has just worked, so it is only late if it
-// doesn't answer in time. The pool then takes it back, and treats the ping as a late probe.
+// ping checks an idle connection before an operation uses it. Usually that is pingIdle, which closes
+// the connection if the ping times out.
+//
+// A connection that has just answered a probe isn't closed for a timeout, because its server is
+// probably only slow. ping reports late instead, and the caller no longer owns conn. The ping goes on
+// in the background, where it counts as a late probe. If it is answered, the connection returns to the
+// pool.
 func (p *connPool) ping(ctx context.Context, conn *pool.Conn[*Conn]) (alive, late bool) {
 	c := conn.Value
 	t := p.node.topology
@@ -51,9 +59,9 @@ func (p *connPool) ping(ctx context.Context, conn *pool.Conn[*Conn]) (alive, lat
 	return false, true
 }
 
-// pingIdle reports whether the server answers on a connection that has been idle. If it doesn't,
-// the connections that have been idle for as long are probably dead too. They are pinged in the
-// background, so that the next operation doesn't have to.
+// pingIdle reports whether the server answers a ping on the idle connection c. If it doesn't, the other
+// connections that have been idle at least as long are probably dead too. pingIdle has them pinged in
+// the background, so that the next operations needn't wait for that.
 func (p *connPool) pingIdle(ctx context.Context, c *Conn) bool {
 	t := p.node.topology
 	roundTrip := reportOf(t.monitor.View(), p.node).RoundTrip

@@ -38,7 +38,8 @@ func (t *Topology) reviewTenures(v *view, policy nodestate.Policy, now time.Time
 	}
 }
 
-// logInOnceMore is the login of nodestate.Review.LogIn. It leaves the open sessions alone, which a failed ping would close.
+// logInOnceMore is the login that nodestate.Review.LogIn asks for. It doesn't use the open sessions,
+// because a failed ping would close them.
 func (n *Node) logInOnceMore() {
 	if !n.state().Identified { // there is no session yet, and the server must tell its identity
 		n.trials.request()
