@@ -9,7 +9,8 @@ type closing struct {
 	age, proven time.Duration
 	// provenByOthers is an age that an open handle has proven. It is the greatest one if that is below age.
 	provenByOthers time.Duration
-	// othersIdle is how many handles may be idle, for atReturn. idleLimit is the known value of SetMaxIdleConns, or 0.
+	// othersIdle is how many handles may be idle, for atReturn. idleLimit is the known value of
+	// SetMaxIdleConns, or 0.
 	othersIdle, idleLimit int
 	// returnsHidden is set if a wrapper hides which handles are idle. idleLimit may be too high then.
 	returnsHidden bool
@@ -25,7 +26,7 @@ const (
 	inUse
 	// atReturn is a close at the end of a checkout, or one that may be so.
 	atReturn
-	// whileIdle is a close in the background, or in place of a checkout.
+	// whileIdle is a close in the background, or instead of a checkout.
 	whileIdle
 )
 

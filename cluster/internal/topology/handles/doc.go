@@ -26,10 +26,10 @@
 // docs/reference/limits.md has the cases that a program can act on. Besides those:
 //
 //   - A lifetime that is shorter than a statement looks like SetMaxIdleConns(0). A handle that expires
-//     in use looks like a surplus one if all idle places are taken at its return, or if no open handle
-//     has been reused.
+//     in use looks like a surplus one if database/sql is at its idle limit when the handle returns, or
+//     if no open handle has been reused.
 //   - Behind a wrapper that forwards only IsValid, a reused handle looks idle until its return. If such
-//     handles are held and seem to fill the idle places, all others are turned away and prove nothing.
+//     handles are held and seem to reach the idle limit, all others are turned away and prove nothing.
 //   - Until a handle has expired there may be no lifetime. The prober then keeps its connection, and
 //     the pool closes its last one only after a new login. After a login that fails or is slow,
 //     connections stay in use without proof for a minute.

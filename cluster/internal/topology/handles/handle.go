@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// longUse is how long a checkout may last before its handle no longer gets an idle place kept for
-// it. A held sql.Conn would otherwise take that place for ever.
+// longUse is how long a checkout may last before room among the idle handles is no longer reserved for
+// its handle. A held sql.Conn would otherwise keep that reservation for ever.
 const longUse = time.Second
 
 // Handle is one connection of database/sql. Its methods need no lock.

@@ -4,15 +4,16 @@ import "time"
 
 const (
 	// limitTestInterval is how often a handle is admitted beyond the known limit, to notice that
-	// SetMaxIdleConns was raised. Each test may cost the oldest handle its place, if that is checked
-	// out in the same microsecond.
+	// SetMaxIdleConns was raised. If the oldest handle is checked out in the same microsecond, such a
+	// test may leave no room for it among the idle handles.
 	limitTestInterval = 5 * time.Second
-	// limitTestPasses is how many handles in a row must find a place before it counts. A handle on its
-	// way to the next caller looks idle, so a single one proves nothing.
+	// limitTestPasses is how many handles in a row database/sql must keep beyond the known limit before
+	// that limit is raised. A handle on its way to the next caller looks idle, so a single one proves nothing.
 	limitTestPasses = 8
 )
 
-// idleLimit is what surplus closes have shown of SetMaxIdleConns. The zero value knows of no limit.
+// idleLimit is the value of SetMaxIdleConns, as inferred from the handles that database/sql has closed as
+// surplus. The zero value means that no limit is known.
 type idleLimit struct {
 	// count is the number of idle handles that database/sql keeps, or 0.
 	count int
@@ -31,7 +32,7 @@ func (l idleLimit) afterSurplus(idle int, now int64) idleLimit {
 }
 
 // admit reports whether a handle may become idle beside others, and returns the limit afterwards.
-// One place is reserved for the oldest handle, which isn't among the others. It is reserved also
+// It leaves room within the limit for the oldest handle, which isn't among the others. It does so also
 // while that handle looks idle, because a driver learns of a checkout only after it has begun.
 func (l idleLimit) admit(others int, oldestIsIdle bool, now int64) (idleLimit, bool) {
 	switch free := l.count - 1 - others; {

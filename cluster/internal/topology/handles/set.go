@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// surplusDelay is how soon after its return database/sql closes a handle that finds no idle place,
+// surplusDelay is how soon after its return database/sql closes a handle that exceeds the idle limit,
 // on a busy machine. A handle that is closed later has expired, or was idle for too long.
 const surplusDelay = 5 * time.Millisecond
 
@@ -18,8 +18,8 @@ const surplusDelay = 5 * time.Millisecond
 //
 //  1. A checkout proves that the lifetime allows its handle's age. No connection is used that is
 //     older than the greatest age that an open handle has proven.
-//  2. A busy pool closes surplus handles before they prove much. So Admit reserves an idle place
-//     for the oldest handle.
+//  2. A busy pool closes surplus handles before they prove much. So Admit reserves room for the
+//     oldest handle within database/sql's idle limit.
 type Set struct {
 	// open holds *Handle, oldest first.
 	open list.List
@@ -35,7 +35,8 @@ type Set struct {
 	crowded atomic.Bool
 	// idle has the idle handles, and some that have been checked out or closed since.
 	idle []*Handle
-	// oldest is the handle whose place is reserved, or nil if it has to be chosen again.
+	// oldest is the handle for which room is reserved among the idle ones, or nil if it has to be
+	// chosen again.
 	oldest *Handle
 
 	// peak is the highest number of handles since the last UpdateDemand.
@@ -77,7 +78,7 @@ func (s *Set) remove(h *Handle) {
 }
 
 // CallersWait records that callers wait for a handle, as they do at the limit of SetMaxOpenConns. A
-// handle that returns then goes straight to one of them, and takes no idle place. The next surplus
+// handle that returns then goes straight to one of them, and never becomes idle. The next surplus
 // close shows that the wait is over.
 func (s *Set) CallersWait() {
 	s.idleLimit = idleLimit{}

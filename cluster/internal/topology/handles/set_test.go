@@ -134,7 +134,7 @@ func TestMaxAge(t *testing.T) {
 			s.close(surplus)
 			s.useAfter(100*ms, kept)
 		}, 490 * ms},
-		"a pool without idle places doesn't": {func(s *script) {
+		"a pool with an idle limit of 0 doesn't": {func(s *script) {
 			h := s.Open(s.now)
 			s.wait(20 * ms)
 			s.put(h)
@@ -163,7 +163,7 @@ func TestExpectedLifetime(t *testing.T) {
 	require.Zero(t, s.limits().Expected, "they may have been idle for too long")
 }
 
-// crowdedScript returns a Set that knows of two idle places. They have the oldest handle and another.
+// crowdedScript returns a Set that knows of an idle limit of 2. The oldest handle and another are idle.
 func crowdedScript() (s *script, oldest, other *Handle) {
 	s = newScript()
 	oldest = s.idleHandle()
@@ -176,13 +176,13 @@ func crowdedScript() (s *script, oldest, other *Handle) {
 func TestOldestHandleKeepsItsPlace(t *testing.T) {
 	s, oldest, other := crowdedScript()
 	oldest.CheckOut(s.now)
-	require.False(t, s.put(s.Open(s.now)), "it would take the last place")
+	require.False(t, s.put(s.Open(s.now)), "it would leave no room for the oldest one")
 	other.CheckOut(s.now)
 	third := s.Open(s.now)
 	require.True(t, s.put(third))
 	require.False(t, s.put(other))
 	require.True(t, s.put(oldest))
-	require.False(t, s.put(s.Open(s.now)), "the oldest one may just be leaving its place")
+	require.False(t, s.put(s.Open(s.now)), "the oldest one may be in the middle of a checkout")
 	require.Equal(t, time.Minute, s.limits().Max)
 }
 

@@ -16,7 +16,7 @@ import (
 const LongLease = 50 * time.Millisecond
 
 // FullServerPause is how long a node earns no slot after its server has refused a login for lack of room.
-// Its surplus connections have closed by then, and other programs have had time to take their places.
+// Its surplus connections have closed by then, and other programs have had time to connect instead.
 const FullServerPause = time.Minute
 
 // SlotFacts describes the nodes' slots, if the application has set no limit.

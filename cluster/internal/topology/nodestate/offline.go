@@ -7,8 +7,8 @@ import (
 )
 
 // offlineGrace is how long a node may be offline before that counts against its health. While the
-// nodes of a quorum vote on their members, each of them is offline for a moment. If they lost their
-// places in turn, the one writer would change although it hasn't failed.
+// nodes of a quorum vote on their members, each of them is offline for a moment. If each in turn
+// counted as unhealthy, the one writer would change although it hasn't failed.
 const offlineGrace = 3 * time.Second
 
 // outvotedGrace applies instead to a node that says it is cut off, while a majority of the nodes is

@@ -86,7 +86,7 @@ func TestDuplicates(t *testing.T) {
 	c.apply(1, down)
 	require.Equal(t, [2]string{"", "a"}, sameAs(), "the other address takes over")
 	c.join(t, 1, "x", "1", selfReport)
-	require.Equal(t, [2]string{"", "a"}, sameAs(), "and keeps its place")
+	require.Equal(t, [2]string{"", "a"}, sameAs(), "and remains the address in use")
 
 	selfReport.RunID = "2"
 	c.join(t, 0, "x", "2", selfReport)

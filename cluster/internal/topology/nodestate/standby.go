@@ -72,8 +72,8 @@ func (r *Ranker) standbys() []int {
 	})
 }
 
-// chooseStandby returns Ranker.Standby. A node whose first answer is on its way keeps its place,
-// because the fastest login would decide otherwise.
+// chooseStandby returns Ranker.Standby. A node whose first answer is on its way keeps its position in
+// the order, because the fastest login would decide otherwise.
 func (r *Ranker) chooseStandby() string {
 	p := r.policy.Standbys
 	if !r.policy.keepsOneStandby() {

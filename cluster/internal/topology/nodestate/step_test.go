@@ -43,7 +43,7 @@ func TestStep(t *testing.T) {
 		{"a login ends the denial", []Event{denied, Dialed{}}, available, true, publish},
 		{"a dead server ends the denial", []Event{denied, Dialed{Err: io.EOF, Unreachable: true}}, available, true, publish},
 		{"a node that isn't online gets no work", []Event{NotOnline{Err: io.EOF}}, available, false, Effects{Publish: true, ProbeNow: true}},
-		{"it keeps its place among the writers", []Event{NotOnline{Err: io.EOF}, NotOnline{Err: io.EOF}}, isFit, true, Effects{}},
+		{"it keeps its position among the writers", []Event{NotOnline{Err: io.EOF}, NotOnline{Err: io.EOF}}, isFit, true, Effects{}},
 		{"no trial overrules that", []Event{down, TrialPassed{}, NotOnline{Err: io.EOF}}, overruled, false, Effects{Publish: true, ProbeNow: true}},
 		{"a probe shows that it is online", []Event{NotOnline{Err: io.EOF}, Probed{SelfReport: primary(2)}}, available, true, publish},
 		{"a woken node must answer again", []Event{Woke{}, up}, available, false, Effects{}},

@@ -62,7 +62,8 @@ func (h *timelineHistory) set(system string, t timelines) {
 	}
 }
 
-// noteOtherServer is called when the address shows another server than the one that has made a self-report.
+// noteOtherServer is called when the address shows another server than the one whose self-report
+// the node has.
 func (h *timelineHistory) noteOtherServer(former role.SelfReport) {
 	h.unaskedPrimary = h.unaskedPrimary || former.IsPrimary() && former.Timeline == 0
 }
@@ -94,8 +95,8 @@ func (s *State) mayBeBehind(c role.SelfReport) bool {
 	return c.IsPrimary() && c.TimelinePending && c.Timeline == 0 && s.timelines.bySystem[c.System].newest.Timeline > 1
 }
 
-// proofAgainst returns the self-report on a higher timeline that the node's address has shown, even if
-// it leads elsewhere now, and whether that self-report supersedes c as a writer.
+// proofAgainst returns the self-report on a higher timeline that the node's address has shown,
+// even if it leads elsewhere now, and whether that self-report supersedes c as a writer.
 //
 // A standby on a lower timeline is evidence that the promoted server has been rebuilt, unless the
 // address is one that moves between primaries. A self-report without a RunID proves nothing about other

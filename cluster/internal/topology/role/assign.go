@@ -78,7 +78,8 @@ func IndependentWriters(selfReports []SelfReport) (int, int) {
 	return -1, -1
 }
 
-// IsRivalOf reports whether both nodes say that they are the primary of the same physical history (a split brain).
+// IsRivalOf reports whether both nodes say that they are the primary of the same physical history
+// (a split brain).
 func (c SelfReport) IsRivalOf(other SelfReport) bool {
 	return c.Role == Writer && other.Role == Writer && c.sharesHistory(other)
 }

@@ -40,8 +40,8 @@ func hasProvider(selfReports []SelfReport, i int) bool {
 	return false
 }
 
-// absentMembers returns one self-report for all members that have never answered. They may read
-// each slot, and provide each feed, whose other end isn't known.
+// absentMembers returns one SelfReport that stands in for all members that have never answered. They
+// may read each slot, and provide each feed, whose other end isn't known.
 func absentMembers(selfReports []SelfReport) SelfReport {
 	var unread, unprovided []string
 	for i, c := range selfReports {
