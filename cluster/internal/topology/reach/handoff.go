@@ -104,11 +104,11 @@ func (h *Handoff) Withdraw(due time.Duration) bool {
 // Take returns the prober's session, which the caller then owns, or nil if there is none or it is dead.
 // One caller waits for a probe that is using it.
 func (h *Handoff) Take(ctx context.Context) *Conn {
-	c, probeEnded, dueAt := h.claim()
+	c, probeEnded, dueAt := h.tryTake()
 	if wait := time.Until(dueAt); probeEnded != nil && wait > 0 {
 		select {
 		case <-probeEnded:
-			c, _, _ = h.claim()
+			c, _, _ = h.tryTake()
 		case <-time.After(wait):
 		case <-ctx.Done():
 		}
@@ -127,8 +127,9 @@ func (h *Handoff) Take(ctx context.Context) *Conn {
 	return nil
 }
 
-// claim takes the session, or else the right to wait for it.
-func (h *Handoff) claim() (c *Conn, probeEnded <-chan struct{}, dueAt time.Time) {
+// tryTake takes the session if it is free. If a probe is using it, only the first caller gets a dueAt until
+// which it may wait.
+func (h *Handoff) tryTake() (c *Conn, probeEnded <-chan struct{}, dueAt time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c, dueAt = h.conn, h.dueAt
