@@ -18,6 +18,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/outcome"
+	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 	"github.com/anywriter/anywriter/internal/word"
 )
@@ -287,6 +288,23 @@ func (a Attempt) failure() string {
 		return "failed"
 	}
 	return strings.Join(parts, ", ")
+}
+
+// describeAttempt returns the record of an attempt that failed with err.
+func describeAttempt(number int, err error, began, ended time.Time, wait time.Duration) Attempt {
+	a := Attempt{Number: number, Outcome: OutcomeOf(err), Err: err, Began: began, Took: ended.Sub(began), Wait: wait}
+	var op *OpError
+	var unknown *OutcomeUnknownError
+	switch {
+	case errors.As(err, &unknown):
+		a.Node, a.SQLState = unknown.Node, unknown.SQLState
+	case errors.As(err, &op):
+		a.Node, a.SQLState = op.Node, op.SQLState
+	}
+	if kind := decisionOf(err).Kind; kind != sqlstate.Unclassified {
+		a.Kind = kind.String()
+	}
+	return a
 }
 
 // short rounds a duration for a reader.

@@ -1,0 +1,155 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/decision"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/outcome"
+	"github.com/anywriter/anywriter/internal/sqlstate"
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+// This file builds the error that explains a failure to the caller, from the decision about that failure.
+
+// A failure is a failed attempt with its facts.
+type failure struct {
+	facts decision.Facts
+	// cause is the error as the exchange has reported it.
+	cause error
+	// code is the SQLSTATE of the server's error or warning, or "".
+	code string
+	node *topology.Node
+	// attempt is the number of the attempt, and started its beginning by the cluster's clock.
+	attempt int
+	started int64
+	// calls are the built-in names that a decision.ReadWithCalls has called.
+	calls stmtclass.Names
+	// bound is set if the session is tied to a node that takes no writes.
+	bound bool
+	// fenceErr says why the commit fence has given no answer.
+	fenceErr error
+	// pgxErrors is set with errors=pgx.
+	pgxErrors bool
+	// unwrapped is the result of Session.unwrappedError.
+	unwrapped error
+}
+
+// Errors that tell the caller why an outcome is what it is.
+var (
+	errMayCallOverload = errors.New("it may have called a volatile function of the application that has the name of a built-in one; " +
+		"write pg_catalog before a built-in function, or use WithReadOnly")
+	errWorkerMayHaveCommitted = errors.New("the node hasn't committed it, but a Citus worker may have, because workers commit first")
+	errRemoteMayHaveCommitted = errors.New("the node hasn't committed it, but a foreign server may have, because such servers commit first")
+	errRemoteTablesUnknown    = errors.New("the node hasn't committed it, but no node has answered whether the database has foreign tables, " +
+		"whose servers commit first")
+	errHidesWrite = errors.New("it looks like a read, but writes, and an earlier run may have been committed; " +
+		"the driver has made this run read-only")
+	errCommittedInSteps   = errors.New("the statement runs in several transactions, and what it did in those before stands")
+	errCommittedInBatches = errors.New("the server commits a COPY in batches, so some of its rows may be stored; " +
+		"run it in a transaction to store all rows or none")
+	errPartlyCommitted    = errors.New("a statement such as COMMIT or a schema change may have committed a part of the transaction")
+	errSchemaChangeFailed = errors.New("the transaction was committed, but a schema change of it has failed")
+)
+
+// toError returns the error that reports a decision to the caller.
+func (f *failure) toError(d decision.Decision, attempts int, earlier []Attempt) error {
+	err, note := f.cause, error(nil)
+	switch d.Reason {
+	case decision.ConfirmedByFence:
+		err = fmt.Errorf("the statement was committed, but its rows are lost with the connection: %w", err)
+	case decision.RuledOutByFence:
+		err = &ruledOutError{err, d.Kind}
+	case decision.FenceGaveNoAnswer:
+		err = fmt.Errorf("%w (and %w)", err, f.fenceErr)
+	case decision.MayCallOverload:
+		note = errMayCallOverload
+	case decision.HidesWrite:
+		note = errHidesWrite
+	case decision.RemoteMayHaveCommitted:
+		note = errRemoteMayHaveCommitted
+		if f.facts.Profile.CommitsInParts {
+			note = errWorkerMayHaveCommitted
+		}
+	case decision.RemoteTablesUnknown:
+		note = errRemoteTablesUnknown
+	case decision.CommittedInside:
+		if f.facts.Request.Kind == decision.Maintenance {
+			note = errCommittedInSteps
+		}
+	case decision.CommittedInBatches:
+		note = errCommittedInBatches
+	case decision.PartlyCommitted:
+		note = errPartlyCommitted
+	case decision.CommittedDespiteError:
+		note = errSchemaChangeFailed
+	}
+	if d.Kind == sqlstate.NotWritable && f.bound {
+		err = fmt.Errorf("%w: %w", errBound, err)
+	}
+	if note != nil {
+		err = fmt.Errorf("%w (%w)", err, note)
+	}
+	return newError(d, OpError{Node: f.node.Addr(), SQLState: f.code, Attempts: attempts, Earlier: earlier, Err: err, pgxErrors: f.pgxErrors, unwrapped: f.unwrapped})
+}
+
+// newError completes e by a decision. An unknown outcome has an error type of its own.
+func newError(d decision.Decision, e OpError) error {
+	if d.Outcome() == outcome.CommitSent {
+		return &OutcomeUnknownError{
+			Node: e.Node, SQLState: e.SQLState, Attempts: e.Attempts, Earlier: e.Earlier, Err: e.Err,
+			decision: d, explained: e.explained,
+		}
+	}
+	e.Outcome, e.decision = Outcome(d.Outcome()), d
+	return &e
+}
+
+// endedError reports work that has ended between two attempts, with nothing in flight: a
+// transaction whose COMMIT is never sent, or work that is refused before its first statement.
+// The work may be run again if cause, an earlier error or nil, allows that.
+func endedError(scope decision.Scope, cause error, e OpError) error {
+	facts := decision.Facts{
+		Profile: new(engine.Profile), Request: decision.Request{Scope: scope}, Response: decision.Response{Failure: decision.EarlierError},
+	}
+	facts.Response.Cause = errorFacts(cause)
+	if op := new(*OpError); errors.As(cause, op) {
+		e.Node, e.SQLState, e.explained = (*op).Node, (*op).SQLState, (*op).explained
+	}
+	e.Attempts = 1
+	return newError(decision.Decide(&facts), e)
+}
+
+// committedError reports an error that has come after the server confirmed the work's commit.
+func committedError(e OpError) error {
+	facts := decision.Facts{Profile: new(engine.Profile), Response: decision.Response{Failure: decision.AfterCommit}}
+	e.Attempts = max(e.Attempts, 1)
+	return newError(decision.Decide(&facts), e)
+}
+
+// ruledOutError is the cause of the error of work that the commit fence has found without effect.
+type ruledOutError struct {
+	err  error // err says why the fence had to be asked.
+	kind sqlstate.Kind
+}
+
+// Error gives the fence's answer. A server that was in doubt itself is quoted by its
+// code alone: its text would say the opposite.
+func (e *ruledOutError) Error() string {
+	const found = "the commit fence has ruled it out: it wasn't committed, and won't be"
+	if code := pgerr.Code(e.err); code != "" && e.kind == sqlstate.InDoubt {
+		return fmt.Sprintf("%s (the server was in doubt: SQLSTATE %s)", found, code)
+	}
+	return fmt.Sprintf("%s: %v", found, e.err)
+}
+
+// Unwrap returns why the fence had to be asked.
+func (e *ruledOutError) Unwrap() error { return e.err }
+
+// errBound explains a write that was refused in a session that couldn't move to a
+// node that takes it.
+var errBound = errors.New("what has run in the session before ties it to a node that takes no writes; " +
+	"let a write or a transaction come first in it, or use read_from=writers")

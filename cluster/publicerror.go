@@ -1,0 +1,95 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/anywriter/anywriter/cluster/internal/contention"
+	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
+	"github.com/anywriter/anywriter/cluster/internal/decision"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
+)
+
+// This file converts the errors of the internal packages to the errors that the application gets.
+
+// publicError converts an error of an internal package to the type that applications see.
+func publicError(err error) error {
+	switch e := err.(type) {
+	case *keyqueue.Error:
+		return (*KeyQueueError)(e)
+	case *hook.Error:
+		return e.Err
+	case *topology.MismatchError:
+		return e.Err
+	case *topology.RefusedError:
+		return &OpError{Node: e.Node, SQLState: pgerr.Code(e.Err), Outcome: NotSent, Attempts: 1, Err: publicError(e.Err), suffix: e.Suffix}
+	case *topology.UnavailableError:
+		none := &NoNodeError{
+			Waited: e.Waited, Cause: e.Cause, Writes: e.Writes, Queue: e.Queue, Expected: e.Expected,
+			denied: e.Denied,
+		}
+		for _, cause := range e.Causes {
+			none.causes = append(none.causes, publicError(cause))
+		}
+		for _, n := range e.Nodes {
+			none.Nodes = append(none.Nodes, NodeReason(n))
+		}
+		return none
+	default:
+		return err
+	}
+}
+
+// turnError converts the error of a wait for a turn into a public error. It returns nil for nil.
+func turnError(err error) error {
+	if err == nil {
+		return nil
+	}
+	if errors.Is(err, keyqueue.ErrClosed) {
+		return ErrClosed
+	}
+	e := OpError{Err: publicError(err)}
+	if refused, ok := err.(*contention.BudgetError); ok {
+		e.SQLState = refused.Code
+	}
+	return endedError(decision.Autocommit, err, e)
+}
+
+// asNotSent wraps an error that came before any attempt, unless it has an outcome already.
+func asNotSent(node string, err error) error {
+	if OutcomeOf(err) != Unknown {
+		return err
+	}
+	return &OpError{Node: node, Outcome: NotSent, Attempts: 1, Err: err}
+}
+
+// callerError returns the error that database/sql's or pgx's interface reports for a session's
+// error, which may be nil. It must be the last step, because an unwrapped error has no outcome.
+func callerError(err error) error {
+	switch e, ok := err.(*OpError); {
+	case !ok:
+	case e.unwrapped != nil && e.Outcome.SafeToRepeat():
+		return e.unwrapped
+	case e.pgxErrors && e.isOrdinary():
+		return pgerr.Verbatim(e.Err)
+	}
+	return err
+}
+
+// either returns the first of two errors that isn't nil.
+func either(a, b error) error {
+	if a != nil {
+		return a
+	}
+	return b
+}
+
+// withReason adds a reason, if there is one, to a sentinel.
+func withReason(sentinel, reason error) error {
+	if reason == nil {
+		return sentinel
+	}
+	return fmt.Errorf("%w: %w", sentinel, reason)
+}
