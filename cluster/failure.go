@@ -38,6 +38,18 @@ type failure struct {
 	unwrapped error
 }
 
+// isMissingPreparedStatement reports whether the server doesn't know the prepared statement that the driver
+// has named. The same SQLSTATE from inside a function has a context, and is about the function's own EXECUTE.
+func (f *failure) isMissingPreparedStatement() bool {
+	refusal := f.facts.Response.Error
+	return f.code == sqlstate.InvalidSQLStatementName && refusal != nil && refusal.Where == ""
+}
+
+// isRolledBackConflict reports whether the server has reported a conflict, and the work certainly had no effect.
+func (f *failure) isRolledBackConflict(d decision.Decision) bool {
+	return d.Kind == sqlstate.Conflict && f.facts.Response.Error != nil && d.Outcome().SafeToRepeat()
+}
+
 // Errors that tell the caller why an outcome is what it is.
 var (
 	errMayCallOverload = errors.New("it may have called a volatile function of the application that has the name of a built-in one; " +
