@@ -12,14 +12,20 @@ import (
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
-// CausalityStats counts what WithCausality has done since Open.
+// CausalityStats counts the extra queries and the waits that [WithCausality] has caused since
+// [Open].
 type CausalityStats struct {
-	// Writes counts the commits that were added to tokens, and Checks how often a node
-	// was queried for its position before an operation. Each costs a round trip.
-	Writes, Checks int64
-	// Behind counts the operations whose first node lacked the writes. Failed counts
-	// those of them that ended in ErrBehind.
-	Behind, Failed int64
+	// Writes counts the commits that the driver has recorded in a [Token]. Each costs a round trip.
+	Writes int64
+	// Checks counts how often the driver queried a node's replication position before an operation,
+	// to see whether the node has a token's writes. Each check costs a round trip.
+	Checks int64
+	// Behind counts the operations for which the first chosen node didn't have the token's writes
+	// yet. Such an operation waits or moves to another node.
+	Behind int64
+	// Failed counts the operations that failed with [ErrBehind], because no node got the token's
+	// writes in time. Behind includes them.
+	Failed int64
 }
 
 // causalOp connects an operation to package causal, and implements [causal.Session].

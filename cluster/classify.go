@@ -12,12 +12,14 @@ import (
 
 // This file classifies errors: it tells what an error says about the work, and whether the work may be retried.
 
-// OutcomeOf returns what an error says about the statement or transaction that
-// it came from: Committed for nil, Unknown for an error that isn't ours. That includes
-// an error that the key errors has left unwrapped.
+// OutcomeOf tells from an error whether the failed statement or transaction took effect. It returns
+// [Committed] for nil.
+//
+// It returns [Unknown] for an error that doesn't come from this driver. It also does so for the
+// bare *pgconn.PgError that the driver returns with errors=pgx or errors=unwrapped.
 func OutcomeOf(err error) Outcome {
 	if err == nil {
-		return Committed // the variables below are on the heap
+		return Committed // returning early avoids allocating the variables below
 	}
 	var unknown *OutcomeUnknownError
 	var op *OpError
@@ -33,16 +35,21 @@ func OutcomeOf(err error) Outcome {
 	}
 }
 
-// IsRetryable reports whether running the whole transaction (or the autocommit
-// statement) again is safe and may help: the outcome is NotSent or
-// DefinitelyAborted, and the reason was a conflict or a node rather than the
-// statement itself or the caller's context. It is false after [StopConnectionLost].
+// IsRetryable reports whether it is safe, and may help, to run the whole transaction or the
+// autocommit statement again. That is so if both of these hold:
+//   - The outcome is [NotSent] or [DefinitelyAborted].
+//   - The cause was a conflict or a problem of the node, and not the statement itself or the
+//     caller's context.
 //
-// It also accepts a bare *pgconn.PgError with the code 40001 or 40P01, as errors=unwrapped returns
-// it. If such an error comes from pgx itself, only the caller knows whether a part was committed.
+// IsRetryable returns false if the driver has stopped retrying with [StopConnectionLost].
+//
+// It also returns true for a bare *pgconn.PgError with the code 40001 or 40P01, which the driver
+// returns with errors=unwrapped. If such an error comes from pgx itself and not from this driver,
+// only the caller can know whether a part of the work was committed.
 func IsRetryable(err error) bool { return allowsRetry(err) || isBareConflict(err) }
 
-// allowsRetry is IsRetryable for the errors whose outcome the driver knows.
+// allowsRetry is IsRetryable without its rule for a bare *pgconn.PgError. It accepts only errors
+// whose outcome the driver knows.
 func allowsRetry(err error) bool {
 	var unknown *OutcomeUnknownError
 	var op *OpError
@@ -50,7 +57,7 @@ func allowsRetry(err error) bool {
 	var gaveUp *RetryError
 	over := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 	if errors.As(err, &none) {
-		over = none.Cause != nil // the nodes' own time may have been over
+		over = none.Cause != nil // a node's own timeout is wrapped too, but isn't the caller's
 	}
 	switch {
 	case err == nil, errors.As(err, &unknown), errors.As(err, &gaveUp) && gaveUp.Stop == StopContext, lostTooOften(err):
@@ -64,7 +71,8 @@ func allowsRetry(err error) bool {
 	}
 }
 
-// decisiveError returns the error that decides about another attempt.
+// decisiveError returns the error from which to decide about a retry. For a ClosureError that is
+// the transaction's first error, and otherwise err itself.
 func decisiveError(err error) error {
 	if hidden, ok := err.(*ClosureError); ok {
 		return hidden.First
@@ -72,7 +80,7 @@ func decisiveError(err error) error {
 	return err
 }
 
-// errorFacts describes an error, which may be nil, to package decision.
+// errorFacts converts an error into the facts that package decision needs. err may be nil.
 func errorFacts(err error) decision.ErrorFacts {
 	if err == nil {
 		return decision.ErrorFacts{}
@@ -93,7 +101,8 @@ func errorFacts(err error) decision.ErrorFacts {
 	return f
 }
 
-// decisionOf returns the decision that an error carries, or the zero value.
+// decisionOf returns the decision that is stored in an OpError or OutcomeUnknownError in err's
+// chain, or the zero value if there is none.
 func decisionOf(err error) decision.Decision {
 	var op *OpError
 	var unknown *OutcomeUnknownError

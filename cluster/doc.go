@@ -29,8 +29,8 @@
 //
 //   - Use [Cluster.RunTx]. A single statement doesn't need it.
 //   - Use [Conn.RunTx] if the transaction needs the session state of an acquired connection.
-//   - Use [Cluster.Retry] if other code, such as an ORM, begins and commits the transaction.
-//     The function [Retry] does the same where the pool isn't at hand.
+//   - Use [Cluster.Retry] if other code, such as an ORM, begins and commits the transaction. The
+//     function [Retry] does the same for code that has no reference to the pool.
 //   - The function [RunTx] works on a [Session], the low-level interface for adapters to other APIs.
 //
 // See the [guide to transactions] and the [configuration reference].

@@ -23,8 +23,8 @@ import (
 	"github.com/anywriter/anywriter/internal/word"
 )
 
-// ExplainError explains the statement that ended in an error of the driver's,
-// wrapped or not. It reports false for any other error.
+// ExplainError returns the [Explanation] of the statement that failed with err. The result is valid
+// if err is or wraps an error of this driver. For any other error, ExplainError reports false.
 func ExplainError(err error) (Explanation, bool) {
 	var e interface{ Explain() Explanation }
 	if !errors.As(err, &e) {
@@ -47,56 +47,71 @@ func completeExplanation(kept *Explanation, err error, attempts int, earlier []A
 	return x
 }
 
-// Explanation says what became of one statement and why: how it was classed,
-// between which nodes the driver could choose, why it took the one, how often it
-// tried, and what is known of the effect. It holds neither the statement's text
-// nor values of its arguments. The zero value explains nothing.
+// Explanation describes what the driver did with one statement, and why: how it classified the
+// statement, which nodes it could choose from, why it chose the node that it did, how many attempts
+// it made, and whether the statement took effect. Print it with its String method.
+//
+// An Explanation contains neither the statement's text nor the values of its arguments. The zero
+// value describes no statement.
 type Explanation struct {
-	// Class is what the statement may do: Read, Write, Session, Transaction or Empty;
-	// empty if the text wasn't classified. Why completes "it ...".
-	Class, Why string
-	// Scope says in which kind of transaction it ran.
+	// Class is the kind of statement, as judged from its text: Read, Write, Session, Transaction or
+	// Empty. It is the empty string if the driver didn't classify the text.
+	Class string
+	// Why gives the reason for Class, as a phrase that completes the sentence "It ...".
+	Why string
+	// Scope says in words where the statement ran, for example "in autocommit mode" or "inside a
+	// transaction".
 	Scope string
-	// Candidates are the nodes as they were when the server connection was
-	// chosen, in the order of the DSN.
+	// Candidates describes each node at the time when the driver chose the server connection, in
+	// the order of the DSN.
 	Candidates []Candidate
-	// Node is the address of the node that the last attempt was sent to, and
-	// Choice says why it was taken; both are empty if no node was found.
-	Node, Choice string
-	// Placement is the rule that has sent the statement to one writer, and says how to use all
-	// of them. It is empty if no such rule applied.
+	// Node is the address of the node to which the last attempt was sent. It is empty if no node
+	// was available.
+	Node string
+	// Choice says in words why the driver chose Node. It is empty if no node was available.
+	Choice string
+	// Placement is set if a rule made the driver send the statement to one writer instead of
+	// balancing it. The text gives the rule, and says how to use all writers; see [Placement].
 	Placement string `json:",omitempty"`
-	// Queued is how long the statement waited for its turn on the key of WithKey, before
-	// the first attempt; 0 if it had no key or no operation was before it.
+	// Queued is how long the statement waited behind other operations with the same key of
+	// [WithKey], before its first attempt. It is 0 if the statement had no key or didn't have to
+	// wait.
 	Queued time.Duration
-	// Waited is how long the last attempt waited for a node and a connection, 0 if
-	// the session had one.
+	// Waited is how long the last attempt waited for a node and a connection. It is 0 if the
+	// session already held a connection.
 	Waited time.Duration
-	// Attempts is how often the statement was tried; Earlier describes the
-	// attempts before the last, see OpError; Stop says why none followed.
+	// Attempts is how often the statement was tried.
 	Attempts int
-	Earlier  []Attempt
-	Stop     Stop
-	// Result is that of the last attempt: done, running, or what failed. Took is
-	// how long it lasted.
+	// Earlier describes the failed attempts before the last attempt; see [OpError.Earlier].
+	Earlier []Attempt
+	// Stop says why the driver didn't retry after the last attempt failed.
+	Stop Stop
+	// Result says how the last attempt ended: "done", "running" while its rows are still being
+	// read, or a short description of the failure.
 	Result string
-	Took   time.Duration
-	// Outcome is what is known of the effect; Reason completes "because ...".
+	// Took is the duration of the last attempt.
+	Took time.Duration
+	// Outcome says whether the statement took effect.
 	Outcome Outcome
-	Reason  string
-	// Session is the state in which the statement left the session; empty if no
-	// session was asked.
+	// Reason says how the driver knows the Outcome, as a phrase that completes "because ...".
+	Reason string
+	// Session says in words whether the session holds a server connection after the statement, and
+	// whether that connection must be reset before it is reused. It is empty in the explanation of
+	// an error.
 	Session string
-	// Hedge says what hedge=p95 did about a slow read, and Causality what was done for the
-	// token of WithCausality. They are empty otherwise.
-	Hedge, Causality string `json:",omitempty"`
-	// Limits says when the engine breaks a guarantee that the statement has relied on: that of
-	// a causality token, or that of the commit fence. See engine.Support.
+	// Hedge says what the driver did about a slow read with hedge=p95. Otherwise it is empty.
+	Hedge string `json:",omitempty"`
+	// Causality says whether the node had the writes of the token of [WithCausality], or how long
+	// the statement waited for them. It is empty if the driver made no such check.
+	Causality string `json:",omitempty"`
+	// Limits lists the situations in which this kind of server can't keep a guarantee that the
+	// statement relied on, namely that of [WithCausality] or of the commit fence. It is usually
+	// empty. See [engine.Support].
 	Limits []string `json:",omitempty"`
 }
 
-// String gives a line for the statement, for each candidate, for the node, for
-// each attempt, for the outcome and for the session.
+// String formats the explanation as several lines: one for the statement, one for each candidate,
+// one for the chosen node, one for each attempt, one for the outcome and one for the session.
 func (x Explanation) String() string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -154,8 +169,9 @@ func orDefault(s, or string) string {
 type Outcome uint8
 
 const (
-	// Unknown means that the driver has no verdict: the error isn't from the driver, or the
-	// transaction is still open. Work that may have been committed has the outcome CommitSent.
+	// Unknown means that the driver can't say anything about the work: the error doesn't come from
+	// the driver, or the transaction is still open. Work that may or may not have been committed
+	// has the outcome CommitSent, and not Unknown.
 	Unknown Outcome = iota
 	// NotSent means that the work didn't reach a server. It is safe to run it again.
 	NotSent
@@ -186,21 +202,24 @@ func (o Outcome) MarshalText() ([]byte, error) { return []byte(o.String()), nil 
 // UnmarshalText parses the result of MarshalText.
 func (o *Outcome) UnmarshalText(text []byte) error { return word.Read(text, o) }
 
-// Candidate is one node in an Explanation.
+// Candidate describes one node in an [Explanation], at the time when the driver chose a node.
 type Candidate struct {
 	// Node is the address.
 	Node string
-	// State and Reason are what was believed of the node.
-	State  health.State
+	// State is the node's health at the time of the choice.
+	State health.State
+	// Reason says why the node was in that State.
 	Reason health.Reason
-	// Chosen is true for the node that was taken; Note says what the choice made
-	// of any other.
+	// Chosen is true if the driver chose this node.
 	Chosen bool
-	Note   string
-	// Compared is true if the balancer looked at its load: Latency and InFlight,
-	// the operations under way.
+	// Note says why the driver didn't choose this node, if Chosen is false.
+	Note string
+	// Compared is true if the balancer compared this node's load with another node's. Only then are
+	// Latency and InFlight set.
 	Compared bool
-	Latency  time.Duration
+	// Latency is the node's recent latency, as the balancer used it in the comparison.
+	Latency time.Duration
+	// InFlight is the number of this client's operations that were running on the node.
 	InFlight int64
 }
 
@@ -223,32 +242,36 @@ func (c Candidate) String() string {
 	return b.String()
 }
 
-// Attempt is what is kept of an attempt that failed and was followed by another
-// one. It is data about the past: no error unwraps to it, so errors.Is and
-// errors.As never take it for the error that an operation ended with.
+// Attempt describes a failed attempt that was then retried. It is for information only. The final
+// error doesn't unwrap to it, so errors.Is and errors.As never mistake an earlier attempt's error
+// for the final error.
 type Attempt struct {
-	// Number counts from 1. Where many attempts were made, only the first two and
-	// the last six are kept, and the numbers show the gap.
+	// Number is the number of the attempt, counted from 1. After many attempts, the driver keeps
+	// only the first two and the last six, so the numbers in a list may have a gap.
 	Number int
-	// Node is the address of the node that it was sent to; empty if none was.
+	// Node is the address of the node to which the attempt was sent. It is empty if the attempt
+	// reached no node.
 	Node string
-	// SQLState is the server's code; empty if the server didn't answer.
+	// SQLState is the server's error code. It is empty if the error doesn't come from the server.
 	SQLState string
-	// Kind names the sort of failure as EventListener.Retried does, for example
-	// Conflict or Connection; empty if it has no name.
+	// Kind names the kind of failure, for example "Conflict" or "Connection".
+	// [EventListener.Retried] uses the same names. Kind is empty if the driver didn't classify the
+	// failure.
 	Kind string
 	// Outcome is what is known about the attempt's effect.
 	Outcome Outcome
-	// Err is the error that it ended with.
+	// Err is the error with which the attempt failed.
 	Err error
-	// Began is when it was started and Took how long it lasted; Wait is the time
-	// between its end and the next attempt.
-	Began      time.Time
-	Took, Wait time.Duration
+	// Began is when the attempt started.
+	Began time.Time
+	// Took is the duration of the attempt.
+	Took time.Duration
+	// Wait is the time between the end of this attempt and the start of the next attempt.
+	Wait time.Duration
 }
 
-// String describes the attempt in one line, without the text of the error,
-// which may show values of the application's.
+// String describes the attempt in one line. It leaves out the error's text, which may contain
+// application data.
 func (a Attempt) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "attempt %d", a.Number)
@@ -259,7 +282,8 @@ func (a Attempt) String() string {
 	return b.String()
 }
 
-// MarshalJSON returns the fields, with the server's error as Err.
+// MarshalJSON encodes the attempt's fields as a JSON object. Err becomes a nested object with the
+// fields of the server's error.
 func (a Attempt) MarshalJSON() ([]byte, error) {
 	type plain Attempt // without this method
 	out := struct {
@@ -315,8 +339,8 @@ func short(d time.Duration) time.Duration {
 	return d.Round(time.Microsecond)
 }
 
-// plainCause names the cause of an error that isn't a server's, if it is one
-// whose text can't show anything of the application's.
+// safeCause names the cause of an error that doesn't come from a server. It returns "" unless the
+// cause is of a known kind whose text can't contain application data.
 func safeCause(err error) string {
 	var errno syscall.Errno
 	var timeout net.Error
@@ -348,8 +372,7 @@ func safeCause(err error) string {
 	}
 }
 
-// Stop says why work that had failed wasn't tried again. The zero value is
-// StopUnknown.
+// Stop says why the driver didn't retry failed work. The zero value is StopUnknown.
 type Stop uint8
 
 const (
@@ -357,30 +380,35 @@ const (
 	StopUnknown Stop = iota
 	// StopFinal means that the error doesn't allow another attempt.
 	StopFinal
-	// StopAttempts means that the attempts are used up.
+	// StopAttempts means that the maximum number of attempts was reached.
 	StopAttempts
-	// StopElapsed means that MaxElapsed leaves no time for the next wait.
+	// StopElapsed means that the next attempt would have begun after [RetryOptions.MaxElapsed].
 	StopElapsed
-	// StopDeadline means that the context's deadline leaves no time for the next wait.
+	// StopDeadline means that the next attempt would have begun after the context's deadline.
 	StopDeadline
-	// StopBudget means that the cluster's retry budget is empty.
+	// StopBudget means that the cluster's retry budget is used up. The budget limits the share of
+	// retries among all operations, so that retries don't overload the servers.
 	StopBudget
-	// StopContext means that the context was over.
+	// StopContext means that the context was canceled or has expired.
 	StopContext
-	// StopScope means that a statement of a transaction or of a session that had been used
-	// isn't tried again by itself.
+	// StopScope means that the statement ran in a transaction, or in a session that had already run
+	// other statements. The driver can't repeat those earlier statements, so it doesn't retry this
+	// statement alone.
 	StopScope
-	// StopSession means that all attempts are bound to one session (a sql.Conn), and its
-	// server connection is lost.
+	// StopSession means that all attempts have to run on one session, such as a sql.Conn, and that
+	// the session's server connection is lost.
 	StopSession
-	// StopRaised means that a function or trigger kept raising the SQLSTATE of a conflict, for
-	// example for a stale version, or of a read-only node, and the retries made no progress.
-	// It doesn't occur if retry_max_attempts or [RetryOptions.MaxAttempts] sets the number of
-	// attempts.
+	// StopRaised means that a function or trigger kept raising an error that looks retryable, and
+	// the retries made no progress. Such an error has the SQLSTATE of a conflict or of a read-only
+	// node. An example is a trigger that raises 40001 for a stale row version.
+	//
+	// StopRaised doesn't occur if retry_max_attempts or [RetryOptions.MaxAttempts] sets the number
+	// of attempts.
 	StopRaised
-	// StopConnectionLost means that the work has lost its connection during three runs, and may
-	// itself be the cause: a query can crash a server, or outlast a proxy's timeout. The count
-	// includes hedges and the attempts of enclosing calls of [Retry], and no option raises it.
+	// StopConnectionLost means that the connection was lost in three attempts. The driver stops
+	// because the work itself may be the cause: a query can crash a server, or run longer than a
+	// proxy's timeout. Hedged reads and the attempts of enclosing calls of [Retry] count towards
+	// the three. No option raises this limit.
 	StopConnectionLost
 )
 

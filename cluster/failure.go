@@ -15,7 +15,8 @@ import (
 
 // This file builds the error that explains a failure to the caller, from the decision about that failure.
 
-// A failure is a failed attempt with its facts.
+// failure describes a failed attempt. It holds the facts that package decision needs, and what
+// toError needs to build the caller's error.
 type failure struct {
 	facts decision.Facts
 	// cause is the error as the exchange has reported it.
@@ -23,14 +24,16 @@ type failure struct {
 	// code is the SQLSTATE of the server's error or warning, or "".
 	code string
 	node *topology.Node
-	// attempt is the number of the attempt, and started its beginning by the cluster's clock.
+	// attempt is the number of the attempt, counted from 1.
 	attempt int
+	// started is when the attempt was sent, in nanoseconds of the cluster's clock.
 	started int64
-	// calls are the built-in names that a decision.ReadWithCalls has called.
+	// calls is the set of built-in function names that a read has called. The application may have
+	// defined a function of such a name that writes; see decision.ReadWithCalls.
 	calls stmtclass.Names
-	// bound is set if the session is tied to a node that takes no writes.
+	// bound is set if the session's earlier statements tie it to a node that takes no writes.
 	bound bool
-	// fenceErr says why the commit fence has given no answer.
+	// fenceErr says why the commit fence couldn't find out the outcome, or is nil.
 	fenceErr error
 	// pgxErrors is set with errors=pgx.
 	pgxErrors bool
@@ -50,7 +53,8 @@ func (f *failure) isRolledBackConflict(d decision.Decision) bool {
 	return d.Kind == sqlstate.Conflict && f.facts.Response.Error != nil && d.Outcome().SafeToRepeat()
 }
 
-// Errors that tell the caller why an outcome is what it is.
+// toError appends these errors to the cause, to explain an outcome that the caller might not
+// expect.
 var (
 	errMayCallOverload = errors.New("it may have called a volatile function of the application that has the name of a built-in one; " +
 		"write pg_catalog before a built-in function, or use WithReadOnly")
@@ -67,7 +71,8 @@ var (
 	errSchemaChangeFailed = errors.New("the transaction was committed, but a schema change of it has failed")
 )
 
-// toError returns the error that reports a decision to the caller.
+// toError builds the caller's error from the failure and the decision about it. It adds a note if
+// the cause alone doesn't explain the outcome.
 func (f *failure) toError(d decision.Decision, attempts int, earlier []Attempt) error {
 	err, note := f.cause, error(nil)
 	switch d.Reason {
@@ -108,7 +113,8 @@ func (f *failure) toError(d decision.Decision, attempts int, earlier []Attempt) 
 	return newError(d, OpError{Node: f.node.Addr(), SQLState: f.code, Attempts: attempts, Earlier: earlier, Err: err, pgxErrors: f.pgxErrors, unwrapped: f.unwrapped})
 }
 
-// newError completes e by a decision. An unknown outcome has an error type of its own.
+// newError returns e with the outcome of decision d. If that outcome is unknown, it returns an
+// OutcomeUnknownError with e's fields instead.
 func newError(d decision.Decision, e OpError) error {
 	if d.Outcome() == outcome.CommitSent {
 		return &OutcomeUnknownError{
@@ -120,9 +126,10 @@ func newError(d decision.Decision, e OpError) error {
 	return &e
 }
 
-// endedError reports work that has ended between two attempts, with nothing in flight: a
-// transaction whose COMMIT is never sent, or work that is refused before its first statement.
-// The work may be run again if cause, an earlier error or nil, allows that.
+// endedError returns the error for work that ends while no statement is in flight. Examples are a
+// transaction whose COMMIT is never sent, and work that is refused before its first statement.
+// cause is the earlier error that ended the work, or nil, and decides whether the work may be
+// retried.
 func endedError(scope decision.Scope, cause error, e OpError) error {
 	facts := decision.Facts{
 		Profile: new(engine.Profile), Request: decision.Request{Scope: scope}, Response: decision.Response{Failure: decision.EarlierError},
@@ -135,21 +142,24 @@ func endedError(scope decision.Scope, cause error, e OpError) error {
 	return newError(decision.Decide(&facts), e)
 }
 
-// committedError reports an error that has come after the server confirmed the work's commit.
+// committedError returns e with the outcome Committed, for an error that occurred after the server
+// confirmed the commit.
 func committedError(e OpError) error {
 	facts := decision.Facts{Profile: new(engine.Profile), Response: decision.Response{Failure: decision.AfterCommit}}
 	e.Attempts = max(e.Attempts, 1)
 	return newError(decision.Decide(&facts), e)
 }
 
-// ruledOutError is the cause of the error of work that the commit fence has found without effect.
+// ruledOutError reports that the commit fence has found that a commit in doubt didn't happen. It
+// becomes the cause in the caller's error.
 type ruledOutError struct {
 	err  error // err says why the fence had to be asked.
 	kind sqlstate.Kind
 }
 
-// Error gives the fence's answer. A server that was in doubt itself is quoted by its
-// code alone: its text would say the opposite.
+// Error says that the work wasn't committed, and adds the original error. If that error is the
+// server's report of an unknown outcome, Error adds only its SQLSTATE, because the server's text
+// would contradict the fence's answer.
 func (e *ruledOutError) Error() string {
 	const found = "the commit fence has ruled it out: it wasn't committed, and won't be"
 	if code := pgerr.Code(e.err); code != "" && e.kind == sqlstate.InDoubt {
@@ -161,7 +171,7 @@ func (e *ruledOutError) Error() string {
 // Unwrap returns why the fence had to be asked.
 func (e *ruledOutError) Unwrap() error { return e.err }
 
-// errBound explains a write that was refused in a session that couldn't move to a
-// node that takes it.
+// errBound explains why a write went to a node that takes no writes: the session's earlier
+// statements kept it from moving to a writer.
 var errBound = errors.New("what has run in the session before ties it to a node that takes no writes; " +
 	"let a write or a transaction come first in it, or use read_from=writers")

@@ -30,15 +30,18 @@ func hintsOf(ctx context.Context) *hints {
 	return &noHints
 }
 
-// WithNode sends an operation to the node with an address, written as in the DSN. If that node
-// can't take the operation, or no node has the address, the operation fails. A read may go to a
-// node that takes no writes, whatever read_from says. If several working addresses lead to one server,
-// each of them names that server, and the operation runs through the one that the pool uses.
-// The node may be one that exceeds max_lag, or a logical subscriber, also for a write.
+// WithNode returns a context that sends an operation to the node with the given address, written as
+// in the DSN. The operation fails if that node can't take it, or if no node has the address.
 //
-// The hint chooses the node on which a checkout begins. On the context that begins a transaction
-// it applies to the first statement. Inside a transaction, or in a session that has already run a
-// statement, it has no effect.
+// The hint applies when the driver takes a server connection: for a single statement, for the first
+// statement of a session such as a sql.Conn, and for the first statement of a transaction that is
+// begun with the context. It has no effect on the later statements of a transaction or session.
+//
+// WithNode overrides some of the usual routing rules:
+//   - A read may go to a node that takes no writes, whatever read_from says.
+//   - The node may exceed max_lag, or be a subscriber of logical replication, even for a write.
+//   - If several working addresses lead to the same server, any of them selects that server. The
+//     operation then connects through the address that the pool uses for the server.
 func WithNode(ctx context.Context, addr string) context.Context {
 	h := *hintsOf(ctx)
 	h.node = addr
@@ -48,22 +51,28 @@ func WithNode(ctx context.Context, addr string) context.Context {
 // WithKey names the data that an operation changes, for example "account/42". Two operations
 // that change the same row should have the same key. The empty string is no key.
 //
-// Operations with the same key go to the same node while that node is up and not overloaded.
-// This holds for every balancer, and for all clients that list the nodes by the same addresses.
-// Conflicts then show early on that node, and not at COMMIT between nodes. Like [WithNode], which
-// takes precedence, the key chooses the node on which a checkout begins. On the context that
-// begins a transaction it applies to the first statement.
+// Operations with the same key go to the same node while that node is up and not overloaded. This
+// holds for every balancer, and for all clients that list the nodes by the same addresses. That
+// node then detects a conflict early, whereas a conflict between two nodes is detected only at
+// COMMIT.
 //
-// A key moves to another node while its own node is failing, in slow start, much slower than it was, or
-// overloaded. Overloaded means more than 1.25 times the average number of operations in flight, and
-// at least four. Except on a mesh, a key also leaves a node that answers its work with nothing but
-// conflicts. On multimaster all writes go to one node whatever their key, unless a balancer is named.
+// Like [WithNode], which takes precedence, the key applies when the driver takes a server
+// connection: for a single statement, or for the first statement of a session or of a transaction
+// that is begun with the context.
 //
-// Within one client, operations with the same key also run one at a time, in order of arrival:
-//   - an autocommit statement from the search for a node to the end of its last attempt, and
-//     until its rows are read or closed;
-//   - a transaction from its first statement to the end of COMMIT or ROLLBACK;
-//   - RunTx as a whole. The wait for the turn doesn't count towards AttemptTimeout.
+// A key moves to another node while its usual node is failing, has just recovered, is much slower
+// than it was, or is overloaded. A node is overloaded if it has more than 1.25 times the average
+// number of operations in flight, and at least four. Except on an asynchronous mesh, a key also
+// leaves a node on which all its operations fail with conflicts. On multimaster all writes go to
+// one node whatever their key, unless the setting balancer is given.
+//
+// Within one client, operations with the same key also run one at a time, in order of arrival. Each
+// operation waits for its turn, and then holds the key:
+//   - An autocommit statement holds it from the choice of a node until its last attempt has ended
+//     and its rows are read or closed.
+//   - A transaction holds it from its first statement to the end of COMMIT or ROLLBACK.
+//   - RunTx holds it during all its attempts. The wait for the turn doesn't count towards
+//     AttemptTimeout.
 //
 // A statement with [WithReadOnly] and a read-only transaction don't wait, because they change
 // nothing. Neither does sql.Conn.Raw.
@@ -72,9 +81,11 @@ func WithNode(ctx context.Context, addr string) context.Context {
 // queue is full (see key_queue), or the context's deadline would pass before the operation's
 // turn, the error is a [*KeyQueueError] in an [*OpError] whose outcome is [NotSent].
 //
-// Inside a transaction WithKey has no effect. Work in the context of a RunTx that has its turn
-// doesn't wait for another turn. A transaction of BeginTx with a key must not wait for an
-// outside operation with the same key, because that operation waits for the transaction's end.
+// Inside a transaction WithKey has no effect. While RunTx holds a key, operations that use the
+// context of its function don't wait for any key.
+//
+// Code inside a transaction of BeginTx with a key must not wait for another operation with the same
+// key. That would be a deadlock, because the other operation waits until the transaction ends.
 func WithKey(ctx context.Context, key string) context.Context {
 	h := *hintsOf(ctx)
 	h.key = key
@@ -90,24 +101,27 @@ func WithIdempotent(ctx context.Context) context.Context {
 	return context.WithValue(ctx, hintsKey{}, &h)
 }
 
-// WithReadOnly declares that a statement changes nothing, although its text doesn't show that.
-// An example is a SELECT that calls one of the application's functions. The driver then retries
-// the statement and routes it by read_from, like any other read. A text that contains INSERT,
-// UPDATE, DELETE, MERGE or INTO still counts as a write for its outcome.
+// WithReadOnly declares that a statement changes nothing, although its text doesn't show that. An
+// example is a SELECT that calls one of the application's functions. The driver then retries the
+// statement and routes it by read_from, like any other read. If the text contains INSERT, UPDATE,
+// DELETE, MERGE or INTO, a lost response still gives an unknown outcome, as for any write.
 //
 // Without WithReadOnly, a text that looks like a read may still write, through a view for example.
-// So after a lost response the driver repeats it in a read-only transaction, and reports an
-// unknown outcome if the server refuses a write there.
+// So if the response to such a statement is lost, the driver retries the statement in a read-only
+// transaction. If the server then refuses a write, the first attempt may have written, and the
+// driver reports an unknown outcome.
 //
-// A text such as "select log($1, $2)" may also call a function of the application that has a
-// built-in name. If no repetition succeeds, the driver asks the catalog whether another schema has
-// a function of that name that isn't immutable. If so, the outcome is unknown. The same holds for
-// the lost COMMIT of a transaction with such a call, also if no node can be asked. For a single
-// statement the catalog's last answer counts then, and without one the outcome is unknown, unless
-// the context has ended.
+// A text such as "select log($1, $2)" may also call an application function that has the name of a
+// built-in function. If its response is lost and no retry succeeds, the driver looks in the system
+// catalog for a function of that name that is in another schema and isn't immutable. If there is
+// such a function, the outcome is unknown. The driver makes the same check if the response to
+// COMMIT is lost in a transaction with such a call. If no node is available for the check:
+//   - The outcome of the transaction is unknown.
+//   - For a single statement, the driver uses the result of its last check. If there was no earlier
+//     check, the outcome is unknown, unless the context has ended.
 //
-// The commit fence doesn't cover such a statement. Name the schema to avoid the doubt:
-// pg_catalog.log is a read, and public.log is a write.
+// The commit fence doesn't cover a statement with such a call. Qualify the function's name to avoid
+// the doubt: pg_catalog.log is a read, and public.log is a write.
 func WithReadOnly(ctx context.Context) context.Context {
 	h := *hintsOf(ctx)
 	h.readOnly = true
@@ -123,10 +137,14 @@ func WithReadOnly(ctx context.Context) context.Context {
 // sql.Tx ends between the statement and Commit, database/sql returns the context's error or
 // sql.ErrTxDone although the transaction has been committed. RunTx returns nil in that case.
 //
-// The hint has no effect outside a transaction, on a text of several commands, or with
-// default_query_exec_mode=simple_protocol. With commit_fence=xid it also has none on a
-// transaction's first write, because the fence needs the response to that write. On Aurora DSQL
-// it has none in a fenced transaction, because the fence needs the number of changed rows.
+// The hint has no effect in these cases:
+//   - outside a transaction;
+//   - on a text of several commands;
+//   - with default_query_exec_mode=simple_protocol;
+//   - with commit_fence=xid on a transaction's first write, because the fence needs the response to
+//     that write;
+//   - on Aurora DSQL in a transaction that the commit fence covers, because the fence needs the
+//     number of changed rows.
 func WithCommit(ctx context.Context) context.Context {
 	h := *hintsOf(ctx)
 	h.commit = true
@@ -138,35 +156,39 @@ func WithCommit(ctx context.Context) context.Context {
 // and adds its own writes to the token. A token on the context that begins a
 // transaction applies to the whole transaction. A nil token switches the guarantee off.
 //
-// If its node is behind, the operation takes another one, or waits and fails with ErrBehind. It
-// waits for acquire_timeout at most, or 1 s without that key, even if its deadline is later. On an
-// engine that can't give the guarantee it fails with ErrNoCausality. Nothing was sent in either case.
+// If the chosen node doesn't have the token's writes yet, the operation moves to another node or
+// waits. It waits for at most acquire_timeout, or 1 s if that setting is unset, even if its
+// deadline is later. It then fails with [ErrBehind]. On a kind of server that can't give the
+// guarantee, the operation fails with [ErrNoCausality]. With either error, the statement wasn't
+// sent.
 //
-// Aurora reports no position in its log, so the operation needs the writer there. It fails at
-// once with ErrNoCausality if it is tied to a replica, or if no listed node has been a writer.
-// The same holds for any server that refuses PostgreSQL's WAL functions, except that the
+// Aurora reports no position in its log, so on Aurora the operation must run on the writer. It
+// fails at once with ErrNoCausality if it can't leave a replica, or if no listed node has been a
+// writer. The same holds for any server that refuses PostgreSQL's WAL functions, except that the
 // operation doesn't wait for a writer that is down.
 //
-// The driver queries a node's position unless the connection has already shown that it has the
-// writes. Behind a pooler it does so before every operation, and the pooler must lead to one
-// server for each node. A hedged read goes only to a second node that has the writes.
+// Before an operation, the driver queries the node's replication position, unless an earlier query
+// on the same connection has shown that the node has the token's writes. Behind a pooler the driver
+// queries before every operation, and each address of the pooler must lead to a single server. A
+// hedged read goes only to a second node that has the writes.
 //
 // The guarantee has these limits:
 //   - A failover that loses commits also loses a token's writes. The engine's profile names such
 //     cases in [github.com/anywriter/anywriter/cluster/engine.Support.Limit].
 //   - A transaction is checked once, before its first statement, because a later check can't
 //     change its snapshot.
-//   - Reads don't advance a token, so other clients' writes may appear on one node and be
-//     missing on the next. A statement that looks like a read does advance it if the server
-//     reports a write. In a batch or with simple_protocol the server can't report that, so every
-//     read advances the token unless it runs on a standby.
+//   - Reads don't change a token. So one read may see another client's write, and a later read on
+//     another node may miss that write.
+//   - A statement that looks like a read is added to the token if the server reports that it wrote.
+//     In a batch or with simple_protocol the server can't report that, so every read is added to
+//     the token unless it runs on a standby.
 //   - A write of unknown outcome is covered if it is committed before the token's next use.
-//   - Writes on the raw pgx connection are added when the session is released, to the token
-//     that the session last used before it gave the connection out.
+//   - Writes on the underlying *pgx.Conn are added to a token only when the session is released.
+//     They are added to the last token that the session used before the program took the *pgx.Conn.
 //   - After a promotion, a standby counts as behind until its control file shows the new
 //     timeline, at its next restartpoint at the latest.
-//   - The position may include other sessions' records that the primary hasn't flushed. On a
-//     nearly idle primary, standbys can therefore count as behind for some seconds.
+//   - The position in a token may include other sessions' records that the primary hasn't flushed.
+//     On a nearly idle primary, standbys can therefore count as behind for some seconds.
 func WithCausality(ctx context.Context, token *Token) context.Context {
 	h := *hintsOf(ctx)
 	h.token = nil
@@ -177,21 +199,27 @@ func WithCausality(ctx context.Context, token *Token) context.Context {
 }
 
 var (
-	// ErrBehind means that no node that the operation may use got the token's writes in time.
+	// ErrBehind means that an operation with [WithCausality] timed out waiting for replication:
+	// none of the nodes that it may use received the token's writes in time.
 	ErrBehind = causal.ErrBehind
-	// ErrNoCausality means that the servers can't tell whether a node has a write.
+	// ErrNoCausality means that [WithCausality] can't work, because the servers can't tell whether
+	// a node has received a write.
 	ErrNoCausality = causal.ErrUnsupported
-	// ErrForeignToken means that the token has writes of another cluster.
+	// ErrForeignToken means that a [Token] was used with another cluster than the cluster whose
+	// writes it records.
 	ErrForeignToken = causal.ErrForeign
 )
 
-// Token remembers the writes of one user of one cluster; see WithCausality. The zero value
-// has none. It is safe for concurrent use, and must not be copied after its first use.
+// Token records the writes of one user on one cluster, so that [WithCausality] can make later
+// operations see them. The zero value has recorded no writes. A Token is safe for concurrent use,
+// and must not be copied after its first use.
 //
-// Its text is v1.CLUSTER.TIMELINE.LSN, in hexadecimal numbers. The text ends in ".u" if the
-// position of a write is unknown, as after a lost connection; the next operation then takes
-// the end of the log for it. A forged token can send its own reads to the primary, or make
-// them wait. Another cluster refuses a token with ErrForeignToken.
+// A token's text has the form v1.CLUSTER.TIMELINE.LSN, with hexadecimal numbers. The text ends in
+// ".u" if the log position of a write is unknown, as after a lost connection. The next operation
+// then uses the current end of the log as that position.
+//
+// A forged token can send the reads that use it to the primary, or make them wait. Another cluster
+// refuses the token with [ErrForeignToken].
 type Token struct {
 	mark causal.Mark
 }
@@ -214,8 +242,8 @@ func (t *Token) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Merge adds the writes of another token, which may be nil. It returns ErrForeignToken if
-// the two belong to different clusters.
+// Merge adds the writes that other has recorded to t. other may be nil. Merge returns
+// [ErrForeignToken] if the two tokens belong to different clusters.
 func (t *Token) Merge(other *Token) error { return t.mark.Add(other.state()) }
 
 func (t *Token) state() causal.State {

@@ -29,24 +29,32 @@ var ErrCannotListen = notify.ErrCannotListen
 type Listener struct {
 	// Channels are the names of the channels. They are case-sensitive, as in pg_notify.
 	Channels []string
-	// OnConnect, if set, is called each time LISTEN has taken effect on a new connection, including the
-	// first. Notifications from before that are lost, so OnConnect should look for the work that they
-	// have announced. If it fails, the listener logs the error, reconnects, and calls it again.
+	// OnConnect, if set, is called each time LISTEN has taken effect on a new connection, including
+	// the first. Notifications that were sent while the listener wasn't connected are lost, so
+	// OnConnect should query the database for any work that it has missed. If OnConnect fails, the
+	// listener logs the error, reconnects, and calls OnConnect again.
 	OnConnect func(ctx context.Context) error
 	// OnNotification is called with each notification. If it fails, the listener logs the error and goes on.
 	OnNotification func(ctx context.Context, n *pgconn.Notification) error
 }
 
-// Listen listens on the node that gets the pool's NOTIFY: the primary, the one writer or the coordinator.
-// It moves when another node takes that place. With [WithNode] it listens only on that node.
+// Listen receives notifications and calls the callbacks until ctx ends or the pool is closed. It
+// listens on the node to which the pool sends NOTIFY: the primary, the one writer of a multi-writer
+// cluster, or the coordinator of Citus. After a failover it moves to the new such node. With
+// [WithNode] it listens only on the named node.
 //
-// Listen returns the context's error when ctx ends, and ErrClosed when the pool is closed. Close doesn't
-// wait for it. It returns [ErrCannotListen] with the reason if LISTEN can't work, and the server's error
-// if its first login is refused. After any other failure it tries again, and warns about once a minute,
-// to slog's default logger if the pool has no other.
+// Listen returns:
+//   - the context's error when ctx ends;
+//   - [ErrClosed] when the pool is closed, although Close doesn't wait for Listen to return;
+//   - [ErrCannotListen] with the reason if LISTEN can't work;
+//   - the server's error if the listener's first login is refused.
 //
-// The listener holds one connection beyond max_conns_per_node, and keeps it beyond pool_max_conn_lifetime.
-// The pool goes on probing its nodes meanwhile. The fields must not change while Listen runs.
+// After any other failure Listen tries again. It logs a warning about once a minute, to slog's
+// default logger if the pool has no logger.
+//
+// The listener holds one connection, to which neither max_conns_per_node nor pool_max_conn_lifetime
+// applies. While Listen runs, the pool keeps probing its nodes, and the Listener's fields must not
+// change.
 func (l *Listener) Listen(ctx context.Context, pool *Pool) error { return l.listen(ctx, ctx, pool) }
 
 // listen is Listen until running ends. running must be derived from ctx, which the callbacks get.

@@ -11,8 +11,9 @@ import (
 )
 
 // On some engines every node takes writes, but SERIALIZABLE, locks and notifications hold only
-// within one node. Work that uses them must meet on the one writer, which all programs choose alike.
-// workload.lockUse says which work that is. This file deals with a session that is on another node.
+// within one node. Work that uses them must run on the one writer, which is the same node for all
+// programs. workload.lockUse says which work that is. This file deals with a session that is on
+// another node.
 
 // checkExposure is checkOneWriter for the server connection itself, whose locks the session doesn't see.
 func (s *Session) checkExposure() {
@@ -28,8 +29,8 @@ const wrongOneWriter = "anywriter: locks hold only within one node, and this tra
 
 var errTiedToOtherNode = errors.New("locks hold only within one node, and the session's state ties it to another node")
 
-// checkOneWriter returns an error if a statement would take a lock that other sessions don't see.
-// A transaction fails as a conflict, and the cluster's later transactions begin on the one writer.
+// checkOneWriter returns an error if a statement would take a lock that other sessions don't see. A
+// transaction fails as a conflict, and the cluster's later transactions begin on the one writer.
 func (s *Session) checkOneWriter(ctx context.Context, o *operation, h *hints) error {
 	if !s.route.offOneWriter(s.server.lease.Node, h, &s.tx) {
 		s.route.wasOnOneWriter = true

@@ -42,7 +42,8 @@ func publicError(err error) error {
 	}
 }
 
-// turnError converts the error of a wait for a turn into a public error. It returns nil for nil.
+// turnError converts the error of a wait in a contention queue, such as a key's, into a public
+// error. It returns nil for nil.
 func turnError(err error) error {
 	if err == nil {
 		return nil
@@ -57,7 +58,8 @@ func turnError(err error) error {
 	return endedError(decision.Autocommit, err, e)
 }
 
-// asNotSent wraps an error that came before any attempt, unless it has an outcome already.
+// asNotSent wraps an error that occurred before anything was sent in an OpError with the outcome
+// NotSent. It returns an error that already has an outcome unchanged.
 func asNotSent(node string, err error) error {
 	if OutcomeOf(err) != Unknown {
 		return err
@@ -65,8 +67,9 @@ func asNotSent(node string, err error) error {
 	return &OpError{Node: node, Outcome: NotSent, Attempts: 1, Err: err}
 }
 
-// callerError returns the error that database/sql's or pgx's interface reports for a session's
-// error, which may be nil. It must be the last step, because an unwrapped error has no outcome.
+// callerError converts a session's error, which may be nil, to the error that the application gets
+// through database/sql or pgx's interfaces. With errors=pgx or errors=unwrapped, that may be the
+// server's bare error. Call it last, because a bare error no longer has an outcome.
 func callerError(err error) error {
 	switch e, ok := err.(*OpError); {
 	case !ok:
@@ -86,7 +89,8 @@ func either(a, b error) error {
 	return b
 }
 
-// withReason adds a reason, if there is one, to a sentinel.
+// withReason returns an error that wraps both sentinel and reason, or only sentinel if reason is
+// nil.
 func withReason(sentinel, reason error) error {
 	if reason == nil {
 		return sentinel

@@ -10,129 +10,195 @@ import (
 	"github.com/anywriter/anywriter/health"
 )
 
-// Stats is a snapshot of a cluster.
+// Stats is a snapshot of a cluster's state and counters, as [Cluster.Stats] returns it. Counters
+// count since [Open].
 type Stats struct {
-	// Leases is the number of server connections in use.
+	// Leases is the number of server connections that are in use now, on all nodes together.
 	Leases int
-	// Queue is the number of operations that wait because every node that could serve
-	// them is unwell or has all its connections in use.
+	// Queue is the number of operations that are waiting for a node or a connection now. An
+	// operation waits if every node that could serve it is unhealthy or has all its connections in
+	// use.
 	Queue int
-	// MaxConnsPerNode is the limit of each node's pool. A sql.DB may exceed it if it is unset.
+	// MaxConnsPerNode is the limit on the connections in each node's pool. If max_conns_per_node is
+	// unset, the field shows the default, and a sql.DB may open more connections than that.
 	MaxConnsPerNode int
-	// NoNode counts operations that no node could be found for (ErrNoNode): they were
-	// sent nowhere, so no node's Outcomes have them.
+	// NoNode counts the attempts that failed with [ErrNoNode] because no node was available. Such
+	// an attempt wasn't sent to any node, so it isn't counted in [NodeStats.Outcomes].
 	NoNode int64
-	// Stalls counts the times that this process itself was found to have stood
-	// still, so that nodes were given more time to answer; LastStall is when that
-	// was last noticed, zero for never. A client that stalls often is short of
-	// CPU, and finds sick nodes later.
-	Stalls    int64
+	// Stalls counts how often the driver noticed that this process hadn't run for a while, for
+	// example because it was suspended or short of CPU. After a stall the driver gives the nodes
+	// more time to respond, so a process that stalls often detects failed nodes later.
+	Stalls int64
+	// LastStall is when the driver last noticed a stall, or the zero time if it never has.
 	LastStall time.Time
-	// Keys are the queues of WithKey.
+	// Keys describes the queues in which operations with the same key of [WithKey] wait for each
+	// other.
 	Keys KeyStats
-	// LearnedRows is the number of statements of which conflict_affinity remembers
-	// the row that they are about.
+	// LearnedRows is the number of statements that have recently had a conflict, and for which the
+	// driver remembers the row concerned. See [Settings.ConflictAffinity].
 	LearnedRows int
-	// Hedges counts hedged reads.
+	// Hedges counts hedged reads, which are slow reads that hedge=p95 also sends to a second node.
 	Hedges HedgeStats
-	// Causality counts the work for WithCausality.
+	// Causality counts the extra queries and the waits that [WithCausality] has caused.
 	Causality CausalityStats
-	// Discovery is the zero value unless nodes are discovered.
+	// Discovery describes the automatic discovery of nodes. It is the zero value if discovery isn't
+	// in use.
 	Discovery DiscoveryStats
-	// Placement says which work the driver keeps on one writer.
+	// Placement says which work the driver sends to a single writer instead of spreading it, and
+	// why.
 	Placement Placement
-	// WriterOrderHint is set if the one writer isn't the first host. Its sentences say
-	// where pgx would write, and what the key writer_order does about that.
+	// WriterOrderHint is advice for a log or a status page. It is set if the driver sends work to
+	// one writer, and that writer isn't the first host of the DSN. The text says where pgx would
+	// write, and how the setting writer_order changes the driver's choice. Otherwise it is empty.
 	WriterOrderHint string
-	// Nodes are in the order of the DSN; behind them stand those that are being made
-	// ready by SetNodes, and those that it has taken out and that are still in use.
+	// Nodes has an entry for each node, in the order of the DSN. After those come the nodes that
+	// [Cluster.SetNodes] is still adding, and the removed nodes whose connections are still in use.
 	Nodes []NodeStats
 }
 
-// NodeStats is a snapshot of one node. Counters count since Open, or since the node
-// was added.
+// NodeStats is a snapshot of one node's state and counters. Counters count since [Open], or since
+// the node was added.
 type NodeStats struct {
+	// Addr is the node's address.
 	Addr string
-	// Engine is the kind of server, once it has answered.
+	// Engine is the name of the kind of server. It is "unknown" until the driver knows the kind.
 	Engine string
-	// Version is the server's server_version, once it has answered. Zone is empty if the
-	// node has none.
-	Version, Zone string
-	// Pooler says that the address leads to a pooler such as PgBouncer.
+	// Version is the server's server_version. It is empty until the server has responded.
+	Version string
+	// Zone is the node's zone, such as an availability zone. It is empty if the node has none.
+	Zone string
+	// Pooler is true if the address leads to a connection pooler such as PgBouncer.
 	Pooler bool
-	// SameAs is the address of the node that this one is another name of, if any.
+	// SameAs is set if this node's address leads to the same server as another node's address. It
+	// is then the address of that other node. Usually it is empty.
 	SameAs string
-	// GetsWrites and GetsReads say whether the node is among those from which the balancer
-	// would now choose for a write, and for a read. The balancer may prefer some of them.
-	GetsWrites, GetsReads bool
-	// Err says why the node refuses this client or, while it isn't serving, why the last
-	// connection or probe failed. It may be nil for a node that is only silent. JSON leaves
-	// it out, because pgx's errors hold the password in their fields.
+	// GetsWrites is true if the balancer could now choose this node for a write. The balancer may
+	// still prefer other nodes for which GetsWrites is true.
+	GetsWrites bool
+	// GetsReads is true if the balancer could now choose this node for a read. The balancer may
+	// still prefer other nodes for which GetsReads is true.
+	GetsReads bool
+	// Err is nil for a node that works. If the node refuses this client, for example its password,
+	// Err says why. Otherwise, while the node is neither Up nor Recovering, Err is the error of the
+	// last failed connection or probe. It may be nil for a node that merely doesn't respond.
+	//
+	// Err is left out of JSON, because the fields of pgx's errors hold the password.
 	Err error `json:"-"`
-	// Role says what it may be given.
+	// Role says whether the node takes writes, only reads, or no work at all.
 	Role Role
-	// Lag is the age of the oldest change that the node is known to lack, if LagKnown: it
-	// is a standby or a node of a mesh. Lagging says that max_lag keeps work from it. Without
-	// max_lag, a standby's Lag may be 5 s old, and too low by as much.
-	Lag               time.Duration
-	LagKnown, Lagging bool
-	// ReplicationStopped says that the node isn't connected to a server that it follows,
-	// or that its replay is paused.
+	// Lag is the node's replication lag: the age of the oldest change that the node is known not to
+	// have yet. It is valid only if LagKnown is true. If max_lag is unset, a standby's Lag may have
+	// been measured up to 5 s ago, and so may be up to 5 s too low.
+	Lag time.Duration
+	// LagKnown is true if the driver has measured Lag. It does so only for standbys and for the
+	// nodes of a mesh, whose writers replicate to each other asynchronously.
+	LagKnown bool
+	// Lagging is true if the driver keeps work away from the node because of max_lag.
+	Lagging bool
+	// ReplicationStopped is true if the node isn't connected to a server from which it replicates,
+	// or if its replay of changes is paused.
 	ReplicationStopped bool
-	// Reserve says that the node takes writes, but gets none: it isn't among the first max_writers,
-	// it is a worker of Citus, or Stats.Placement keeps all writes on another node.
+	// Reserve is true if the node is healthy and could take writes, but the driver sends it none.
+	// The reason is one of these:
+	//   - The node isn't among the first max_writers writers.
+	//   - The node is a worker of a Citus cluster.
+	//   - The driver sends all writes to another node; see [Stats.Placement].
 	Reserve bool
-	// Far says that the node is passed over for its distance, for reads or for writes: its probes take
-	// longer than another node's statements, and more than 1.5 times as long as that node's probes, plus 5 ms.
-	// It still gets the work that needs it, such as that of its keys, and work that the nearer nodes can't take.
+	// Far is true if the driver prefers nearer nodes to this node, for reads or for writes. A far
+	// node still gets the work that needs this node, such as operations whose key of [WithKey]
+	// belongs to it, and the work that the nearer nodes can't take.
+	//
+	// A node is far if its probes take longer than another node's statements, and also longer than
+	// 1.5 times that other node's probes plus 5 ms.
 	Far bool
-	// Coordinator says that the node is the one of a Citus cluster that takes schema changes.
+	// Coordinator is true if the node is the coordinator of a Citus cluster, which takes the schema
+	// changes.
 	Coordinator bool
-	// State, Reason and Since say what is believed of the node and why.
-	State  health.State
+	// State is the node's health, such as Up or Down.
+	State health.State
+	// Reason says why the node is in its State.
 	Reason health.Reason
-	Since  time.Time
-	// Note says why a node isn't used at all, or for no writes, or only by the
-	// connections that it has, if so: it is being added or taken out, wrong credentials,
-	// another name of a node in the list, its role, its distance, or that new connections hang.
+	// Since is when the node entered its State.
+	Since time.Time
+	// Note explains in words why the node gets no work, gets no writes, or is used only through the
+	// connections that are already open. It is usually empty. Some possible reasons are:
+	//   - The node is being added or removed.
+	//   - The node refuses the credentials.
+	//   - The node is the same server as another node in the list.
+	//   - The node's role allows no writes.
+	//   - The node is far away.
+	//   - New connections to the node hang.
 	Note string
-	// Breaker is the state of its breaker.
+	// Breaker is the state of the node's circuit breaker, which opens when connections to the node
+	// keep failing.
 	Breaker health.BreakerState
-	// RoundTrip is the mean of the recent probes.
+	// RoundTrip is the mean round-trip time of the node's recent probes, or zero if there was none.
 	RoundTrip time.Duration
-	// InFlight is the number of leases; Conns and Idle count the pool's
-	// connections, Sockets all open sockets. None counts a session that only probes have used so far.
-	InFlight, Conns, Idle, Sockets int
-	// Picks counts leases, Ops finished statements, of which Errors failed;
-	// Conflicts of those were conflicts and Retries were tried again.
-	Picks, Ops, Errors, Conflicts, Retries int64
-	// Outcomes counts each attempt by itself: what was tried again on another node has
-	// ended on both.
+	// InFlight is the number of connections to the node that are in use now. Like Conns, Idle and
+	// Sockets, it leaves out a connection that only probes have used so far.
+	InFlight int
+	// Conns is the number of connections in the node's pool: those that are idle, in use, being
+	// opened or being closed.
+	Conns int
+	// Idle is the number of idle connections in the node's pool.
+	Idle int
+	// Sockets is the number of open sockets to the node, including those outside the pool.
+	Sockets int
+	// Picks counts how often the driver chose this node and took one of its connections. A
+	// transaction counts once, however many statements it has.
+	Picks int64
+	// Ops counts the statements that have finished on the node, with or without an error. Each
+	// attempt of a statement counts.
+	Ops int64
+	// Errors counts the statements that have failed on the node, even if a retry then succeeded.
+	Errors int64
+	// Conflicts counts the errors that were conflicts between transactions, such as serialization
+	// failures and deadlocks. Errors includes them.
+	Conflicts int64
+	// Retries counts the statements and transactions that failed on this node and were then
+	// retried, on any node.
+	Retries int64
+	// Outcomes counts the attempts on this node by their outcome. A statement that failed here and
+	// was retried on another node is counted on both nodes.
 	Outcomes Outcomes
-	// Opened counts the sockets that were opened, cancel requests included, and Cuts
-	// those that were reset because the node was down.
-	Opened, Cuts int64
-	// FoundCommitted, FoundAborted and StayedUnknown count what the commit fence
-	// found out about commits whose answer was lost on this node.
-	FoundCommitted, FoundAborted, StayedUnknown int64
-	// P50 and P99 are quantiles of the time to a statement's first answer,
-	// rounded up by at most a quarter.
-	P50, P99 time.Duration
-	// Latency is the histogram of the same times.
+	// Opened counts the sockets that the driver has opened to the node, including those for cancel
+	// requests.
+	Opened int64
+	// Cuts counts the sockets that the driver has closed by force, usually because the node was
+	// down. A statement that was running on such a socket was interrupted.
+	Cuts int64
+	// FoundCommitted counts the commits on this node whose response was lost, and which the commit
+	// fence then found committed. It stays zero without commit_fence.
+	FoundCommitted int64
+	// FoundAborted counts the commits on this node whose response was lost, and which the commit
+	// fence then found to have had no effect. It stays zero without commit_fence.
+	FoundAborted int64
+	// StayedUnknown counts the commits on this node whose response was lost, and whose outcome the
+	// commit fence couldn't find out. It stays zero without commit_fence.
+	StayedUnknown int64
+	// P50 is the median time from sending a statement to the node's first response. It covers all
+	// statements since Open, and is rounded up by at most 25 %. It is zero before the first
+	// response.
+	P50 time.Duration
+	// P99 is the 99th percentile of the times whose median is P50, rounded up in the same way.
+	P99 time.Duration
+	// Latency is a histogram of the time from sending a statement to the node's first response. Use
+	// it in place of P50 and P99 to see the latency of a recent period.
 	Latency Latency
 }
 
-// Latency is a histogram of durations. The difference of two snapshots describes the time
-// between them.
+// Latency is a histogram of durations. Its figures only grow. To get the histogram of a period,
+// subtract the snapshot at the start of the period from the snapshot at its end.
 type Latency struct {
-	// Counts[i] counts durations from Bound(i-1) to below Bound(i). The last bucket also
-	// counts all longer ones.
+	// Counts has one counter for each bucket. Counts[i] is the number of durations that are at
+	// least Bound(i-1) and less than Bound(i). The last bucket also counts all longer durations.
 	Counts [20]int64
-	// Sum is an estimate of their sum, within an eighth.
+	// Sum is an estimate of the sum of all counted durations. It is off by at most 12.5 %.
 	Sum time.Duration
 }
 
-// Bound returns the upper end of a bucket: 64 µs for the first, then twice as much each.
+// Bound returns the exclusive upper bound of bucket i. The bound is 64 µs for bucket 0, and doubles
+// with each further bucket. For a negative i, Bound returns 0.
 func (Latency) Bound(i int) time.Duration {
 	if i < 0 {
 		return 0
@@ -140,49 +206,71 @@ func (Latency) Bound(i int) time.Duration {
 	return histogram.FirstBound << i
 }
 
-// Outcomes counts what was sent to nodes by how it ended, in the words of OutcomeOf.
+// Outcomes counts the attempts on a node by their [Outcome]. A statement that fails inside a
+// transaction is counted. A statement that succeeds there isn't, because its outcome depends on how
+// the transaction ends.
 type Outcomes struct {
-	// Committed counts autocommit statements, reads among them, and COMMITs that went
-	// well, those included of which only the commit fence knows. Statements inside a
-	// transaction that went well count nowhere: its end decides.
+	// Committed counts the successful COMMITs and autocommit statements, including reads. It also
+	// counts the commits whose response was lost and which the commit fence found committed.
 	Committed int64
-	// NotSent, DefinitelyAborted and CommitSent count errors, those of statements
-	// inside a transaction included. CommitSent, which is unknown, is what is left of
-	// it after the commit fence, if there is one, was asked.
-	NotSent, DefinitelyAborted, CommitSent int64
+	// NotSent counts the attempts that failed before they reached the server.
+	NotSent int64
+	// DefinitelyAborted counts the attempts that reached the server, failed, and certainly had no
+	// effect.
+	DefinitelyAborted int64
+	// CommitSent counts the attempts whose outcome is unknown: they may or may not have been
+	// committed. An attempt whose outcome the commit fence found out is counted under that outcome
+	// instead.
+	CommitSent int64
 }
 
-// KeyStats is a snapshot of the queues of [WithKey]. Counters count since [Open].
+// KeyStats is a snapshot of the queues of [WithKey]. Operations with the same key run one at a
+// time, and the others wait for their turn in the key's queue. Counters count since [Open].
 type KeyStats struct {
-	// Keys is the number of keys in use. Waiting is the number of operations that wait for one.
-	Keys, Waiting int
-	// Entered counts the operations that got their turn. Waited counts those that had to wait.
-	Entered, Waited int64
-	// WaitTime is the total time of these waits.
+	// Keys is the number of keys for which an operation is running or waiting now.
+	Keys int
+	// Waiting is the number of operations that are waiting for their turn now, on all keys
+	// together.
+	Waiting int
+	// Entered counts the operations that got their turn, with or without a wait.
+	Entered int64
+	// Waited counts the operations that had to wait before they got their turn.
+	Waited int64
+	// WaitTime is the total waiting time of the operations that Waited counts.
 	WaitTime time.Duration
-	// LongestWait is the longest of these waits.
+	// LongestWait is the longest time that an operation has waited before it got its turn.
 	LongestWait time.Duration
-	// LongestQueue is the greatest length that a queue has had.
+	// LongestQueue is the greatest length that a key's queue has had. Only operations that later
+	// got their turn update it.
 	LongestQueue int
-	// RefusedFull and RefusedLate count the operations that failed with ErrKeyQueueFull and
-	// ErrKeyQueueLate. GaveUp counts those whose context ended during the wait.
-	RefusedFull, RefusedLate, GaveUp int64
+	// RefusedFull counts the operations that failed with [ErrKeyQueueFull], because their key's
+	// queue was full.
+	RefusedFull int64
+	// RefusedLate counts the operations that failed with [ErrKeyQueueLate], because their deadline
+	// would have passed before their turn.
+	RefusedLate int64
+	// GaveUp counts the operations whose context ended while they waited for their turn.
+	GaveUp int64
 }
 
-// DiscoveryStats is a snapshot of the discovery of nodes.
+// DiscoveryStats is a snapshot of node discovery, in which the driver regularly requests the list
+// of nodes from the source that [Settings.Discover] names.
 type DiscoveryStats struct {
 	// Answered is when the list of nodes was last received, or zero if it never was.
 	Answered time.Time
-	// Failures counts the requests for the list that have failed.
+	// Failures counts the failed requests for the list of nodes.
 	Failures int64
-	// Error says why the last request failed. It is empty after a success.
+	// Error says why the last request for the list of nodes failed. It is empty if that request
+	// succeeded.
 	Error string
 }
 
-// Stats returns a snapshot. It may be called at any time, also after Close.
+// Stats returns a snapshot of the cluster's state and counters. It may be called at any time, also
+// after Close.
 //
-// An unused cluster with one address stops probing after 30 s, and Stats then shows the last known
-// state. The call makes the probes go on, for as long as further calls come at least every five minutes.
+// A cluster with a single address stops probing its node after 30 s without work, and Stats then
+// shows the last known state. Calling Stats restarts the probes. They continue for as long as Stats
+// is called at least every five minutes.
 func (c *Cluster) Stats() Stats {
 	t := c.topology.Stats()
 	c.topology.Idle().Poll()
@@ -222,26 +310,33 @@ func nodeError(err error) error {
 // Leases returns how many server connections are in use.
 func (c *Cluster) Leases() int { return c.topology.Leases() }
 
-// Stat is a snapshot with the methods of pgxpool.Stat. Its figures are sums over the present
-// nodes, so a counter drops when a node leaves. Stats has more, and by node.
+// Stat is a snapshot of the pool with the methods of pgxpool.Stat. Each figure is the sum over the
+// current nodes, so a counter drops when a node is removed. [Stats] has more figures, and has them
+// for each node.
 type Stat struct{ usage topology.Usage }
 
 // Stat returns a snapshot. It may be called at any time, also after Close.
 func (c *Cluster) Stat() *Stat { return &Stat{c.topology.Usage()} }
 
-// AcquireCount counts the server connections that were taken, one for each attempt.
+// AcquireCount returns how often a server connection was taken from the pool. A retry that takes
+// another connection counts again.
 func (s *Stat) AcquireCount() int64 { return s.usage.Picks }
 
-// AcquireDuration is EmptyAcquireWaitTime: taking an idle connection isn't timed.
+// AcquireDuration returns the total time that callers have waited for a connection. It always
+// equals [Stat.EmptyAcquireWaitTime], because the driver doesn't time the taking of an idle
+// connection.
 func (s *Stat) AcquireDuration() time.Duration { return s.usage.Waited }
 
-// EmptyAcquireCount counts the connections that had to be waited for, opened or tested.
+// EmptyAcquireCount returns how often no connection was ready at once, so that the caller had to
+// wait until a connection was released, opened or tested.
 func (s *Stat) EmptyAcquireCount() int64 { return s.usage.Waits }
 
-// EmptyAcquireWaitTime is the total time of these waits.
+// EmptyAcquireWaitTime returns the total duration of the waits that [Stat.EmptyAcquireCount]
+// counts.
 func (s *Stat) EmptyAcquireWaitTime() time.Duration { return s.usage.Waited }
 
-// CanceledAcquireCount counts the waits that their context has ended.
+// CanceledAcquireCount returns how often a caller's context ended before the caller got a
+// connection.
 func (s *Stat) CanceledAcquireCount() int64 { return s.usage.Canceled }
 
 // AcquiredConns is the number of connections in use.
@@ -256,14 +351,17 @@ func (s *Stat) IdleConns() int32 { return int32(s.usage.Idle) }
 // TotalConns is the sum of AcquiredConns, ConstructingConns and IdleConns.
 func (s *Stat) TotalConns() int32 { return s.AcquiredConns() + s.ConstructingConns() + s.IdleConns() }
 
-// MaxConns is the sum of the nodes' limits. That is max_conns_per_node for each node, unless a sql.DB has raised it.
+// MaxConns returns the sum of all nodes' connection limits. A node's limit is max_conns_per_node,
+// unless the driver has raised it for a sql.DB.
 func (s *Stat) MaxConns() int32 { return int32(min(s.usage.Max, math.MaxInt32)) }
 
-// NewConnsCount counts the connections that were opened, without those that only probes have used.
+// NewConnsCount returns how many connections were opened. It leaves out connections that only
+// probes have used.
 func (s *Stat) NewConnsCount() int64 { return s.usage.NewConns }
 
-// MaxLifetimeDestroyCount counts the connections that were closed at the end of their lifetime.
+// MaxLifetimeDestroyCount returns how many connections were closed because they had reached their
+// maximum lifetime.
 func (s *Stat) MaxLifetimeDestroyCount() int64 { return s.usage.LifetimeDestroyed }
 
-// MaxIdleDestroyCount counts the connections that were closed because they were unused.
+// MaxIdleDestroyCount returns how many connections were closed because they were idle.
 func (s *Stat) MaxIdleDestroyCount() int64 { return s.usage.IdleDestroyed }
