@@ -7,16 +7,19 @@ import "math/bits"
 // to another node. Four is a quarter of a node's connections by default.
 const minLoadBound = 4
 
-// Affinity sends operations with the same key to the same node, and uses P2C for
-// operations without a key. It ranks the nodes by a hash of key and name
-// (rendezvous hashing: D. Thaler, C. Ravishankar, "Using Name-Based Mappings to
-// Increase Hit Rates", IEEE/ACM ToN 6(1), 1998). Clients that use the same names
-// therefore agree, and adding or removing a node moves only that node's keys.
+// Affinity sends operations with the same key to the same node, and uses [P2C] for operations
+// without a key. It ranks the nodes by a hash of the key and the node's name (rendezvous hashing:
+// D. Thaler, C. Ravishankar, "Using Name-Based Mappings to Increase Hit Rates", IEEE/ACM ToN 6(1),
+// 1998). So clients that use the same node names choose the same node for a key, and adding or
+// removing a node moves only that node's keys.
 //
-// It skips a node that has more than 1.25 × the average in flight (V. Mirrokni,
-// M. Thorup, M. Zadimoghaddam, "Consistent Hashing with Bounded Loads", SODA
-// 2018), failed within the last second, or is a latency outlier (see P2C) that
-// isn't Distant. A node in slow start gets a growing part of its keys.
+// Affinity skips a node and takes the next node in the ranking in these cases:
+//   - The node has more than 1.25 × the average number of operations in flight (V. Mirrokni, M.
+//     Thorup, M. Zadimoghaddam, "Consistent Hashing with Bounded Loads", SODA 2018).
+//   - A connection to the node failed within the last second.
+//   - The node is a latency outlier (see P2C), and [Candidate.Distant] is false.
+//
+// A node that has just recovered gets its keys back gradually; see [Candidate.Weight].
 type Affinity struct{}
 
 // Name returns "affinity".

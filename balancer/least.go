@@ -1,9 +1,9 @@
 package balancer
 
-// LeastInFlight picks the candidate with the fewest operations in flight from
-// this client, and breaks ties at random. Use it when operations differ so much
-// in duration that their latency says little. In a sequential program it
-// is the same as Random.
+// LeastInFlight picks the candidate with the fewest operations in flight from this client, and
+// breaks ties at random. Use it when operations differ so much in duration that latency is a poor
+// measure of a node's load. If a program runs only one operation at a time, LeastInFlight behaves
+// like Random.
 //
 // A node that failed within the last second ranks last, however idle it is. A
 // latency outlier (see P2C) gets at most one operation a second.

@@ -21,9 +21,9 @@ const (
 	refusedLatencyMicros = 1e6
 )
 
-// Load tracks one node's latency and operations in flight. Its methods are safe
-// for concurrent use and neither lock nor allocate. The zero value has no samples.
-// Times are nanoseconds since an origin that must be the same for all calls.
+// Load tracks one node's latency and operations in flight. Its methods are safe for concurrent use
+// and neither lock nor allocate. The zero value has no samples. The nowNanos arguments are the
+// current time in nanoseconds, and must all come from the same clock.
 type Load struct {
 	inFlight atomic.Int64
 	// latency averages operations and probes; probe averages only probes.
@@ -56,13 +56,14 @@ func (l *Load) ObserveProbe(nowNanos int64, roundTrip time.Duration) {
 	l.latency.observe(nowNanos, roundTrip)
 }
 
-// Fail records a refused or broken connection. The node counts as very slow for a second.
+// Fail records a refused or broken connection. Pickers then treat the node as very slow for one
+// second.
 func (l *Load) Fail(nowNanos int64) {
 	l.penaltyUntil.Store(nowNanos + int64(failurePenalty))
 }
 
-// Reset clears the latencies and the penalty, but not the operations in flight.
-// Call it when a node starts to recover.
+// Reset forgets the measured latencies and any recent failure, but keeps the count of operations in
+// flight. Call it when a node starts to recover.
 func (l *Load) Reset() {
 	l.latency.reset()
 	l.probe.reset()
@@ -70,17 +71,19 @@ func (l *Load) Reset() {
 	l.lastExplored.Store(0)
 }
 
-// Latency returns the peak EWMA of operations and probes, or zero without samples.
+// Latency returns the recent latency of operations and probes, or zero if none was recorded. It is
+// a peak EWMA: a moving average that jumps up to a slower sample at once, and falls back within
+// seconds.
 func (l *Load) Latency() time.Duration {
 	return time.Duration(l.latency.micros() * float64(time.Microsecond))
 }
 
-// ProbeLatency returns the peak EWMA of probes alone, or zero without samples.
+// ProbeLatency is like [Load.Latency], but covers only probes. So slow queries don't raise it.
 func (l *Load) ProbeLatency() time.Duration {
 	return time.Duration(l.probe.micros() * float64(time.Microsecond))
 }
 
-// Penalised reports whether a connection has failed within the last second.
+// Penalised reports whether [Load.Fail] has recorded a failed connection within the last second.
 func (l *Load) Penalised(nowNanos int64) bool { return nowNanos < l.penaltyUntil.Load() }
 
 // latencyMicros returns the latency that pickers compare.

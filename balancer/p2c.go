@@ -8,15 +8,17 @@ const (
 	similarMicros = 1000
 )
 
-// P2C draws two candidates at random and picks the one with the lower cost, which
-// is peak EWMA latency × (operations in flight + 1). This spreads load almost as
-// well as comparing all nodes, and avoids herding on the best one (M. Mitzenmacher,
-// "The Power of Two Choices in Randomized Load Balancing", IEEE TPDS 12(10), 2001).
+// P2C draws two candidates at random and picks the one with the lower cost, which is [Load.Latency]
+// × (operations in flight + 1). This spreads load almost as well as comparing all nodes, and keeps
+// all clients from rushing to the same best node (M. Mitzenmacher, "The Power of Two Choices in
+// Randomized Load Balancing", IEEE TPDS 12(10), 2001).
 //
-// A node counts as very slow for a second after a connection failure. A latency
-// outlier, whose round-trip time is above 5 ms and more than ten times that of the
-// fastest node, gets at most one operation a second. A node that serves long
-// queries looks slow.
+// A node counts as very slow for a second after a connection failure. A node is a latency outlier
+// if its round-trip time is above 5 ms and more than ten times that of the fastest node. An outlier
+// gets at most one operation a second.
+//
+// The latency includes the time that queries take, so a node that runs long queries looks slow to
+// P2C.
 type P2C struct{}
 
 // Name returns "p2c".

@@ -12,8 +12,8 @@ const MaxCandidates = 256
 // goroutines at once, so it must be safe for concurrent use, and it must not
 // block. The pickers of this package are stateless.
 type Picker interface {
-	// Pick returns the index of a candidate that v.Available(r) yields, or None.
-	// It need not look at r.Key: the function Pick routes requests with a key.
+	// Pick returns the index of a candidate that v.Available(r) yields, or None. It can ignore
+	// r.Key, because the package's function [Pick] sends requests with a key to [Affinity] instead.
 	Pick(v *View, r Request) int
 	// Name identifies the picker in messages. For the pickers of this package it
 	// is the name that Parse accepts.
@@ -22,16 +22,18 @@ type Picker interface {
 
 // Request describes one operation. The zero value is valid and excludes nothing.
 type Request struct {
-	// Seq is the operation's sequence number. Round robin and all random choices
-	// are derived from it, so the same numbers reproduce a run.
+	// Seq is the operation's sequence number. The pickers derive the round-robin order and all
+	// random choices from it, so the same sequence numbers give the same choices.
 	Seq uint64
 	// Seed makes the random choices of one process differ from another's.
 	Seed uint64
-	// NowNanos is the current time on the clock that the methods of Load are given.
+	// NowNanos is the current time in nanoseconds, from the same clock as the times that are passed
+	// to the methods of [Load].
 	NowNanos int64
-	// Key is the hash of the operation's key (see KeyOf). It is valid if Keyed is
-	// true. Operations with the same key go to the same node when possible.
-	Key   uint64
+	// Key is the hash of the operation's key; see [KeyOf]. Operations with the same key go to the
+	// same node when possible. Key is valid only if Keyed is true.
+	Key uint64
+	// Keyed is true if the operation has a key.
 	Keyed bool
 	// Excluded holds the candidates that must not be picked, such as those already tried.
 	Excluded Set

@@ -1,6 +1,6 @@
 package balancer
 
-// Rule is the reason for a choice. The zero value is RuleNone.
+// Rule is the reason why a picker chose a candidate. The zero value is RuleNone.
 type Rule uint8
 
 const (
@@ -8,17 +8,23 @@ const (
 	RuleNone Rule = iota
 	// RuleOnly means that no other candidate was available.
 	RuleOnly
-	// RuleCheaper chose, of two random candidates, the lower latency × (in flight + 1).
+	// RuleCheaper means that the picker compared two random candidates, and chose the candidate
+	// with the lower latency × (operations in flight + 1).
 	RuleCheaper
-	// RuleFewer chose, of two random candidates with similar latency, the one with less in flight.
+	// RuleFewer means that the picker compared two random candidates with similar latency, and
+	// chose the candidate with fewer operations in flight.
 	RuleFewer
-	// RuleDrawn chose the first of two random candidates with equal cost.
+	// RuleDrawn means that the picker compared two random candidates, found their costs equal, and
+	// chose the first.
 	RuleDrawn
-	// RuleSlowStart skipped the other of two random candidates, which is in slow start.
+	// RuleSlowStart means that the picker drew two random candidates, and skipped one of them
+	// because it has just recovered and gets only a part of its work.
 	RuleSlowStart
-	// RuleExplore chose a latency outlier in order to measure it again.
+	// RuleExplore means that the picker chose a much slower node (a latency outlier; see [P2C]) in
+	// order to measure its latency again.
 	RuleExplore
-	// RuleFastest chose the fastest candidate in place of a latency outlier.
+	// RuleFastest means that the picker first drew a much slower node (a latency outlier; see
+	// [P2C]), and chose the fastest candidate instead.
 	RuleFastest
 	// RuleTurn chose the next candidate in round-robin order.
 	RuleTurn
@@ -58,8 +64,8 @@ func (r Rule) String() string {
 	)
 }
 
-// Other describes why the rule did not choose some other candidate. Pass true
-// for compared if that candidate is in Trace.Drawn.
+// Other says in a few words why a picker that decided by rule r didn't choose another candidate.
+// Pass true for compared if that other candidate is in [Trace.Drawn].
 func (r Rule) Other(compared bool) string {
 	switch {
 	case r == RuleTurn || r == RuleShare:
@@ -98,17 +104,18 @@ const (
 	ReachAll Reach = iota
 	// ReachOwn means that the picker considered only the client's zone.
 	ReachOwn
-	// ReachSpilled means that the client's zone had no spare capacity.
+	// ReachSpilled means that the picker considered all zones, because no node in the client's zone
+	// could take the operation; see [Zone].
 	ReachSpilled
 )
 
-// String returns a suffix for the description of a Rule.
+// String returns a phrase to append to the result of [Rule.String]. It is empty for ReachAll.
 func (r Reach) String() string {
 	return enumName(r, "", ", in the client's zone", ", among all zones because the client's zone has no spare capacity")
 }
 
-// Drawn is one of two candidates that a picker compared. Its figures are those
-// at the time of the choice, or zero if the picker did not read them.
+// Drawn describes one of the two candidates that a picker compared. Its latency and load are those
+// at the time of the choice. They are zero if the picker decided without reading them.
 type Drawn struct {
 	// Index is the candidate's index in the View.
 	Index int
@@ -124,12 +131,13 @@ type Trace struct {
 	Rule Rule
 	// Reach says which zones were considered.
 	Reach Reach
-	// Compared is true if Drawn is valid.
+	// Compared is true if the picker compared two candidates. Only then is Drawn valid.
 	Compared bool
 	// Drawn holds the two candidates that were compared, in the order of drawing.
 	Drawn [2]Drawn
-	// Custom is the name of the program's own picker if that picker was called.
-	// If Rule is not RuleCustom, its result was not usable and P2C chose instead.
+	// Custom is the name of the program's own picker, or empty if no such picker was called. If
+	// Custom is set and Rule isn't RuleCustom, that picker returned no available candidate, and
+	// [P2C] chose instead.
 	Custom string
 }
 

@@ -14,11 +14,13 @@ const (
 	Unknown State = iota
 	// Up means that the candidate is healthy.
 	Up
-	// Suspect means that the candidate may be failing. It is picked only in panic mode.
+	// Suspect means that the candidate may be failing. It is picked only if fewer than half of the
+	// candidates are healthy; see [View.Panic].
 	Suspect
 	// Down means that the candidate has failed. It is never picked.
 	Down
-	// Recovering means that the candidate is healthy again and in slow start.
+	// Recovering means that the candidate is healthy again after a failure. It is in slow start:
+	// its share of the work grows with [Candidate.Weight].
 	Recovering
 	// Draining means that the candidate is shutting down. It is never picked.
 	Draining
@@ -37,28 +39,33 @@ func enumName[T ~uint8](v T, names ...string) string {
 	return names[0]
 }
 
-// Candidate is a node as a picker sees it. Only the figures behind Load change.
+// Candidate is a node as a picker sees it. Its fields don't change within a View, but the figures
+// that its Load reports do.
 type Candidate struct {
 	// Name identifies the candidate. Affinity hashes it, so clients agree on the
 	// node for a key only if they use the same names.
 	Name string
 	// State decides whether the candidate may be picked.
 	State State
-	// BreakerOpen excludes the candidate unless the View is in panic mode.
+	// BreakerOpen is true if the node's circuit breaker is open. The candidate is then picked only
+	// in panic mode; see [View.Panic].
 	BreakerOpen bool
-	// Weight is the slow-start factor in (0, 1]. Zero means 1.
+	// Weight is the fraction of its normal share of the work that the candidate gets, in (0, 1]. It
+	// is below 1 during slow start, the time just after a node has recovered. Zero means 1.
 	Weight float64
 	// Share is the configured weight that Weighted uses, from 1 to MaxShare. Zero means 1.
 	Share int
 	// Local is true if the candidate is in the client's zone; see Zone.
 	Local bool
-	// Distant is true if the candidate's probes take long only because it is far from this client. It
-	// then keeps its keys, so that clients in different regions agree on them; see Affinity.
+	// Distant is true if the candidate's probes are slow only because the node is far from this
+	// client. [Affinity] then still sends the candidate its keys, so that clients in different
+	// regions choose the same node for a key.
 	Distant bool
 	// Limit is the number of operations that the candidate can serve at once, or
 	// zero for no limit. Of the built-in pickers, only Zone uses it.
 	Limit int64
-	// Load must not be nil. All Views that contain the node share it.
+	// Load has the node's current latency and operations in flight. It must not be nil. All Views
+	// that contain the node share the same Load.
 	Load *Load
 
 	// hash is KeyOf(Name).
@@ -68,7 +75,8 @@ type Candidate struct {
 // MaxShare is the largest Share of a candidate.
 const MaxShare = 1000
 
-// Eligible reports whether c may be picked outside panic mode.
+// Eligible reports whether c is healthy enough to be picked: it is Up or Recovering, and its
+// breaker isn't open. In panic mode, some other candidates are picked too; see [View.Panic].
 func (c *Candidate) Eligible() bool {
 	return (c.State == Up || c.State == Recovering) && !c.BreakerOpen
 }
@@ -142,11 +150,12 @@ func (v *View) Len() int { return len(v.candidates) }
 // Candidate returns the i-th candidate. The caller must not modify it.
 func (v *View) Candidate(i int) *Candidate { return &v.candidates[i] }
 
-// Eligible returns the number of candidates that may be picked outside panic mode.
+// Eligible returns the number of healthy candidates, for which [Candidate.Eligible] is true.
 func (v *View) Eligible() int { return v.eligible }
 
-// Panic reports whether v is in panic mode, as in Envoy: fewer than half of the
-// candidates are eligible, so those that are Suspect or have an open breaker are picked too.
+// Panic reports whether fewer than half of the candidates are [Candidate.Eligible]. As in Envoy,
+// this is called panic mode. Pickers then also choose candidates that are Suspect or have an open
+// breaker, so that the few healthy nodes aren't overloaded.
 func (v *View) Panic() bool { return 2*v.eligible < len(v.candidates) }
 
 // Available yields the index and the value of each candidate that a picker may

@@ -1,11 +1,14 @@
 package balancer
 
-// Zone applies P2C to the candidates in the client's zone. Use it if traffic
-// between zones costs time or money. A zone with more clients then has more load.
+// Zone applies P2C to the candidates in the client's zone. Use it if traffic between zones costs
+// time or money. The nodes of a zone with more clients then get more load.
 //
-// An operation spills over to all zones only if each local node is unhealthy, in
-// slow start, at three quarters of its Limit or failed within the last second, or
-// if the chosen local node is a latency outlier (see P2C).
+// Zone chooses among all zones if the local node that it has drawn is a latency outlier (see
+// [P2C]), or if no local node can take the operation. A local node can't take it in these cases:
+//   - The node is unhealthy.
+//   - The node is in slow start, and its Weight doesn't admit the operation.
+//   - The node's operations in flight have reached three quarters of its Limit.
+//   - A connection to the node failed within the last second.
 type Zone struct{}
 
 // Name returns "zone".

@@ -12,11 +12,12 @@ import (
 // [cluster.Explanation]. Print it with its String method.
 type Explanation = cluster.Explanation
 
-// Explain explains the last statement of a checkout: its class, the nodes among
-// which the driver could choose and why it took the one, the attempts, the
-// outcome, and the state of the session. It asks no server and changes nothing.
-// Statements of the *sql.DB itself have no *sql.Conn to ask; their errors are
-// explained by ExplainError.
+// Explain describes the last statement that ran on a sql.Conn: how the driver classified it, which
+// nodes the driver could choose from and why it chose the node that it did, the attempts, the
+// outcome, and the state of the session. Explain sends nothing to a server and changes nothing.
+//
+// A statement that ran directly on a sql.DB has no sql.Conn. If such a statement fails, pass its
+// error to [ExplainError].
 func Explain(on *sql.Conn) (Explanation, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), withConnTimeout)
 	defer cancel()
@@ -27,6 +28,6 @@ func Explain(on *sql.Conn) (Explanation, error) {
 	return x, nil
 }
 
-// ExplainError explains the statement that ended in an error of the driver's,
-// wrapped or not; it reports false for any other error.
+// ExplainError returns the [Explanation] of the statement that failed with err. The result is valid
+// if err is or wraps an error of this driver. For any other error, ExplainError reports false.
 func ExplainError(err error) (Explanation, bool) { return cluster.ExplainError(err) }

@@ -10,16 +10,16 @@ import (
 
 var errNilPool = errors.New("anywriter: OpenDBFromPool was given a nil pool")
 
-// OpenDBFromPool returns a DB that runs on a pool, like the function of pgx's stdlib. Use it for a
-// library that needs database/sql, such as a migration tool.
+// OpenDBFromPool returns a sql.DB that runs its statements on an existing pool, like pgx's
+// stdlib.OpenDBFromPool. Use it for a library that needs database/sql, such as a migration tool.
 //
-// The DB shares the pool's connections and their limit, and holds one only during a statement, a
-// transaction or the use of a sql.Conn. Closing the DB leaves the pool open. SetMaxIdleConns,
-// SetConnMaxIdleTime and SetConnMaxLifetime have no effect on the pool's connections. Once the pool is
-// closed, calls on the DB return [ErrClosed].
+// The DB shares the pool's connections and their limit, and holds a connection only during a
+// statement, a transaction or the use of a sql.Conn. Closing the DB leaves the pool open.
+// SetMaxIdleConns, SetConnMaxIdleTime and SetConnMaxLifetime have no effect on the pool's
+// connections. Once the pool is closed, calls on the DB return [ErrClosed].
 //
-// An advisory lock that is taken on the DB keeps a connection of the pool, and outlasts the DB's Close.
-// Release it before you close the DB.
+// A session-level advisory lock that is taken through the DB occupies a connection of the pool, and
+// stays locked after the DB is closed. Release the lock before you close the DB.
 func OpenDBFromPool[P *cluster.Pool | *pgxpool.Pool](pool P) *sql.DB {
 	connector := &Connector{borrowed: true}
 	switch pool := any(pool).(type) {

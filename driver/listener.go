@@ -16,12 +16,15 @@ import (
 // [cluster.Listener] for its fields: Channels, OnConnect and OnNotification.
 type Listener cluster.Listener
 
-// Listen is [cluster.Listener.Listen] for a DB. It returns ErrClosed within a second of the DB's Close,
-// which doesn't wait for it.
+// Listen is [cluster.Listener.Listen] for a sql.DB. It returns [ErrClosed] within a second after
+// the DB is closed. Closing the DB doesn't wait for Listen to return.
 //
-// The listener's connection isn't one of database/sql, so SetMaxOpenConns and SetConnMaxLifetime don't
-// apply to it. Behind a wrapper, Listen needs one of the DB's connections for a moment, like [FromDB]. It
-// keeps that connection's data source name, even if the wrapper gives later ones another password.
+// The listener's connection isn't managed by database/sql, so SetMaxOpenConns and
+// SetConnMaxLifetime don't apply to it.
+//
+// If a wrapper stands between database/sql and this driver, Listen borrows one of the DB's
+// connections for a moment, like [FromDB]. The listener then keeps using the data source name of
+// that connection, even if the wrapper gives later connections another password.
 func (l *Listener) Listen(ctx context.Context, db *sql.DB) error {
 	c, release, err := retainCluster(ctx, db)
 	if err != nil {

@@ -19,33 +19,39 @@ type Beginner interface {
 // TxOptions are the options of [RunTx] and [Retry]. A nil pointer and the zero
 // value mean the defaults.
 type TxOptions struct {
-	// TxOptions are database/sql's: isolation level and read-only. Retry
+	// TxOptions holds database/sql's options: the isolation level and the read-only flag. Retry
 	// ignores them.
 	sql.TxOptions
-	// Key says what the transaction is about, as WithKey does: RunTx waits for
-	// its turn before the first attempt and keeps it until it returns. Retry
-	// ignores it.
+	// Key names the data that the transaction changes, with the effect of [WithKey]. RunTx waits
+	// for earlier operations with the same key before its first attempt, and holds the key until it
+	// returns. Retry ignores this field.
 	Key string
-	// MaxAttempts bounds the attempts, the first included. 0 means that only the
-	// context's deadline, MaxElapsed and the retry budget do, or thirty attempts
-	// if there is neither a deadline nor MaxElapsed. With 0, the attempts also end
-	// early if a function keeps raising the same conflict; see [cluster.StopRaised].
-	// Whatever its value, at most three attempts lose their connection; see
+	// MaxAttempts limits the number of attempts, including the first.
+	//
+	// With 0, only the context's deadline, MaxElapsed and the retry budget limit the attempts. If
+	// there is neither a deadline nor MaxElapsed, the limit is 30 attempts. With 0, the retries
+	// also stop early if a function keeps raising the same conflict; see [cluster.StopRaised].
+	//
+	// Whatever the value is, the retries stop when three attempts have lost their connection; see
 	// [cluster.StopConnectionLost].
 	MaxAttempts int
-	// MaxElapsed is the time from the start after which no further attempt
-	// begins; 0 means no such limit. It cuts no attempt short.
+	// MaxElapsed limits the time for retries: no attempt begins later than MaxElapsed after the
+	// start of the call. It doesn't interrupt a running attempt. 0 means no limit.
 	MaxElapsed time.Duration
-	// AttemptTimeout bounds each attempt by a deadline of its context; 0 means
-	// that only the caller's context does. An attempt whose own time is over
-	// before COMMIT was sent is certainly without effect, and another may follow.
+	// AttemptTimeout limits the duration of each attempt, by a deadline on the attempt's context.
+	// An attempt that times out before COMMIT was sent certainly had no effect, and may be retried.
+	// With 0, only the caller's context limits an attempt.
 	AttemptTimeout time.Duration
-	// BackoffBase and BackoffCap bound the waits between attempts: the n-th, from
-	// 0, is drawn from [0, min(BackoffCap, BackoffBase·2ⁿ)]. 0 means retry_base and
-	// retry_cap of the data source name.
-	BackoffBase, BackoffCap time.Duration
-	// OnRetry, if set, is called before the wait for each further attempt, with
-	// the number of the attempt that has failed (from 1), its error, and the wait.
+	// BackoffBase is the upper bound of the random wait before the first retry. The bound doubles
+	// with each further retry, up to BackoffCap. 0 means the value of retry_base in the data source
+	// name.
+	BackoffBase time.Duration
+	// BackoffCap is the longest wait between two attempts. 0 means the value of retry_cap in the
+	// data source name.
+	BackoffCap time.Duration
+	// OnRetry is called after each failed attempt that will be retried, before the wait. Its
+	// arguments are the number of the failed attempt, counted from 1, that attempt's error, and the
+	// duration of the wait. OnRetry may be nil.
 	OnRetry func(attempt int, err error, wait time.Duration)
 }
 
@@ -59,12 +65,13 @@ func (o *TxOptions) retry() *cluster.RetryOptions {
 // RunTx runs fn in a transaction and commits it. It is the usual way to run a transaction with
 // database/sql. A nil error means that the transaction was committed exactly once.
 //
-// RunTx runs fn again in a new transaction if the previous one certainly had no effect, and
-// failed because of a conflict (SQLSTATE 40001 or 40P01) or because its node was lost before
-// COMMIT was sent. It stops at the limits of [TxOptions], when the retry budget is empty, or when
-// the context's deadline leaves no time for the next wait. Without a deadline, MaxElapsed and
-// MaxAttempts, it also stops when the wait for a node has timed out. Transactions that often
-// conflict queue on one node, and their attempts then cost no retry budget.
+// RunTx runs fn again in a new transaction if the previous one certainly had no effect, and failed
+// because of a conflict (SQLSTATE 40001 or 40P01) or because its node was lost before COMMIT was
+// sent. It stops at the limits of [TxOptions], when the retry budget is empty, or when the
+// context's deadline leaves no time for the next wait. Without a deadline, MaxElapsed and
+// MaxAttempts, it also stops when the wait for a node has timed out. If transactions often
+// conflict, the driver queues them and sends them to one node. Their retries then don't use up the
+// retry budget.
 //
 // # Rules for fn
 //
@@ -72,8 +79,9 @@ func (o *TxOptions) retry() *cluster.RetryOptions {
 // and not append to them, and side effects belong after RunTx. fn should pass on its ctx, and must
 // not keep tx or leave a goroutine that uses it.
 //
-// fn must itself create whatever can be read only once, such as a Valuer that reads a stream, or the
-// source of a COPY. The driver can't see that the source of a *pgx.Conn's CopyFrom is used up.
+// Create any input that can be read only once inside fn, so that each attempt gets a new one.
+// Examples are a Valuer that reads a stream, and the source of a COPY. If fn calls CopyFrom on a
+// *pgx.Conn, the driver can't detect that an earlier attempt has consumed the source.
 //
 // fn should return the error of a statement, wrapped or not. If fn hides the error, RunTx still
 // sees it: it retries if the transaction's first error allows that, and never reports a failed
@@ -88,8 +96,8 @@ func (o *TxOptions) retry() *cluster.RetryOptions {
 //     fails. If tx.Commit fails with a conflict, RunTx retries.
 //   - After tx.Rollback, RunTx returns [ErrTxEnded] if fn returns nil.
 //   - After a statement such as COMMIT, RunTx returns an [*OutcomeUnknownError] that wraps
-//     ErrTxEnded, and doesn't retry. That includes a COMMIT on the underlying *pgx.Conn, and the
-//     loss of the connection in a call that may have been one.
+//     ErrTxEnded, and doesn't retry. The same holds for a COMMIT on the underlying *pgx.Conn, and
+//     if the connection is lost during a call that may have been a COMMIT.
 //
 // # Cancellation
 //
@@ -103,8 +111,8 @@ func (o *TxOptions) retry() *cluster.RetryOptions {
 //
 // RunTx wraps the driver's errors in a [*RetryError] if it made several attempts or a limit
 // prevented another. [errors.As] finds the last [*OpError], [*OutcomeUnknownError] or
-// [*NoNodeError] in it, with the earlier attempts. RunTx returns other errors of fn unchanged.
-// An error that errors=pgx leaves unwrapped stays so, also after several attempts.
+// [*NoNodeError] in it, with the earlier attempts. RunTx returns other errors of fn unchanged. With
+// errors=pgx, RunTx returns an ordinary SQL error unwrapped, even after several attempts.
 //
 // On a [sql.Conn], all attempts stay on its node. If the connection breaks, RunTx returns an error
 // that wraps [ErrSessionLost].
@@ -132,20 +140,23 @@ func RunTx(ctx context.Context, db Beginner, opts *TxOptions, fn func(ctx contex
 // the context that it receives, and return its error, wrapped or not. The rules of RunTx for side
 // effects, outcomes and errors apply. A bare *pgconn.PgError has no outcome, so Retry doesn't repeat fn for it.
 //
-// Retry never calls fn again after it has committed a write with its context, or may have. If a
-// later statement fails, the error wraps that statement's error and has the outcome [CommitSent].
-// fn's own errors come back unchanged. Retry can't see work that fn does with an unrelated context.
+// Retry never calls fn again once fn has committed a write with the context that it received, or
+// may have done so. If a later statement of fn fails, the error wraps that statement's error and
+// has the outcome [CommitSent]. fn's own errors come back unchanged. Retry can't see work that fn
+// does with an unrelated context.
 //
-// The write may be an autocommit statement, a transaction, a nested RunTx, or any use of the
+// Such a write may be an autocommit statement, a transaction, a nested RunTx, or any use of the
 // underlying *pgx.Conn outside a transaction. A call of the application's own SQL function counts
 // as a write, unless the context has [WithReadOnly].
 //
-// A write counts from before it is sent, also in a goroutine that fn hasn't waited for. Once a call
-// of fn has failed without effect, a later write with that call's context is refused.
+// Retry records a write just before the write is sent, even if it comes from a goroutine that fn
+// doesn't wait for. Once a call of fn has failed without effect, the driver refuses any later write
+// with that call's context.
 //
-// Acquire a connection inside fn if fn needs its *pgx.Conn. If fn takes the *pgx.Conn of an older
-// [sql.Conn], that counts as a write for every Retry that is running on the DB. Retry doesn't see
-// calls on a *pgconn.PgConn that was taken from an older connection before fn or by another goroutine.
+// Acquire a connection inside fn if fn needs its *pgx.Conn. If fn takes the *pgx.Conn of a
+// [sql.Conn] that was acquired outside fn, every Retry that is running on the DB assumes a write,
+// and doesn't retry. Retry doesn't see calls on the *pgconn.PgConn of such a connection if the
+// program took the PgConn before fn began, or on another goroutine.
 func Retry(ctx context.Context, opts *TxOptions, fn func(ctx context.Context) error) error {
 	if opts == nil {
 		opts = &TxOptions{}

@@ -14,11 +14,12 @@ import (
 type BreakerState uint8
 
 const (
-	// BreakerClosed admits all operations.
+	// BreakerClosed is the normal state, in which the breaker admits all operations.
 	BreakerClosed BreakerState = iota
-	// BreakerHalfOpen admits a few trial operations.
+	// BreakerHalfOpen follows one second after the breaker opened. The breaker admits three
+	// operations to test the node. It closes if they all succeed, and opens again if one fails.
 	BreakerHalfOpen
-	// BreakerOpen admits no operation.
+	// BreakerOpen means that too many operations have failed, so the breaker admits none.
 	BreakerOpen
 )
 
@@ -31,11 +32,13 @@ func (s BreakerState) MarshalText() ([]byte, error) { return []byte(s.String()),
 // UnmarshalText parses a result of MarshalText.
 func (s *BreakerState) UnmarshalText(text []byte) error { return word.Read(text, s) }
 
-// BreakerResult is what an operation showed about its node. The zero value is BreakerIgnore.
+// BreakerResult is the result of an operation, as reported to a [Breaker]. The zero value is
+// BreakerIgnore.
 type BreakerResult uint8
 
 const (
-	// BreakerIgnore means that the caller gave up, which says nothing about the node.
+	// BreakerIgnore means that the caller canceled the operation, which then counts neither as a
+	// success nor as a failure of the node.
 	BreakerIgnore BreakerResult = iota
 	// BreakerSuccess means that the node responded, possibly with a conflict or an SQL error.
 	BreakerSuccess
@@ -77,9 +80,12 @@ const (
 	breakerOpenTimeout = time.Second
 )
 
-// Breaker is a circuit breaker for one node, built on sony/gobreaker. It leaves the
-// open state only in Allow or State, so the monitor calls State on every tick. It is
-// safe for concurrent use.
+// Breaker is a circuit breaker for one node, built on sony/gobreaker. It opens after five
+// consecutive failures, or if there were at least twenty operations within ten seconds and half or
+// more of them failed. It is safe for concurrent use.
+//
+// A Breaker has no timer that ends the open state. It becomes half-open only during a call of Allow
+// or State, so a [Monitor] calls State regularly.
 type Breaker struct {
 	circuit *gobreaker.TwoStepCircuitBreaker[struct{}]
 	changed atomic.Bool
@@ -106,9 +112,11 @@ func NewBreaker(name string) *Breaker {
 	return b
 }
 
-// Allow reports whether an operation may go to the node. If ok is true, the caller must
-// call done exactly once, at the server's first response. A half-open trial that runs for
-// 250 ms counts as a success; if it fails later, that counts as a separate operation.
+// Allow reports whether an operation may go to the node. If ok is true, the caller must call done
+// exactly once: when the server first responds, or when the operation fails.
+//
+// While the breaker is half-open, an operation that runs for 250 ms without failing counts as a
+// success. If it fails later, the breaker counts the failure as that of another operation.
 func (b *Breaker) Allow() (done func(BreakerResult), ok bool) {
 	report, err := b.circuit.Allow()
 	if err != nil {
@@ -142,5 +150,6 @@ func (b *Breaker) State() BreakerState {
 	return BreakerClosed
 }
 
-// Changed reports whether the state has changed since the last call. It takes no lock.
+// Changed reports whether the breaker's state has changed since the last call of Changed. It takes
+// no lock.
 func (b *Breaker) Changed() bool { return b.changed.Swap(false) }

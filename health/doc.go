@@ -15,6 +15,14 @@
 // [NewMonitor] and [Monitor.Start], and read [Monitor.View]. Report the connection errors of real
 // operations to [Monitor.Observe].
 //
-// The decisions are pure functions: [Step] moves a node's state, and [Judge] interprets a silence
-// with the help of a [Detector]. The package knows nothing of pools, SQL or load balancing.
+// The decisions are pure functions: [Step] computes a node's next state after an event. [Judge]
+// uses a [Detector] to decide what it means that a node hasn't responded for some time. The package
+// knows nothing of pools, SQL or load balancing.
+//
+// The documentation uses these terms:
+//   - A probe is a small request that checks a node's health.
+//   - A silence is the time for which a probe has waited without any data from the node.
+//   - To cut a node off is to refuse new connections to it and close its open connections, so that
+//     operations don't hang on it.
+//   - Slow start is the time after a recovery during which a node's share of the work grows.
 package health

@@ -18,7 +18,7 @@ import (
 type Kind uint8
 
 const (
-	// EventNone changes nothing.
+	// EventNone is the zero value. It has no effect on a node's state.
 	EventNone Kind = iota
 	// EventProbeOK reports a successful probe.
 	EventProbeOK
@@ -28,34 +28,40 @@ const (
 	EventProbeTimeout
 	// EventLate reports a probe that takes longer than expected.
 	EventLate
-	// EventFrozen reports a silence so long that the node must be cut off.
+	// EventFrozen reports that the node hasn't responded for so long that it must be cut off.
 	EventFrozen
-	// EventRefused reports a refused dial of a probe or an operation.
+	// EventRefused reports that the node refused a new connection for a probe or an operation.
 	EventRefused
 	// EventReset reports a broken connection (RST, EOF) of a probe or an operation.
 	EventReset
 	// EventDialTimeout reports that an operation's dial timed out.
 	EventDialTimeout
-	// EventNotReady reports SQLSTATE 57P03.
+	// EventNotReady reports that the server can't accept connections now, for example because it is
+	// starting (SQLSTATE 57P03).
 	EventNotReady
-	// EventDrain reports SQLSTATE 57P01 or 57P02.
+	// EventDrain reports that the server ended a session, as it does when it shuts down (SQLSTATE
+	// 57P01 or 57P02).
 	EventDrain
-	// EventFull reports SQLSTATE 53300. The node is healthy but should be dialed less often.
+	// EventFull reports that the server has too many connections (SQLSTATE 53300), or limits the
+	// rate of logins (53400). The node is healthy, but the client should open new connections less
+	// often.
 	EventFull
 	// EventBreakerOpen reports that the circuit breaker opened.
 	EventBreakerOpen
 	// EventBreakerClosed reports that the circuit breaker is half-open or closed again.
 	EventBreakerClosed
-	// EventRampEnd reports the end of slow start.
+	// EventRampEnd reports that the slow start of a Recovering node is over, so that the node
+	// becomes Up.
 	EventRampEnd
 	// EventRole reports that the node's role may have changed. It only triggers a probe.
 	EventRole
-	// EventBusy reports that a probe is late although a liveness check succeeded.
+	// EventBusy reports that a probe is late although a liveness check succeeded. So the node is
+	// alive, but its work is queued.
 	EventBusy
 	// EventNoServer reports SQLSTATE 08P01, which a pooler sends if it has no server connection.
 	EventNoServer
-	// EventAnswered reports an answer to the data path that contradicts the last probe. The node
-	// is probed at once, also if it is down.
+	// EventAnswered reports that the node's response to an operation contradicts the result of its
+	// last probe. The monitor then probes the node at once, even if the node is Down.
 	EventAnswered
 )
 
@@ -71,8 +77,8 @@ func (k Kind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 // UnmarshalText parses a result of MarshalText.
 func (k *Kind) UnmarshalText(text []byte) error { return word.Read(text, k) }
 
-// KindOf classifies the error of a probe or a dial; nil is EventProbeOK. An error
-// with a method SQLState() string is classified by that code.
+// KindOf returns the kind of event for the error of a probe or a dial. It returns EventProbeOK for
+// nil. If the error has a method SQLState() string, that code decides the kind.
 func KindOf(err error) Kind {
 	var server interface{ SQLState() string }
 	var netErr net.Error
@@ -109,7 +115,7 @@ func kindOfState(code string) Kind {
 	}
 }
 
-// Event is one input of Step.
+// Event describes something that happened to a node. [Step] computes the node's next state from it.
 type Event struct {
 	// Kind says what happened.
 	Kind Kind
@@ -117,15 +123,17 @@ type Event struct {
 	RoundTrip time.Duration
 	// Alive is true if the node sent data on any socket after the reported failure began.
 	Alive bool
-	// Intact is true if the node has open connections that appear to work. A refused
-	// dial does not cut them.
+	// Intact is true if the node has open connections that appear to work. Step then doesn't close
+	// those connections merely because the node refuses a new connection.
 	Intact bool
 	// Probe is true if the event is the result of a probe and not of an operation.
 	Probe bool
-	// Short is true if fewer than half of all nodes are serving. A node that responds
-	// again then skips the rest of its ejection time.
+	// Short is true if the cluster is short of nodes: fewer than half of all nodes are serving. A
+	// node that has gone Down repeatedly must normally pass its probes for up to 4 s before it gets
+	// work again. If Short is true, Step skips that wait.
 	Short bool
-	// Alone is true if no other node is serving. One successful probe then restores the node.
+	// Alone is true if no other node is serving. A single successful probe then lets the node get
+	// work again.
 	Alone bool
 }
 
@@ -137,7 +145,8 @@ const (
 	ActionNone Action = iota
 	// ActionCut refuses new dials to the node and then closes its sockets.
 	ActionCut
-	// ActionAllow permits dials again and opens the idle connections.
+	// ActionAllow permits new connections to the node again, so that the caller can refill its
+	// pool.
 	ActionAllow
 	// ActionProbe probes the node as soon as possible.
 	ActionProbe

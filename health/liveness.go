@@ -5,17 +5,19 @@ import (
 	"time"
 )
 
-// Liveness is the result of checking a node whose probe is late. A frozen node does not
-// respond at all, whereas a busy one, such as a pooler with no free server connection,
-// still responds to a new connection. The zero value is LivenessUnknown.
+// Liveness is the result of a liveness check, which tells a busy node from a frozen node while a
+// probe is late. The check opens a new connection; see [Pulse.CheckBy]. A frozen node doesn't
+// respond to that connection. A busy node, such as a pooler with no free server connection, does.
+// The zero value is LivenessUnknown.
 type Liveness uint8
 
 const (
 	// LivenessUnknown means that the node does not support liveness checks.
 	LivenessUnknown Liveness = iota
-	// LivenessAsked means that a check may still succeed in time.
+	// LivenessAsked means that a check is due or running, and hasn't timed out yet.
 	LivenessAsked
-	// LivenessProven means that the last check succeeded and no other one is due yet.
+	// LivenessProven means that the last check succeeded, and is so recent that no new check is
+	// due.
 	LivenessProven
 	// LivenessLost means that a check has timed out.
 	LivenessLost

@@ -18,13 +18,17 @@ const (
 	minDeviation      = 10 * time.Millisecond
 	minDeviationShare = 4
 
-	// SuspectFloor is the least silence after which a probe is late. It exceeds any healthy
-	// round trip within a region, including garbage collection.
+	// SuspectFloor is the shortest time without a response after which a probe counts as late,
+	// which makes its node Suspect. It exceeds any healthy round trip within a region, including
+	// pauses for garbage collection.
 	SuspectFloor = 150 * time.Millisecond
-	// CutFloor is the least silence after which a node is cut off. With a probe every 250 ms,
-	// a frozen node is cut off within 650 ms, and one that is 200 ms late keeps a wide margin.
+	// CutFloor is the shortest time without a response after which the monitor cuts a node off,
+	// which closes its connections. With a probe every 250 ms, a frozen node is cut off within 650
+	// ms. A node that responds 200 ms late is still far from this limit.
 	CutFloor = 400 * time.Millisecond
-	// Ceiling is the silence after which a node is cut off regardless of its history and peers.
+	// Ceiling is the time without a response after which the monitor cuts a node off, however slow
+	// the node's earlier probes were, and even if no other node responds. A successful liveness
+	// check or a large upload still delays the cut; see [Judge].
 	Ceiling = 2 * time.Second
 )
 
@@ -38,7 +42,8 @@ type Detector struct {
 	count, next int
 }
 
-// Observe returns a copy of d with one more round trip.
+// Observe returns a copy of d to which the round-trip time of one more probe has been added. A
+// Detector keeps the last 16 times.
 func (d Detector) Observe(roundTrip time.Duration) Detector {
 	d.samples[d.next] = max(roundTrip, 0)
 	d.next = (d.next + 1) % window
@@ -46,20 +51,23 @@ func (d Detector) Observe(roundTrip time.Duration) Detector {
 	return d
 }
 
-// Phi returns the suspicion level of a silence: -log10 of the probability that a
-// response takes even longer. It grows with the silence, up to 300.
+// Phi returns how unusual it is for the node not to have responded for the given time. The result
+// is -log10 of the probability that a response takes even longer, so 3 means a chance of 1 in 1000.
+// It grows with the silence, up to 300.
 func (d Detector) Phi(silence time.Duration) float64 {
 	mean, deviation := d.distribution()
 	p := 0.5 * math.Erfc((silence.Seconds()-mean)/(deviation*math.Sqrt2))
 	return min(-math.Log10(p), 300)
 }
 
-// SuspectAfter returns the silence after which a probe is late.
+// SuspectAfter returns how long a probe may wait for a response before it counts as late. The
+// result is between [SuspectFloor] and half of [Ceiling].
 func (d Detector) SuspectAfter() time.Duration {
 	return min(max(d.silenceAt(suspectPhi), SuspectFloor), Ceiling/2)
 }
 
-// CutAfter returns the silence after which a node may be cut off.
+// CutAfter returns how long a probe may wait for a response before its node may be cut off. The
+// result is between [CutFloor] and [Ceiling].
 func (d Detector) CutAfter() time.Duration {
 	return min(max(d.silenceAt(cutPhi), CutFloor), Ceiling)
 }

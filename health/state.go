@@ -13,11 +13,14 @@ const (
 	// Suspect means that a probe is late or has failed, or that the breaker is open.
 	// The node gets work only if there is no better one.
 	Suspect
-	// Down means that the node has failed. If it is frozen or gone, its sockets were cut.
+	// Down means that the node has failed. If the node is frozen or gone, the monitor has also had
+	// its connections closed.
 	Down
-	// Recovering means that the node responds again and is in slow start.
+	// Recovering means that the node responds again after it was Down. Its share of the work grows
+	// during [RampDuration], and it then becomes Up.
 	Recovering
-	// Draining means that the node announced a shutdown (57P01). It gets no new work.
+	// Draining means that the node announced a shutdown (SQLSTATE 57P01 or 57P02). It gets no new
+	// work.
 	Draining
 )
 
@@ -39,11 +42,12 @@ func (s *State) UnmarshalText(text []byte) error { return word.Read(text, s) }
 type Reason uint8
 
 const (
-	// ReasonNone is the reason of Unknown and Up.
+	// ReasonNone means that the state needs no reason: the node is Unknown or Up.
 	ReasonNone Reason = iota
-	// ReasonLate means that a probe takes longer than earlier round trips explain.
+	// ReasonLate means that a probe is taking much longer than the node's recent probes did, or
+	// that a probe or a dial has timed out.
 	ReasonLate
-	// ReasonFrozen means that the node was silent for so long that it was cut off.
+	// ReasonFrozen means that the node didn't respond for so long that its connections were closed.
 	ReasonFrozen
 	// ReasonRefused means that the node's address refuses connections.
 	ReasonRefused
@@ -59,7 +63,8 @@ const (
 	ReasonBreaker
 	// ReasonRecovered means that the node responds again.
 	ReasonRecovered
-	// ReasonBusy means that the node is alive but has no free session for a probe.
+	// ReasonBusy means that the node is alive, because it responds to new connections, but probes
+	// wait in a queue there. An example is a pooler whose server connections are all in use.
 	ReasonBusy
 	// ReasonHangsUp means that the node accepts logins and then closes the sessions.
 	ReasonHangsUp

@@ -29,16 +29,17 @@ const (
 	// that still responds by then has only ended single sessions.
 	minDrainTime = 500 * time.Millisecond
 
-	// RampDuration is the length of the slow start of a node that was Down. Three seconds
-	// are enough to open its connections and warm its caches.
+	// RampDuration is the length of slow start: the time during which a node that was Down gets a
+	// growing share of the work. Three seconds are enough to open its connections and warm its
+	// caches.
 	RampDuration = 3 * time.Second
 	// minWeight is the weight at which slow start begins. It is enough to notice failures
 	// and too little to do harm.
 	minWeight = 0.1
 )
 
-// Weight returns the slow-start factor in (0, 1] of a node that began to recover
-// sinceRecovery ago.
+// Weight returns the fraction of its normal share of the work that a node should get, sinceRecovery
+// after it began to recover. The result grows from 0.1 to 1 during [RampDuration].
 func Weight(sinceRecovery time.Duration) float64 {
 	return min(max(minWeight, float64(sinceRecovery)/float64(RampDuration)), 1)
 }
@@ -52,7 +53,8 @@ type Machine struct {
 	Reason Reason
 	// Since is when State was entered. It is zero for a new machine.
 	Since time.Time
-	// RampSince is when the last slow start began. It is zero if there was none.
+	// RampSince is when the node last became Recovering after it was Down, which began its slow
+	// start. It is the zero time if that never happened.
 	RampSince time.Time
 
 	// breakerOpen is true between EventBreakerOpen and EventBreakerClosed.
@@ -94,8 +96,8 @@ func (e ejectionState) duration() time.Duration {
 	return min(baseEjectionTime<<min(e.count-2, 8), maxEjectionTime)
 }
 
-// Step returns the machine after ev and the actions that the caller must perform.
-// It is a pure function.
+// Step applies an event to a node's state machine. It returns the new machine, and the actions that
+// the caller must perform. It is a pure function.
 func Step(m Machine, ev Event, now time.Time) (Machine, []Action) {
 	switch ev.Kind {
 	case EventProbeOK:
