@@ -31,8 +31,8 @@ type Stats struct {
 	Stalls int64
 	// LastStall is when the driver last noticed a stall, or the zero time if it never has.
 	LastStall time.Time
-	// Keys describes the queues in which operations with the same key of [WithKey] wait for each
-	// other.
+	// Keys describes the queues in which operations wait for each other, because they have the same
+	// key of [WithKey] or keep conflicting.
 	Keys KeyStats
 	// LearnedRows is the number of statements that have recently had a conflict, and for which the
 	// driver remembers the row concerned. See [Settings.ConflictAffinity].
@@ -224,10 +224,12 @@ type Outcomes struct {
 	CommitSent int64
 }
 
-// KeyStats is a snapshot of the queues of [WithKey]. Operations with the same key run one at a
-// time, and the others wait for their turn in the key's queue. Counters count since [Open].
+// KeyStats is a snapshot of the queues in which operations wait for their turn. Each key of
+// [WithKey] has a queue, so that operations with the same key run one at a time. The driver also
+// makes queues for work that keeps conflicting, and these figures count each of them like a key;
+// see [Settings.ConflictAffinity]. Counters count since [Open].
 type KeyStats struct {
-	// Keys is the number of keys for which an operation is running or waiting now.
+	// Keys is the number of keys that are in use now.
 	Keys int
 	// Waiting is the number of operations that are waiting for their turn now, on all keys
 	// together.
@@ -240,8 +242,8 @@ type KeyStats struct {
 	WaitTime time.Duration
 	// LongestWait is the longest time that an operation has waited before it got its turn.
 	LongestWait time.Duration
-	// LongestQueue is the greatest length that a key's queue has had. Only operations that later
-	// got their turn update it.
+	// LongestQueue is the largest number of operations that have waited in one queue at the same
+	// time.
 	LongestQueue int
 	// RefusedFull counts the operations that failed with [ErrKeyQueueFull], because their key's
 	// queue was full.
