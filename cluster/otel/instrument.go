@@ -50,7 +50,7 @@ func Instrument(c *cluster.Cluster, config Config) (stop func() error, err error
 		return nil, errors.New("anywriter: otel.Instrument: the cluster is nil")
 	}
 	if config.Text > TextNone {
-		return nil, fmt.Errorf("anywriter: otel.Config.Text is %d, allowed are TextSanitized, TextFull and TextNone", config.Text)
+		return nil, fmt.Errorf("anywriter: otel.Config.Text is %d: want TextSanitized, TextFull or TextNone", config.Text)
 	}
 	if config.TracerProvider == nil {
 		config.TracerProvider = global.GetTracerProvider()

@@ -102,7 +102,7 @@ func TestWriterOrder(t *testing.T) {
 		{names: []string{"postgres://a,b/db?writer_order=listed"}, want: "listed"},
 		{names: []string{"host=a", "host=b writer_order=listed"}, want: "listed"},
 		{names: []string{"host=a writer_order=identity", "host=b writer_order=listed"}, flaw: "writer_order"},
-		{names: []string{"host=a,b writer_order=b,a"}, flaw: "the value of writer_order is unknown; allowed are identity, listed"},
+		{names: []string{"host=a,b writer_order=b,a"}, flaw: "the value of writer_order is unknown: want identity, listed or uptime"},
 		{names: []string{"host=a,b writers_order=listed"}, flaw: "writer_order"},
 	} {
 		config, err := ParseList(c.names)

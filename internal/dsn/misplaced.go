@@ -248,7 +248,7 @@ func checkOptions(value string) error {
 	return nil
 }
 
-var errOptions = errors.New("dsn: the value of options can't be meant: expected is options='-c name=value -c name=value' " +
+var errOptions = errors.New("dsn: the value of options is invalid: want options='-c name=value -c name=value' " +
 	"with settings of the server, in a URL options=-c%20name%3Dvalue; user, password and the like are keys of their own")
 
 // optionWords splits a value at white space that isn't escaped, as the server does.

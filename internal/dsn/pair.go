@@ -99,7 +99,7 @@ func refuseSeveral(pairs []pair) error {
 	return nil
 }
 
-var errKeywords = errors.New("dsn: the keyword/value string can't be read: expected is key=value key='quoted value' …; " +
+var errKeywords = errors.New("dsn: the keyword/value string can't be read: want key=value key='quoted value' …; " +
 	`a value with white space stands in quotes, with \' for a quote in it`)
 
 var errNeither = errors.New("dsn: the data source name is neither a URL, postgres://user:password@host:port/database, " +

@@ -15,25 +15,25 @@ type complaint struct{ theirs, ours string }
 // other way to tell them apart, and theirs may quote parts of the name.
 func complaints() []complaint {
 	return []complaint{
-		{"failed to parse as URL", "the URL can't be read: expected is postgres://user:password@host:port,host:port/database?key=value&…, with special characters percent-encoded"},
-		{"failed to parse as keyword/value", "the keyword/value string can't be read: expected is key=value key='quoted value' …"},
+		{"failed to parse as URL", "the URL can't be read: want postgres://user:password@host:port,host:port/database?key=value&…, with special characters percent-encoded"},
+		{"failed to parse as keyword/value", "the keyword/value string can't be read: want key=value key='quoted value' …"},
 		{"failed to read service", "the service can't be read: check the keys service and servicefile"},
-		{"invalid sslcertmode", "the value of sslcertmode is unknown; allowed are disable, allow, require"},
+		{"invalid sslcertmode", "the value of sslcertmode is unknown: want disable, allow or require"},
 		{"invalid connect_timeout", "the value of connect_timeout must be a whole number of seconds"},
 		{"invalid port", "a port must be a whole number from 1 to 65535 (if the password holds a special character, percent-encode it)"},
 		{"could not match", "the number of ports must be one, or that of the hosts"},
-		{"failed to configure TLS (sslmode is invalid)", "the value of sslmode is unknown; allowed are disable, allow, prefer, require, verify-ca, verify-full, " +
-			"of which require encrypts without a check of the certificate"},
+		{"failed to configure TLS (sslmode is invalid)", "the value of sslmode is unknown: want disable, allow, prefer, require, verify-ca or verify-full " +
+			"(require encrypts without checking the certificate)"},
 		{"failed to configure TLS", "TLS can't be configured: check the keys sslmode (disable, allow, prefer, require, verify-ca, verify-full), sslrootcert, sslcert, sslkey, sslpassword, sslsni and sslnegotiation"},
 		{"unknown target_session_attrs", strings.TrimPrefix(errRole.Error(), "dsn: ")},
-		{"invalid min_protocol_version", "the value of min_protocol_version is unknown; allowed are 3.0, 3.2, latest"},
-		{"invalid max_protocol_version", "the value of max_protocol_version is unknown; allowed are 3.0, 3.2, latest"},
+		{"invalid min_protocol_version", "the value of min_protocol_version is unknown: want 3.0, 3.2 or latest"},
+		{"invalid max_protocol_version", "the value of max_protocol_version is unknown: want 3.0, 3.2 or latest"},
 		{"min_protocol_version cannot", "min_protocol_version must be at most max_protocol_version"},
-		{"unknown channel_binding", "the value of channel_binding is unknown; allowed are disable, prefer, require"},
-		{"invalid require_auth", "the value of require_auth is unknown; allowed are the methods password, md5, gss, sspi, scram-sha-256, oauth, none, or all with a leading !"},
+		{"unknown channel_binding", "the value of channel_binding is unknown: want disable, prefer or require"},
+		{"invalid require_auth", "the value of require_auth is unknown: want a list of password, md5, gss, sspi, scram-sha-256, oauth or none, with a leading ! on all items or on no item"},
 		{"cannot parse statement_cache_capacity", "the value of statement_cache_capacity must be a whole number"},
 		{"cannot parse description_cache_capacity", "the value of description_cache_capacity must be a whole number"},
-		{"invalid default_query_exec_mode", "the value of default_query_exec_mode is unknown; allowed are cache_statement, cache_describe, describe_exec, exec, simple_protocol"},
+		{"invalid default_query_exec_mode", "the value of default_query_exec_mode is unknown: want cache_statement, cache_describe, describe_exec, exec or simple_protocol"},
 	}
 }
 

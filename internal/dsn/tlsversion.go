@@ -17,7 +17,7 @@ const (
 )
 
 var errTLSVersion = errors.New("dsn: the value of ssl_min_protocol_version or ssl_max_protocol_version, or of PGSSLMINPROTOCOLVERSION or " +
-	"PGSSLMAXPROTOCOLVERSION, can't be used: allowed are TLSv1, TLSv1.1, TLSv1.2, TLSv1.3, the first at most the second")
+	"PGSSLMAXPROTOCOLVERSION, can't be used: want TLSv1, TLSv1.1, TLSv1.2 or TLSv1.3, and the minimum must not exceed the maximum")
 
 // tlsVersions are the bounds of the versions of TLS. Zero is Go's own bound.
 type tlsVersions struct{ low, high uint16 }

@@ -26,10 +26,10 @@ func startupKeys() []string { return []string{"options"} }
 // unavailable lists keys that are known but can't be used, with the reason.
 func unavailable() map[string]string {
 	return map[string]string{
-		"gssencmode":     "encryption by GSSAPI isn't implemented; allowed are disable and prefer",
+		"gssencmode":     "encryption by GSSAPI isn't implemented; the value must be disable or prefer",
 		"gsslib":         "it is libpq's and not implemented",
 		"gssdelegation":  "it is libpq's and not implemented",
-		"sslcompression": "it isn't implemented; allowed is 0",
+		"sslcompression": "it isn't implemented; the value must be 0",
 		"sslcrl":         "it is libpq's and not implemented",
 		"sslcrldir":      "it is libpq's and not implemented",
 		"requiressl":     "it is libpq's; use sslmode",

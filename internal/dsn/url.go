@@ -10,14 +10,14 @@ import (
 // The errors for malformed URLs. They name the part of the URL and show none of its
 // text.
 var (
-	errURL = errors.New("dsn: the URL can't be read: expected is postgres://user:password@host:port,host:port/database?key=value&…, " +
+	errURL = errors.New("dsn: the URL can't be read: want postgres://user:password@host:port,host:port/database?key=value&…, " +
 		"with special characters percent-encoded")
 	errURLUser = errors.New("dsn: the user name in the URL holds a character that must be percent-encoded, " +
-		`or a ":" that must not be: expected is postgres://user:password@host`)
+		`or a ":" that must not be: want postgres://user:password@host`)
 	errURLHost = errors.New("dsn: the host in the URL can't be read: hosts are separated by commas, an IPv6 address stands in brackets, [::1]:5432, " +
 		`and a "/", "@" or "?" in a user name or password is written %2F, %40 or %3F`)
 	errURLs     = errors.New(`dsn: the host, a parameter or the database in the URL goes on with another URL: several URLs are separated by ";"`)
-	errURLQuery = errors.New(`dsn: the parameters of the URL can't be read: expected is ?key=value&key=value, ` +
+	errURLQuery = errors.New(`dsn: the parameters of the URL can't be read: want ?key=value&key=value, ` +
 		`with "&", "=", "#" and white space in a value written %26, %3D, %23 and %20`)
 )
 

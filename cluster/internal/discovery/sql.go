@@ -228,7 +228,7 @@ func readColumns(fields []pgconn.FieldDescription, row [][]byte) (n Node, port s
 		case "priority":
 			n.Priority, err = strconv.Atoi(cmp.Or(value, "0"))
 		default:
-			return n, "", fmt.Errorf("column %q is unknown; after the address, allowed are port, zone, weight, priority and server_name", field.Name)
+			return n, "", fmt.Errorf("column %q is unknown: want port, zone, weight, priority or server_name after the address", field.Name)
 		}
 		if err != nil {
 			return n, "", fmt.Errorf("its %s isn't a whole number", field.Name)

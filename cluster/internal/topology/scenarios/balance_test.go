@@ -268,7 +268,7 @@ func TestBalancerConfig(t *testing.T) {
 			"balancer=zone&zones=a,b,c":                   "balancer=zone needs zone:",
 			"balancer=zone&zone=a":                        "balancer=zone needs zones",
 			"balancer=zone&zone=d&zones=a,b,c":            "zone must be one of zones",
-			"balancer=fastest":                            "allowed are p2c, least_inflight",
+			"balancer=fastest":                            "want p2c, least_inflight",
 			"balancer=weighted&weights=3,1,1&weights=1,1": "weights is given twice with different values",
 			"balancer=weighted&weights=3,1,1&zone=,":      "zone must be one name",
 		} {
