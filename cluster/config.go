@@ -110,9 +110,14 @@ type Config struct {
 	Picker balancer.Picker
 	// Events holds the callbacks for changes of nodes, retries and attempts.
 	Events EventListener
-	// Logger gets warnings and changes of node states. If it is nil, nothing is logged, except that
-	// slog.Default is told of problems that no error shows, unless a listener has Warned. Examples are
-	// a SET without effect, and nodes with different databases.
+	// Logger gets warnings, and the changes of the nodes' states and roles. At the debug level it also
+	// gets each retry, with the context of the call, and each change of a circuit breaker. Those
+	// records hold no SQL, arguments, keys or error messages. The driver waits for the handler, so
+	// the handler must return quickly and must not use the cluster.
+	//
+	// If Logger is nil, nothing is logged, whatever the level of slog.Default. The exception is a
+	// problem that no error shows, such as a SET without effect, or nodes with different databases.
+	// The warning about it goes to slog.Default, unless a listener has Warned.
 	Logger *slog.Logger
 	// Seed makes the driver's random choices repeatable; 0 means that of a simulated
 	// cluster (simnode.Config.Seed), or else a random one.
