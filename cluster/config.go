@@ -26,10 +26,12 @@ import (
 // net.Dialer.DialContext; a simulated cluster supplies its own. It must be safe for
 // concurrent use and must honour the context.
 //
-// The connection needn't support deadlines: unless it is a TCP or Unix socket, with or
-// without TLS, the driver calls Read and Write on another goroutine and stops waiting at
-// the deadline. A connection that does support them avoids this cost with a method
-// SupportsDeadlines() bool that returns true. The driver waits a second at most for Close.
+// The returned connection needn't support deadlines. The driver relies on the deadlines of TCP and
+// Unix sockets, with or without TLS. For any other connection, it calls Read and Write on another
+// goroutine, and stops waiting at the deadline. To avoid that cost, give a connection whose
+// deadlines work the method SupportsDeadlines() bool, and return true from it.
+//
+// The driver waits at most a second for the connection's Close method.
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Config says which nodes make up a cluster and how to use them. It may hold
@@ -38,49 +40,52 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 // A function that takes a Config copies it, so later changes have no effect. As in pgx, the copy
 // shares functions, tracers and pools of certificates.
 type Config struct {
-	// DSNs are data source names, each with one host or several. If Nodes is set,
-	// Open takes only the driver's own keys from them.
+	// DSNs are data source names, each with one host or several. If Nodes is set too, Open reads
+	// only the driver's own keys from DSNs, such as balancer, and ignores their hosts and credentials.
 	DSNs []string
-	// Nodes are the addresses, each with pgx's configuration for it, which may
-	// be changed before Open. ParseConfig fills it in. Nodes don't hold the driver's own keys.
+	// Nodes has the address and the pgx configuration of each node. ParseConfig fills it in, and
+	// the program may change it before Open. The driver's own keys are in Settings instead.
 	Nodes []NodeConfig
-	// Settings override the keys of the DSNs, except for zero values. After ParseConfig, zero
-	// also counts where it is a valid value; see [Settings].
+	// Settings holds the driver's own keys. A field that isn't zero overrides the same key in DSNs.
+	// In a Config from ParseConfig, a field that is set to zero overrides its key too, if zero is
+	// a valid value for it; see [Settings].
 	Settings Settings
-	// DialFunc opens the connections to the nodes, those of the prober and cancel requests
-	// included; nil means TCP or Unix sockets as pgx does it. With a DialFunc the driver
-	// doesn't look host names up; DialFunc gets them as they are. A panic in it, as in the
-	// hooks below, fails the one dial.
+	// DialFunc opens all connections to the nodes, including those for probes and cancel requests.
+	// If it is nil, the driver opens TCP or Unix sockets as pgx does. If it is set, the driver
+	// doesn't resolve host names, and passes them to DialFunc unchanged. A panic in DialFunc,
+	// BeforeConnect or AfterConnect fails only the connection that was being opened.
 	//
-	// A host needn't be a host name, an IP address or a path: "project:region:instance"
-	// arrives in brackets, with its port. Open refuses such a host unless a DialFunc, a
-	// LookupFunc or a Resolver is set. Nodes[i].Conn.DialFunc gets such hosts too.
+	// A host may also be a name that only the dialer understands, such as project:region:instance.
+	// DialFunc and Nodes[i].Conn.DialFunc get that host as "[project:region:instance]:5432". Open
+	// refuses such a host unless a DialFunc, a LookupFunc or a Resolver is set.
 	//
-	// DialFunc must honour its context, but its connections needn't support deadlines. Unless
-	// a connection is a TCP or Unix socket, with or without TLS, its Read and Write run on
-	// another goroutine, which costs a few microseconds a round trip. A Write that can't be
-	// interrupted is given up 20 ms after its deadline, and counts as sent. A connection with
-	// working deadlines avoids that cost with the method SupportsDeadlines() bool.
+	// DialFunc must honour its context, but its connections needn't support deadlines; see the type
+	// [DialFunc]. Emulating deadlines costs a few microseconds for each round trip. If a Write can't
+	// be interrupted, the driver stops waiting 20 ms after the deadline, and assumes that the data
+	// was sent.
 	DialFunc DialFunc
-	// BeforeConnect, if set, is called for every connection to a node, the
-	// prober's included, before it is opened; it may change the password, TLS or
-	// run-time parameters in the configuration it is given, which is a copy. When
-	// a server refuses the credential (SQLSTATE 28xxx), BeforeConnect is asked
-	// again, see RefusedCredential, and the connection tried once more. Changes of
-	// the address, DialFunc, LookupFunc and DefaultQueryExecMode are ignored, with one
-	// warning. If a call takes more than 10 s, another one runs beside it, and the
-	// first success counts. It must be safe for concurrent use. Its errors are
-	// *HookError; neither they nor the time it takes count against the node.
+	// BeforeConnect, if set, is called before each connection to a node is opened, including those
+	// for probes. It gets a copy of the configuration, in which it may change the password, TLS or
+	// run-time parameters. The driver ignores changes of the address, DialFunc, LookupFunc and
+	// DefaultQueryExecMode, and warns about them once.
+	//
+	// If the server refuses the credential (SQLSTATE 28xxx), the driver calls BeforeConnect again
+	// and tries to connect once more; see [RefusedCredential].
+	//
+	// BeforeConnect must be safe for concurrent use. If a call takes more than 10 s, the driver
+	// starts a second call, and uses the first that succeeds. The driver wraps the hook's errors in
+	// a [*HookError]. Neither those errors nor the hook's duration affect the node's health.
 	BeforeConnect func(ctx context.Context, config *pgx.ConnConfig) error
-	// AfterConnect, if set, is called for every connection that operations will
-	// use, once it is open, and again each time the state of its session has been
-	// undone (see session_reset): what it sets with SET would be gone otherwise.
-	// It may register types on the connection's TypeMap. It must not keep the
-	// connection nor leave a transaction open, which is an error, and must be safe
-	// for concurrent use. Like BeforeConnect it has the time of connect_timeout. Without
-	// that key it has 2 minutes, or dial_timeout but at least 10 s if that is set.
-	// If a repeated call fails, the connection is closed and no operation fails. The
-	// AfterConnect and ValidateConnect of Nodes[i].Conn are repeated too, before it.
+	// AfterConnect, if set, is called for each new connection that operations will use. It may run
+	// SET, or register types on the connection's TypeMap. It must not keep the connection, and must
+	// be safe for concurrent use. Leaving a transaction open is an error.
+	//
+	// Resetting a session (see session_reset) undoes the hook's settings. So after each reset the
+	// driver calls the AfterConnect and ValidateConnect of Nodes[i].Conn again, and then this hook.
+	// If such a repeated call fails, the driver closes the connection, but no operation fails.
+	//
+	// The timeout of AfterConnect and BeforeConnect is connect_timeout. If only dial_timeout is set,
+	// their timeout is that value, but at least 10 s. If neither key is set, it is 2 minutes.
 	//
 	// A hook may prepare statements, with PREPARE or conn.Prepare. The reset deallocates
 	// them before it calls the hook again. Behind a pooler the driver replaces the connection
@@ -95,8 +100,8 @@ type Config struct {
 	Discover func(ctx context.Context) ([]DiscoveredNode, error)
 	// Resolver looks up host names and the records of discover=dns; nil means the system's.
 	Resolver Resolver
-	// Picker, if set, chooses the node for each operation; see package balancer. It counts
-	// as a named balancer, and Open fails if the key balancer is set too.
+	// Picker, if set, chooses the node for each operation; see package balancer. Setting it
+	// affects routing like naming a balancer in the DSN. Open fails if the key balancer is set too.
 	//
 	// The picker is offered only nodes that may serve the operation, and at least one. A
 	// candidate's Name is the node's address. If the node is full or gives no connection,
@@ -119,8 +124,8 @@ type Config struct {
 	// problem that no error shows, such as a SET without effect, or nodes with different databases.
 	// The warning about it goes to slog.Default, unless a listener has Warned.
 	Logger *slog.Logger
-	// Seed makes the driver's random choices repeatable; 0 means that of a simulated
-	// cluster (simnode.Config.Seed), or else a random one.
+	// Seed makes the driver's random choices repeatable. If it is 0, the driver uses the seed of the
+	// simulated cluster (simnode.Config.Seed), and with real servers a random seed.
 	Seed uint64
 
 	// parsed holds the complete Settings that ParseConfig or resolve has filled in, or nil.
@@ -131,7 +136,7 @@ type Config struct {
 	pgxFields *pgxfield.Fields
 }
 
-// String lists the nodes, without anything that may be secret.
+// String lists the nodes' addresses. It shows no password or other secret.
 func (c Config) String() string {
 	if len(c.Nodes) == 0 {
 		return fmt.Sprintf("anywriter configuration of %d data source names", len(c.DSNs))
@@ -154,9 +159,11 @@ func (c Config) GoString() string { return c.String() }
 // MarshalText returns String, so that JSON and logs show the nodes, too.
 func (c Config) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
 
-// ParseConfig reads data source names. No error shows any text of them except
-// names of keys and of a missing service. ParseConfig accepts a host that only a DialFunc
-// can reach, such as project:region:instance; Open refuses it if there is none.
+// ParseConfig parses data source names. They may hold passwords, so its errors quote only the
+// names of keys and the name of a missing service.
+//
+// ParseConfig accepts a host that only a DialFunc can reach, such as project:region:instance.
+// Open refuses such a host if no DialFunc is set.
 func ParseConfig(names ...string) (Config, error) {
 	parsed, err := dsn.ParseList(names)
 	if err != nil {
@@ -392,18 +399,20 @@ func (c *Config) readsOnly() bool {
 func database(n NodeConfig) string { return cmp.Or(n.Conn.Database, n.Conn.User) }
 
 // NodeConfig is the address of one node and the configuration of its connections.
-// [ParseConfig] returns one for each host. A NodeConfig is comparable: == holds between copies.
+// [ParseConfig] returns one for each host. A NodeConfig is comparable, and equal to its copies.
 type NodeConfig struct {
-	// Name is host:port, or the path of a Unix socket. It holds no secret. If Conn.Host or Conn.Port
-	// is changed, the driver names the node by the new address, unless Name was changed too or
-	// another node has that name.
+	// Name is host:port, or the path of a Unix socket. It holds no secret.
+	//
+	// If the program changes Conn.Host or Conn.Port, the driver uses the new address as the name.
+	// It keeps Name if the program has changed that too, or if another node has the new name.
 	Name string
 	// Conn is pgx's configuration for this host. Its Fallbacks may only name the same host
 	// with or without TLS, as sslmode requires. A Password or TLSConfig.RootCAs that
 	// ParseConfig has read from a file is read again for each login, unless it was changed.
 	//
-	// Conn must come from ParseConfig or pgx.ParseConfig. The Fallbacks follow a change of Host or
-	// Port. As in pgx, TLSConfig.ServerName doesn't, so the new address may be a tunnel.
+	// Conn must come from ParseConfig or pgx.ParseConfig. If the program changes Host or Port, the
+	// driver applies that change to the Fallbacks. As in pgx, TLSConfig.ServerName stays the same,
+	// so the new address may be a tunnel to the original server.
 	Conn *pgx.ConnConfig
 
 	// parsed holds the parser's other results for the host. Its Name and Conn are empty.
@@ -442,33 +451,38 @@ func convertSlice[From, To any](list []From, convert func(From) To) []To {
 }
 
 // DiscoveredNode is one node in the result of [Config.Discover]. Only Addr is required.
-// Write discover=func in a data source name that leaves zones or weights to that function.
+// If that function supplies the zones or weights, put discover=func in the data source name.
 //
 // # Discovery from any source
 //
-// The first server that responds defines the cluster. The seeds, which are the hosts of the data
-// source name, have a head start of 0.5 s. If no seed has responded and new nodes of two clusters
-// do, none of them is used. A new node that doesn't respond delays the others by 0.5 s at most.
+// The hosts of the data source name are called seeds. The first server that responds decides which
+// cluster the driver uses, and the seeds get 0.5 s to respond before discovered nodes count. If no
+// seed has responded, and discovered nodes of two different clusters do, the driver uses none of
+// them. A discovered node that doesn't respond delays the others by 0.5 s at most.
 //
-// A seed can't be a Unix socket. If the seed's password is from the password file, a node with
-// a line of its own gets that line's password, and the file is read again for each login.
+// A seed can't be a Unix socket. If the seed's password comes from the password file, the driver
+// reads that file again for each login. A node that has its own line there gets that line's password.
 // [Cluster.SetNodes] checks new credentials on the discovered nodes, and connects to a new seed
 // only when it is needed.
 //
-// With writer_order=listed, a node that has a seed's address has that seed's place among the writers,
-// and the other nodes follow. With discover=dns, the addresses of a host share its place.
+// With writer_order=listed, the nodes that have a seed's address come first among the writers, in
+// the order of the seeds. With discover=dns, all addresses of a host have that host's position.
 //
 // With discover=dns, each address gets its host's port, zone and weight. A host keeps its nodes
 // if its lookup fails, and loses them if its name no longer exists. An endpoint of Aurora DSQL
 // stays one node. The addresses of SRV targets are cached, so that connections can be opened
 // while DNS fails; a [DialFunc] gets the targets' names instead.
 //
-// With discover=sql, the driver keeps querying one node. It queries another after a failure,
-// and to confirm the loss of most nodes. A loopback address that a remote server lists isn't
-// dialed unless it is a seed, because any local process could listen there and receive the
-// password. With a DialFunc, only loopback addresses and localhost count as local. In a mesh, a
-// new provider that is silent delays each request by dial_timeout. After a switchover of Aurora,
-// an instance doesn't join while its name still leads to the renamed old instance.
+// With discover=sql, the driver keeps querying one node. It queries another node after a
+// failure, and to confirm a list from which most nodes are missing.
+//
+// A loopback address that a remote server lists isn't dialed unless it is a seed, because any local
+// process could listen there and receive the password. With a DialFunc, only loopback addresses and
+// localhost count as local.
+//
+// In a mesh, a new provider that doesn't respond delays each request for the list by dial_timeout.
+// After a switchover of Aurora, an instance isn't added while its name still resolves to the old,
+// renamed instance.
 //
 // # Wrong and missing answers
 //
@@ -485,8 +499,8 @@ func convertSlice[From, To any](list []From, convert func(From) To) []To {
 //   - While no node takes writes, the driver asks as often as after a failure, and discover=sql
 //     asks the seeds first.
 //   - If the list has moved to another cluster, the driver replaces all nodes. It does so only if
-//     none of them takes writes, a new node does, and either all seeds or all listed nodes have
-//     left the old cluster.
+//     no current node takes writes, a new node takes writes, and either all seeds or all listed
+//     nodes have left the old cluster.
 //
 // # TLS
 //
@@ -496,8 +510,8 @@ func convertSlice[From, To any](list []From, convert func(From) To) []To {
 //   - for an SRV target, the target if it is inside the record's domain, and otherwise the domain;
 //   - for a node from a query or a function, its server name if one is given, otherwise its host.
 //
-// If the seed verifies another name than the address that it dials (hostaddr, or
-// TLSConfig.ServerName), that name is used for all nodes without a server name of their own.
+// With hostaddr or TLSConfig.ServerName, the seed's certificate is checked against a name other than
+// the dialed address. The driver then uses that name for every node that has no server name of its own.
 type DiscoveredNode struct {
 	// Addr is host:port. A host alone gets the port of the data source name.
 	Addr string

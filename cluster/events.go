@@ -25,31 +25,35 @@ import (
 // return quickly and must not use the cluster. A panic in a callback is recovered, and logged the
 // first time for each callback.
 //
-// An unused cluster with one address stops probing after 30 s, unless a listener has StateChanged
-// or RoleChanged.
+// A cluster with one address stops probing when it has been unused for 30 s. It keeps probing
+// while a listener has StateChanged or RoleChanged, so that those callbacks miss no change.
 type EventListener struct {
 	// StateChanged is called when a node's state has changed.
 	StateChanged func(node string, to health.State, reason health.Reason)
-	// RoleChanged is called when a node's role has changed. why is set if the node takes no writes.
+	// RoleChanged is called when a node's role has changed. If the node takes no writes, why gives
+	// the reason.
 	RoleChanged func(node string, to Role, why string)
 	// NodesChanged is called when SetNodes or discovery has added or removed nodes. A node whose
 	// user, password or other connection settings have changed is in both lists.
 	NodesChanged func(added, removed []string)
 	// Picked is called when an operation has acquired a connection to node.
 	Picked func(node string)
-	// Retried is called before a statement that failed on node is retried. kind names the failure,
-	// for example "Conflict" or "Connection".
+	// Retried is called before a statement or transaction that failed on node is retried. kind names
+	// the failure, for example "Conflict" or "Connection".
 	Retried func(node, kind string)
-	// Resolved is called when the commit fence has tried to resolve a commit whose response from
-	// node was lost. The outcome is Committed, DefinitelyAborted, or CommitSent if that failed.
+	// Resolved is called when node's response to a commit was lost, and the commit fence has tried
+	// to find out what happened. The outcome is Committed or DefinitelyAborted, or CommitSent if the
+	// fence couldn't find out.
 	Resolved func(node string, outcome Outcome, took time.Duration)
 	// Warned is called when something about the configuration or the servers looks wrong.
 	Warned func(message string)
-	// Attempted is called when an attempt has ended; a query ends with its last row. ctx is the
-	// operation's context, or that of Begin for a rollback, and may be done.
+	// Attempted is called when an attempt has ended. The attempt of a query ends when its last row
+	// has been read. ctx is the operation's context, and may already be done. A rollback has no
+	// context of its own, so it is reported with the context of Begin.
 	Attempted func(ctx context.Context, attempt AttemptEvent)
-	// Calling is called when an operation begins. The attempts and Attempted get the returned
-	// context, which must be derived from ctx. end is called once, when the operation has ended.
+	// Calling is called when an operation begins, for example to start a tracing span. It returns a
+	// context, which must be derived from ctx. The driver runs the operation's attempts with that
+	// context, and passes it to Attempted. The driver calls end once, when the operation has ended.
 	// Both results may be nil.
 	Calling func(ctx context.Context, call CallEvent) (_ context.Context, end func(CallEvent))
 }
@@ -62,19 +66,20 @@ func (l *EventListener) watchNodes(t *topology.Topology) (stop func()) {
 	return t.Idle().Watch()
 }
 
-// CallEvent describes an operation with all its attempts, as its caller sees it. It has no
-// arguments of statements. Only Command, SQL, Batch, Database and Start are set before the
-// operation has ended.
+// CallEvent describes a whole operation, including all its attempts. It never holds a statement's
+// arguments. When the operation begins, only Command, SQL, Batch, Database and Start are set.
 type CallEvent struct {
 	// Command and SQL are as in AttemptEvent.
 	Command, SQL string
 	// Batch has the texts of a batch's statements, and must not be changed.
 	Batch []string
-	// Node, Engine and Database are those of the attempt that has succeeded, or else of the last.
+	// Node, Engine and Database describe the successful attempt. If all attempts have failed, they
+	// describe the last one.
 	Node, Engine, Database string
-	// Attempts is the number of attempts, without hedges.
+	// Attempts is the number of attempts. The second request of a hedged read doesn't count.
 	Attempts int
-	// Start and Duration include the waits between attempts.
+	// Start is when the operation began. Duration is how long it took, including the waits
+	// between attempts.
 	Start    time.Time
 	Duration time.Duration
 	// Outcome and Err are as in AttemptEvent, but for the whole operation.
@@ -82,38 +87,42 @@ type CallEvent struct {
 	Err     error
 }
 
-// AttemptEvent describes one attempt of an operation. It has no arguments of statements.
+// AttemptEvent describes one attempt of an operation. It never holds a statement's arguments.
 type AttemptEvent struct {
 	// Command is "COMMIT", "ROLLBACK", "PREPARE" or "PING" for the methods of those
 	// names, and empty for a statement. BEGIN is part of the first statement's attempt.
 	Command string
 	// SQL is the text that was run or prepared.
 	SQL string
-	// Batch is the number of statements of a batch, and otherwise 0. SQL may then be only
-	// the first write among them, or the first read.
+	// Batch is the number of statements if the operation is a batch, and otherwise 0. For a batch,
+	// SQL may hold only one statement: the first write, or the first read if there is no write.
 	Batch int
 	// Node is the node's address and Engine its kind of server. Both are empty if no node
 	// was found, and for a Ping of the whole cluster.
 	Node, Engine string
 	// Database is the name of the database.
 	Database string
-	// Number counts the attempts of the operation from 1. A transaction that RunTx runs
-	// again consists of new operations.
+	// Number counts the attempts of the operation from 1. When RunTx runs a transaction again,
+	// its statements are new operations, so their numbers start at 1 again.
 	Number int
-	// Hedge is set for the attempt of a hedged read on its second node. It has the Number of
-	// the first. The loser of the two may be reported after the operation has returned.
+	// Hedge is set if this attempt is the copy of a hedged read that was sent to a second node. It
+	// has the same Number as the original attempt. The slower of the two attempts may be reported
+	// after the operation has returned.
 	Hedge bool
-	// Abandoned is set for the loser of a hedged read if the driver has cancelled it. That is
-	// no failure, so Err is nil.
+	// Abandoned is set if the driver has cancelled this attempt of a hedged read because the other
+	// attempt was faster. That is not a failure, so Err is nil.
 	Abandoned bool
-	// Start and Duration include the wait for a connection, which took Waited, and
-	// the commit fence's inquiry after a lost answer.
+	// Start is when the attempt began, and Duration is how long it took. Waited is the part of
+	// Duration that was spent waiting for a connection. If the response to a commit was lost,
+	// Duration also includes the time that the commit fence took to find the outcome.
 	Start            time.Time
 	Duration, Waited time.Duration
-	// Outcome is Unknown if the attempt succeeded and decided nothing, as a statement
-	// inside a transaction does. That of a rollback is DefinitelyAborted.
+	// Outcome is what is known about the attempt's effect. A successful statement inside a
+	// transaction has the outcome Unknown, because it isn't committed yet. A rollback has the
+	// outcome DefinitelyAborted.
 	Outcome Outcome
-	// Err is the attempt's error, or that of the COMMIT that was sent with it.
+	// Err is the attempt's error. If COMMIT was sent together with the statement, as with
+	// [WithCommit], Err may be the error of that COMMIT.
 	Err error
 }
 

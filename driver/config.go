@@ -14,18 +14,18 @@ type Config = cluster.Config
 // ParseConfig parses data source names. Change the result as needed and pass it to [NewConnector].
 func ParseConfig(names ...string) (Config, error) { return cluster.ParseConfig(names...) }
 
-// FromDB returns the cluster behind a *sql.DB that was opened with this
-// driver: for statistics, and for use without database/sql. The cluster
-// belongs to the DB: don't close it.
+// FromDB returns the cluster behind a *sql.DB that was opened with this driver. Use the cluster to
+// read statistics, or as a pool with pgx's interface. It belongs to the DB, so don't close it.
 //
-// If the program mainly uses the pool, open that first and call [OpenDBFromPool]. Otherwise:
+// If the program mainly uses the pool, open the pool first and call [OpenDBFromPool]. A pool from
+// FromDB has two drawbacks:
 //   - Closing the DB, as a migration tool may do, closes the pool too.
 //   - While the DB has no handle, for example after SetConnMaxIdleTime has closed the last one, the pool
 //     keeps no idle connection, and each call after a pause logs in. Set min_idle=1 to prevent that.
 //
-// Behind a wrapper, for tracing for example, FromDB needs one of the DB's connections,
-// and waits for it for five seconds at most. If the wrapper makes that impossible, call
-// [Connector.Cluster] before the connector is wrapped.
+// If the driver is wrapped, for example by a tracing library, FromDB finds the cluster through one
+// of the DB's connections. It waits at most five seconds for that connection. If the wrapper hides
+// the driver's connection, call [Connector.Cluster] before wrapping the connector.
 func FromDB(db *sql.DB) (*cluster.Cluster, error) {
 	if c, ok := db.Driver().(boundDriver); ok {
 		return c.clusterOf()
