@@ -101,6 +101,24 @@ func ExampleFromDB_logger() {
 	// Output: 3 <nil>
 }
 
+// At the debug level, the logger also gets each retry and each change of a circuit breaker.
+func ExampleFromDB_debugLog() {
+	ctx := context.Background()
+	_, db, stop := openBank(ctx)
+	defer stop()
+
+	c, err := driver.FromDB(db)
+	if err != nil {
+		log.Fatal(err)
+	}
+	var level slog.LevelVar
+	c.SetLogger(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: &level})))
+	level.Set(slog.LevelDebug) // at any time
+
+	fmt.Println(db.PingContext(ctx))
+	// Output: <nil>
+}
+
 // pgx's tracers are told of every statement, prepare and connection.
 func ExampleNewConnector_tracing() {
 	sim, stop := startSimulator()
