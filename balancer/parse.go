@@ -29,5 +29,5 @@ func Parse(name string) (Picker, error) {
 	if i := slices.Index(Names(), cmp.Or(name, DefaultName)); i >= 0 {
 		return builtinPickers()[i], nil
 	}
-	return nil, fmt.Errorf("balancer: unknown picker %q; known are %s", name, strings.Join(Names(), ", "))
+	return nil, fmt.Errorf("balancer: unknown picker %q: want one of %s", name, strings.Join(Names(), ", "))
 }

@@ -270,6 +270,32 @@ func TestBreakerChangesAreLogged(t *testing.T) {
 	})
 }
 
+// An operation that fails at once can end the half-open state between two ticks of the monitor.
+func TestShortBreakerStatesAreLogged(t *testing.T) {
+	inLedger(t, "", func(t *testing.T, l *native) {
+		log := newDebugLog()
+		config, err := cluster.ParseConfig(l.sim.DSN())
+		require.NoError(t, err)
+		config.Nodes = config.Nodes[:1] // a single node gets work although its breaker is open
+		config.DialFunc, config.Logger = l.sim.Dial, slog.New(log)
+		c, err := cluster.Open(t.Context(), config)
+		require.NoError(t, err)
+		defer c.Close()
+		_, err = l.sim.Node(1).CutBefore(simnode.Commands("update"), 1000)
+		require.NoError(t, err)
+		for end := time.Now().Add(2500 * time.Millisecond); time.Now().Before(end); virtualtime.Sleep(10 * time.Millisecond) {
+			_, err := c.Exec(t.Context(), "update ledger set n = 1")
+			require.Error(t, err)
+		}
+		virtualtime.Sleep(100 * time.Millisecond)
+		var states []string
+		for _, r := range log.with(breakerMessage) {
+			states = append(states, r.attrs["to"])
+		}
+		require.Equal(t, []string{"open", "half-open", "open", "half-open", "open"}, states)
+	})
+}
+
 func TestNoDebugRecordsWithoutLogger(t *testing.T) {
 	log, previous := newDebugLog(), slog.Default()
 	slog.SetDefault(slog.New(log))

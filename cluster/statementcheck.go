@@ -36,6 +36,7 @@ func (k statementCheck) run(ctx context.Context) (result error) {
 		case k.replicaMayLag(ctx) && s.cluster.topology.Writable():
 			s.server.release(false)
 			s.route.needsWriter = true
+			s.cluster.events.logRetry(ctx, retryRecord{attempt: o.attempts, err: err})
 		default:
 			return s.recordFailure(o, o.withEarlier(err))
 		}

@@ -89,11 +89,21 @@ const (
 type Breaker struct {
 	circuit *gobreaker.TwoStepCircuitBreaker[struct{}]
 	changed atomic.Bool
+	// changes holds the changes of state that the monitor hasn't reported yet. A breaker can become
+	// half-open and open again between two ticks, which State wouldn't show.
+	changes chan breakerChange
 }
+
+// breakerChange is one change of a breaker's state.
+type breakerChange struct{ from, to BreakerState }
+
+// maxBreakerChanges limits Breaker.changes; later changes are dropped. A breaker changes at most
+// three times a second, so only one without a running monitor reaches the limit.
+const maxBreakerChanges = 32
 
 // NewBreaker returns a closed breaker. The name is used only in messages.
 func NewBreaker(name string) *Breaker {
-	b := &Breaker{}
+	b := &Breaker{changes: make(chan breakerChange, maxBreakerChanges)}
 	b.circuit = gobreaker.NewTwoStepCircuitBreaker[struct{}](gobreaker.Settings{
 		Name:         name,
 		MaxRequests:  breakerTrials,
@@ -105,11 +115,31 @@ func NewBreaker(name string) *Breaker {
 			return c.ConsecutiveFailures >= breakerConsecutive ||
 				total >= breakerMinRequests && float64(c.TotalFailures) >= breakerFailureRatio*float64(total)
 		},
-		// This runs under gobreaker's mutex, so it only sets a flag.
-		OnStateChange: func(string, gobreaker.State, gobreaker.State) { b.changed.Store(true) },
+		OnStateChange: b.recordChange,
 		IsExcluded:    func(err error) bool { return errors.Is(err, errBreakerIgnore) },
 	})
 	return b
+}
+
+// recordChange runs under gobreaker's mutex, so it doesn't block or call the application.
+func (b *Breaker) recordChange(_ string, from, to gobreaker.State) {
+	b.changed.Store(true)
+	select {
+	case b.changes <- breakerChange{breakerStateOf(from), breakerStateOf(to)}:
+	default:
+	}
+}
+
+// reportChanges calls report for each change that it hasn't reported yet, the oldest first.
+func (b *Breaker) reportChanges(report func(from, to BreakerState)) {
+	for {
+		select {
+		case change := <-b.changes:
+			report(change.from, change.to)
+		default:
+			return
+		}
+	}
 }
 
 // Allow reports whether an operation may go to the node. If ok is true, the caller must call done
@@ -140,8 +170,10 @@ func (b *Breaker) Allow() (done func(BreakerResult), ok bool) {
 }
 
 // State returns the breaker's state. It moves an open breaker to half-open when that is due.
-func (b *Breaker) State() BreakerState {
-	switch b.circuit.State() {
+func (b *Breaker) State() BreakerState { return breakerStateOf(b.circuit.State()) }
+
+func breakerStateOf(s gobreaker.State) BreakerState {
+	switch s {
 	case gobreaker.StateOpen:
 		return BreakerOpen
 	case gobreaker.StateHalfOpen:
