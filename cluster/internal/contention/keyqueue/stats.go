@@ -10,8 +10,8 @@ type Stats struct {
 	// for, WaitTime in all.
 	Entered, Waited int64
 	WaitTime        time.Duration
-	// LongestWait and LongestQueue are the largest so far, of waits that led to a
-	// turn.
+	// LongestWait is the longest wait so far that has led to a turn. LongestQueue is the most operations
+	// that have waited for one key at a time.
 	LongestWait  time.Duration
 	LongestQueue int
 	// RefusedFull and RefusedLate count the operations that were refused at once,
