@@ -346,19 +346,24 @@ func (n *Node) joinLocks(core *node.Node) *lock.Manager {
 	if n.sim.locks == nil {
 		return lock.NewManager()
 	}
-	return n.sim.locks.Join(func() bool {
-		switch {
-		case n.frozen.Load():
-			return true
-		case !n.sim.network.Disrupted(): // a node that only starts or lags can still release its locks
-			return false
-		case n.cutOff():
-			return true
-		case !core.Member():
-			return core.Reads() != nil
-		}
-		return core.Ready() != nil
-	})
+	return n.sim.locks.Join(func() string { return n.whyCutOff(core) })
+}
+
+// whyCutOff names the fault that keeps one life of the node from its work, or returns "".
+func (n *Node) whyCutOff(core *node.Node) string {
+	switch {
+	case n.frozen.Load():
+		return "the node is frozen"
+	case !n.sim.network.Disrupted(): // a node that only starts or lags can still release its locks
+		return ""
+	case core.Member() && !core.HearsMajority():
+		return "the node hears no majority of the nodes"
+	case n.cutOff():
+		return "the node is cut off from the storage"
+	case core.Reads() != nil:
+		return "the node holds no read lease"
+	}
+	return ""
 }
 
 // relay passes the clients of one life of the node on to the PostgreSQL server.

@@ -100,7 +100,8 @@ func (t *transaction) Commit(ctx context.Context, c session.Commit) error {
 	return t.reword(c.Propose())
 }
 
-// reword gives a conflict DSQL's message. The detail still names the key and the winner.
+// reword gives a conflict DSQL's message. The detail still names the key and the winner, and the
+// message the fault that has caused it.
 func (t *transaction) reword(err error) error {
 	var lost *sqlerr.Error
 	if !errors.As(err, &lost) || lost.Code != "40001" {
@@ -109,5 +110,5 @@ func (t *transaction) reword(err error) error {
 	if t.content == changesSchema && lost.Rival != 0 {
 		return dialect.SchemaConflict.Err().WithDetail("%s", lost.Detail)
 	}
-	return dialect.RowConflict.Err().WithDetail("%s", lost.Detail)
+	return dialect.RowConflict.Err().WithCause(lost.Cause).WithDetail("%s", lost.Detail)
 }

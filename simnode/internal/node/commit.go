@@ -42,7 +42,7 @@ func (c *core) commit(keys []txlog.KeyRef, writes []txlog.Write, wall time.Time,
 func (c *core) begin(r origin.Request, now time.Duration) {
 	c.pending[r.TxID] = &pending{txid: r.TxID, deadline: now + c.cfg.patience, parts: r.After > 0}
 	if c.phase != serving || c.failed != nil || !c.isMember() {
-		c.result(origin.Result{TxID: r.TxID, Outcome: origin.NoMajority}, now)
+		c.result(origin.Result{TxID: r.TxID, Outcome: origin.NoMajority, Why: whyNotVoting}, now)
 		return
 	}
 	if c.holds > 0 {

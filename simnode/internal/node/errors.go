@@ -9,6 +9,12 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
 )
 
+// These are the reasons for origin.NoMajority when the nodes weren't asked to vote.
+const (
+	whyNotVoting      = "the node can't ask for a majority, because it is not a serving member of the cluster"
+	whyPartUnanswered = "the storage did not take the transaction's rows in time"
+)
+
 // errNotReady is what a node that can't serve says to every statement.
 func errNotReady(why string) error {
 	return sqlerr.New("57P03", "the database system is not accepting connections").WithDetail("%s", upperFirst(why)+".")
@@ -54,7 +60,7 @@ func (n *Node) outcome(r *answer) (txlog.LSN, error) {
 		}
 		return 0, err
 	case origin.NoMajority:
-		return 0, sqlerr.Conflict().WithDetail("no majority of votes")
+		return 0, sqlerr.Conflict().WithCause(r.Why).WithDetail("no majority of votes")
 	case origin.Refused:
 		return 0, errRefused(r.Why)
 	case origin.Cancelled:

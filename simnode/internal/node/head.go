@@ -105,5 +105,5 @@ func errRefused(why string) error {
 	if strings.HasPrefix(why, message.NoQuorum) {
 		return sqlerr.New("53000", "the transaction is not committed: %s", why)
 	}
-	return sqlerr.Conflict().WithDetail("the storage refused the transaction: %s", why)
+	return sqlerr.Conflict().WithCause("the storage refused the commit").WithDetail("the storage refused the transaction: %s", why)
 }

@@ -30,7 +30,7 @@ func (c *core) part(of txlog.TxID, keys []txlog.KeyRef, writes message.Packed, n
 	if c.phase != serving || c.failed != nil {
 		id := c.origin.NextTxID()
 		c.pending[id] = &pending{txid: id}
-		c.result(origin.Result{TxID: id, Outcome: origin.NoMajority}, now)
+		c.result(origin.Result{TxID: id, Outcome: origin.NoMajority, Why: whyNotVoting}, now)
 		return id
 	}
 	id, out := c.origin.Part(of, keys, writes, now)
@@ -81,7 +81,7 @@ func (p *partSender) wait(ctx context.Context, unanswered int) error {
 			return errGone()
 		}
 		if r.Outcome == origin.InDoubt {
-			r.Outcome = origin.NoMajority // nothing was proposed: it is an abort
+			r.Outcome, r.Why = origin.NoMajority, whyPartUnanswered // nothing was proposed: it is an abort
 		}
 		if r.Outcome != origin.Committed {
 			_, err := p.outcome(&r)

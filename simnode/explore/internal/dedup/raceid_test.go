@@ -58,3 +58,18 @@ func TestARaceBeforeACommitIsNamedAfterItsWrite(t *testing.T) {
 	run.Statements = []record.Statement{run.Statements[0], run.Statements[4], run.Statements[1], run.Statements[2]}
 	require.Equal(t, "stock", racedTable(run))
 }
+
+// A stored baseline must survive a change of the server's messages.
+func TestAnIDHasNoMessageOfTheServer(t *testing.T) {
+	idAfter := func(kind report.Kind, message string) string {
+		run := raceOfTwoRoutes()
+		last := &run.Statements[len(run.Statements)-1]
+		last.Code, last.Message = "40001", message
+		anomaly := new(Set).Identify(run, oracle.Verdict{Kind: kind, Reference: &record.Run{}})
+		return Effect{Anomaly: anomaly, Finding: &report.Finding{Kind: kind}}.id()
+	}
+	const conflict = "could not serialize access due to concurrent update"
+	for _, kind := range []report.Kind{report.LostUpdate, report.LostWrite, report.HalfDone, report.NotRetried} {
+		require.Equal(t, idAfter(kind, conflict), idAfter(kind, conflict+": the commit has no majority"), kind)
+	}
+}

@@ -32,6 +32,8 @@ type Error struct {
 	Routine string
 	// Rival is set if a commit has lost to another transaction. Clients don't get it.
 	Rival Rival
+	// Cause is the end of Message that WithCause has added.
+	Cause string
 }
 
 // Rival says how far the transaction was that a commit has lost to.
@@ -75,6 +77,15 @@ func TooDeep(limit int, what string) *Error {
 func Conflict() *Error {
 	return New("40001", "could not serialize access due to concurrent update").
 		WithHint("The transaction might succeed if retried.")
+}
+
+// WithCause returns e with a cause after its message. It is for a Conflict that a fault has caused, and
+// no other transaction: drivers print only the message. An empty cause changes nothing.
+func (e *Error) WithCause(cause string) *Error {
+	if cause != "" {
+		e.Message, e.Cause = e.Message+": "+cause, cause
+	}
+	return e
 }
 
 // WithDetail returns e with the detail set.

@@ -28,10 +28,10 @@ func NewCluster() *Cluster {
 	return c
 }
 
-// Join adds one life of a node, until Leave. cutOff reports whether a fault keeps it from its
-// work; nil means never. cutOff must not wait.
-func (c *Cluster) Join(cutOff func() bool) *Manager {
-	m := &Manager{cluster: c, cutOff: cutOff, tables: map[string]*entry{}, sessions: map[*Session]struct{}{}}
+// Join adds one life of a node, until Leave. whyCutOff names the fault that keeps the node from
+// its work, or returns "" if there is none; nil means never. It must not wait.
+func (c *Cluster) Join(whyCutOff func() string) *Manager {
+	m := &Manager{cluster: c, whyCutOff: whyCutOff, tables: map[string]*entry{}, sessions: map[*Session]struct{}{}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.nodes = append(c.nodes, m)

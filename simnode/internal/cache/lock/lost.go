@@ -38,7 +38,15 @@ type Chore struct {
 }
 
 // CutOff reports whether a fault keeps the node from its work.
-func (m *Manager) CutOff() bool { return m.cutOff != nil && m.cutOff() }
+func (m *Manager) CutOff() bool { return m.fault() != "" }
+
+// fault names what keeps the node from its work, or returns "".
+func (m *Manager) fault() string {
+	if m.whyCutOff == nil {
+		return ""
+	}
+	return m.whyCutOff()
+}
 
 // Leave takes a node that has ended out of the cluster.
 func (m *Manager) Leave() {

@@ -8,8 +8,8 @@ import (
 // Manager is the lock table of one node. NewManager and Cluster.Join make one. It is safe for
 // concurrent use.
 type Manager struct {
-	cluster *Cluster
-	cutOff  func() bool
+	cluster   *Cluster
+	whyCutOff func() string // see Cluster.Join
 	// fair makes a request wait behind the waiters that it excludes, as PostgreSQL does for tables.
 	// A request for a row waits for holders only.
 	fair bool

@@ -87,7 +87,7 @@ func (m *Machine) Restart(inc txlog.Incarnation) Output {
 	var out Output
 	for _, c := range m.order {
 		if m.open[c.txid] == c && c.phase == voting {
-			out.add(m.giveUp(c, Result{TxID: c.txid, Outcome: NoMajority}))
+			out.add(m.giveUp(c, Result{TxID: c.txid, Outcome: NoMajority, Why: "the node restarted before a majority had voted"}))
 		}
 	}
 	return out

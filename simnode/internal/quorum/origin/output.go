@@ -68,7 +68,7 @@ type Result struct {
 	Winner    txlog.TxID
 	WinnerLSN txlog.LSN
 
-	// Why is the storage's reason for Refused.
+	// Why is the storage's reason for Refused, and the node's for NoMajority.
 	Why string
 	// First is the first value of an Allocated block.
 	First int64

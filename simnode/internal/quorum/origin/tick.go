@@ -1,6 +1,7 @@
 package origin
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
@@ -67,10 +68,12 @@ func (m *Machine) waitedLong(c *commit, now time.Duration) bool {
 // timeout ends a proposal without a majority. If anybody rejected it for another
 // transaction, that is the more useful thing to say.
 func (m *Machine) timeout(c *commit) Output {
-	if len(c.rejects) > 0 && len(c.accepts)+len(c.rejects) >= m.majority() {
+	votes := len(c.accepts) + len(c.rejects)
+	if len(c.rejects) > 0 && votes >= m.majority() {
 		return m.giveUp(c, c.rejection(c.rejects[0]))
 	}
-	return m.giveUp(c, Result{TxID: c.txid, Outcome: NoMajority})
+	why := fmt.Sprintf("the commit has no majority: it got %d of %d votes in time, and needs %d", votes, len(m.cfg.Members), m.majority())
+	return m.giveUp(c, Result{TxID: c.txid, Outcome: NoMajority, Why: why})
 }
 
 // doubt tells the client that the outcome is open (rule 22). A transaction goes on

@@ -1,0 +1,119 @@
+package simnode_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
+)
+
+const (
+	conflictMessage     = "could not serialize access due to concurrent update"
+	dsqlConflictMessage = "change conflicts with another transaction (OC000)"
+)
+
+// noticeTime is well above the 250 ms after which a silent node counts as gone.
+const noticeTime = 600 * time.Millisecond
+
+func atNodes(numbers ...int) (side []simnode.Endpoint) {
+	for _, n := range numbers {
+		side = append(side, simnode.AtNode(n))
+	}
+	return side
+}
+
+// killing returns a fault that kills some nodes.
+func killing(numbers ...int) func(*simnode.Sim) {
+	return func(sim *simnode.Sim) {
+		for _, n := range numbers {
+			sim.Node(n).Kill()
+		}
+	}
+}
+
+func freezing(numbers ...int) func(*simnode.Sim) {
+	return func(sim *simnode.Sim) {
+		for _, n := range numbers {
+			sim.Node(n).Freeze()
+		}
+	}
+}
+
+func splitting(a, b []simnode.Endpoint) func(*simnode.Sim) {
+	return func(sim *simnode.Sim) { sim.Partition(a, b) }
+}
+
+func TestTheMessageNamesALostMajority(t *testing.T) {
+	const (
+		update     = "update t set n = 1"
+		large      = "insert into t select i, 0 from generate_series(2, 700) i"
+		lock       = "select pg_advisory_xact_lock(1)"
+		oneOfThree = ": the commit has no majority: it got 1 of 3 votes in time, and needs 2"
+		twoOfFive  = ": the commit has no majority: it got 2 of 5 votes in time, and needs 3"
+	)
+	withoutStorage := splitting(atNodes(1), []simnode.Endpoint{simnode.AtStorage()})
+	for name, c := range map[string]struct {
+		cfg   simnode.Config
+		fault func(*simnode.Sim)
+		// before runs in a transaction on node 1 before the fault, and failing after it.
+		before, failing, want string
+	}{
+		"two of three killed":  {simnode.Config{}, killing(2, 3), update, "commit", conflictMessage + oneOfThree},
+		"two of three frozen":  {simnode.Config{}, freezing(2, 3), update, "commit", conflictMessage + oneOfThree},
+		"one of three cut off": {simnode.Config{}, splitting(atNodes(1), atNodes(2, 3)), update, "commit", conflictMessage + oneOfThree},
+		"three of five killed": {simnode.Config{Nodes: 5}, killing(3, 4, 5), update, "commit", conflictMessage + twoOfFive},
+		"two of five cut off":  {simnode.Config{Nodes: 5}, splitting(atNodes(1, 2), atNodes(3, 4, 5)), update, "commit", conflictMessage + twoOfFive},
+		"serializable":         {simnode.Config{}, killing(2, 3), "set transaction isolation level serializable; " + update, "commit", conflictMessage + oneOfThree},
+		"a large transaction":  {simnode.Config{}, killing(2, 3), large, "commit", conflictMessage + oneOfThree},
+		"DSQL":                 {simnode.Config{DSQL: true}, killing(2, 3), update, "commit", dsqlConflictMessage + oneOfThree},
+		"a lock in the minority": {
+			simnode.Config{},
+			splitting(atNodes(1), atNodes(2, 3)), update, lock,
+			conflictMessage + ": the node hears no majority of the nodes",
+		},
+		// In the remaining cases the majority isn't lost, whatever the detail says.
+		"a lock without the storage": {
+			simnode.Config{Mode: simnode.Eventual},
+			withoutStorage, update, lock,
+			conflictMessage + ": the node is cut off from the storage",
+		},
+		"a large transaction of a single writer without the storage": {
+			simnode.Config{SingleWriter: true, PromoteAfter: time.Hour},
+			withoutStorage, large, "commit",
+			conflictMessage + ": the storage did not take the transaction's rows in time",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simbed.Virtual(t, c.cfg, func(t *testing.T, sim *simnode.Sim) {
+				conn := simbed.Connect(t, sim, 1)
+				simbed.Exec(t, conn, "begin; "+c.before)
+				c.fault(sim)
+				<-time.After(noticeTime)
+				_, err := attempt(conn, c.failing, time.Minute)
+				e := simbed.ServerError(t, err, "40001")
+				require.Equal(t, c.want, e.Message)
+				require.Equal(t, "no majority of votes", e.Detail)
+			})
+		})
+	}
+}
+
+// Programs store and compare these messages, and Explore injects them.
+func TestAConflictHasOnlyTheServersMessage(t *testing.T) {
+	for want, cfg := range map[string]simnode.Config{conflictMessage: {}, dsqlConflictMessage: {DSQL: true}} {
+		simbed.Virtual(t, cfg, func(t *testing.T, sim *simnode.Sim) {
+			loser, winner := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+			sim.Node(3).Kill()
+			simbed.Exec(t, loser, "begin; update t set n = 1")
+			simbed.Exec(t, winner, "update t set n = 2")
+			require.Equal(t, want, simbed.Fails(t, loser, "40001", "commit").Message)
+
+			_, err := sim.RejectCommits(1)
+			require.NoError(t, err)
+			require.Equal(t, want, simbed.Fails(t, loser, "40001", "update t set n = 3").Message)
+		})
+	}
+}
