@@ -1,6 +1,7 @@
 package simnode_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -116,4 +117,78 @@ func TestAConflictHasOnlyTheServersMessage(t *testing.T) {
 			require.Equal(t, want, simbed.Fails(t, loser, "40001", "update t set n = 3").Message)
 		})
 	}
+}
+
+// majorityEvents returns the source and the text of each event about the majority.
+func majorityEvents(sim *simnode.Sim) (lines []string) {
+	for _, e := range sim.Events() {
+		if e.Kind == "majority" {
+			lines = append(lines, e.Source+" "+e.Text)
+		}
+	}
+	return lines
+}
+
+func TestEventsFollowTheMajority(t *testing.T) {
+	const regained = "cluster regained"
+	lost := func(nodes string) string { return "cluster lost, because " + nodes + " nodes can vote; commits fail" }
+	for name, c := range map[string]struct {
+		cfg   simnode.Config
+		fault func(*simnode.Sim)
+		want  []string
+	}{
+		"one of three killed":  {simnode.Config{}, killing(2), nil},
+		"one of three frozen":  {simnode.Config{}, freezing(2), nil},
+		"two of five killed":   {simnode.Config{Nodes: 5}, killing(1, 2), nil},
+		"replicas killed":      {simnode.Config{SingleWriter: true}, killing(2, 3), nil},
+		"two of three killed":  {simnode.Config{}, killing(1, 2), []string{lost("1 of 3"), regained}},
+		"two of three frozen":  {simnode.Config{}, freezing(1, 2), []string{lost("1 of 3"), regained}},
+		"all killed":           {simnode.Config{}, killing(1, 2, 3), []string{lost("1 of 3"), regained}},
+		"all frozen":           {simnode.Config{}, freezing(1, 2, 3), []string{lost("1 of 3"), regained}},
+		"two of four killed":   {simnode.Config{Nodes: 4}, killing(1, 2), []string{lost("2 of 4"), regained}},
+		"three of five killed": {simnode.Config{Nodes: 5}, killing(1, 2, 3), []string{lost("2 of 5"), regained}},
+		"one of three cut off": {
+			simnode.Config{},
+			splitting(atNodes(3), atNodes(1, 2)),
+			[]string{"node/3 lost by this node, which hears too few others; its commits fail", "node/3 regained by this node"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simbed.Virtual(t, c.cfg, func(t *testing.T, sim *simnode.Sim) {
+				c.fault(sim)
+				<-time.After(noticeTime)
+				require.Len(t, majorityEvents(sim), len(c.want)/2, "during the fault")
+				require.NoError(t, sim.EndFaults(t.Context()))
+				<-time.After(noticeTime)
+				require.NoError(t, sim.Close())
+				require.Equal(t, c.want, majorityEvents(sim))
+			})
+		})
+	}
+}
+
+func TestAnEvenSplitLosesTheMajority(t *testing.T) {
+	simbed.Virtual(t, simnode.Config{Nodes: 4}, func(t *testing.T, sim *simnode.Sim) {
+		heal := sim.Partition(atNodes(1, 2), atNodes(3, 4))
+		<-time.After(noticeTime)
+		require.Contains(t, majorityEvents(sim), "cluster lost, because no node hears enough others; commits fail")
+		heal()
+		<-time.After(noticeTime)
+		all := strings.Join(majorityEvents(sim), "\n")
+		require.Contains(t, all, "cluster regained")
+		require.Equal(t, strings.Count(all, "lost"), strings.Count(all, "regained"), all)
+	})
+}
+
+func TestTheMajorityIsThatOfThePresentMembers(t *testing.T) {
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		_, err := sim.AddNode(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, sim.RemoveNode(t.Context(), 1))
+		sim.Node(2).Kill()
+		<-time.After(noticeTime)
+		require.Empty(t, majorityEvents(sim))
+		sim.Node(4).Kill()
+		require.Equal(t, []string{"cluster lost, because 1 of 3 nodes can vote; commits fail"}, majorityEvents(sim))
+	})
 }

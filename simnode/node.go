@@ -250,6 +250,7 @@ func (n *Node) begin() error {
 		return fmt.Errorf("simnode: node %d: %w", n.number, err)
 	}
 	n.process.Store(p)
+	n.sim.majority.processChanged(n)
 	n.sim.faults.MarkEnded(n.number, "kill")
 	p.sessions.KeepVersions()
 	n.sim.controller.Wake()
@@ -267,11 +268,12 @@ func (n *Node) launch() (*process, error) {
 	core, err := node.Start(node.Config{
 		ID: txlog.NodeID(n.number), Members: members, ClusterID: n.sim.clusterID,
 		Fabric: n.sim.fabric, Clock: n.sim.clock, Mode: mode, Log: n.sim.log, Ledger: &n.sim.ledger,
-		Ended:    func(id txlog.NodeID) txlog.Incarnation { return txlog.Incarnation(n.sim.Node(int(id)).ended.Load()) },
-		Compile:  define.Computed,
-		RowOrder: &n.sim.rowOrder,
-		Image:    n.sim.cfg.Image.cache(),
-		Tamper:   n.sim.cfg.Sabotage.tamper(n.number == n.sim.cfg.Nodes),
+		Ended:      func(id txlog.NodeID) txlog.Incarnation { return txlog.Incarnation(n.sim.Node(int(id)).ended.Load()) },
+		OnMajority: func(heard bool) { n.sim.majority.report(n, heard) },
+		Compile:    define.Computed,
+		RowOrder:   &n.sim.rowOrder,
+		Image:      n.sim.cfg.Image.cache(),
+		Tamper:     n.sim.cfg.Sabotage.tamper(n.number == n.sim.cfg.Nodes),
 		// Every life needs a seed of its own, none of them 0.
 		Seed: (n.sim.cfg.Seed+1)<<20 | uint64(n.number)<<12 | n.lives&0xfff | 1<<62,
 	})
@@ -488,6 +490,7 @@ func (n *Node) end(silently bool) {
 		n.sim.record(n.String(), "kill", "the process was killed")
 	}
 	n.unfreeze()
+	n.sim.majority.processChanged(n)
 	n.sim.faults.MarkEnded(n.number, "set_lag", "drain", "set_max_connections")
 	p.server.CloseAll(true)
 	p.joined.Wait()

@@ -55,6 +55,7 @@ func (n *Node) Freeze() Undo {
 	}
 	n.frozen.Store(true)
 	n.sim.record(n.String(), "freeze", "the process is stopped")
+	n.sim.majority.processChanged(n)
 	n.addFault("freeze", "is frozen", n.Thaw)
 	return n.Thaw
 }
@@ -65,6 +66,7 @@ func (n *Node) Thaw() {
 	if n.thaw != nil {
 		n.unfreeze()
 		n.sim.record(n.String(), "thaw", "the process goes on")
+		n.sim.majority.processChanged(n)
 	}
 }
 

@@ -31,7 +31,7 @@ const (
 	FaultReplaceStorage // Sim.StopStorage, and at the end Sim.ReplaceStorage
 	FaultSlowStorage    // Sim.SlowStorage by 100 ms
 	FaultLossyStorage   // Sim.FailStorage of half the requests
-	FaultNoQuorum       // the storage node and another zone stop, so that writes fail; at the end the node is replaced
+	FaultNoQuorum       // the storage loses its quorum: the storage node and another zone stop, so that writes fail; at the end the node is replaced
 
 	FaultAddNode // Sim.AddNode, and at the end Sim.RemoveNode of that node
 

@@ -73,6 +73,7 @@ type Sim struct {
 	engine     *session.SQL
 	roles      []catalog.Role
 	log        *evlog.Log
+	majority   *majorityLog             // nil with Config.SingleWriter, whose writer needs no votes
 	roster     atomic.Pointer[[]*Node]  // see everyNode
 	changing   chan struct{}            // holds a token during AddNode and RemoveNode
 	unsettled  bool                     // guarded by changing; see endChange
@@ -186,6 +187,8 @@ func build(cfg Config) (_ *Sim, err error) {
 	}
 	if cfg.SingleWriter {
 		members = members[:1]
+	} else {
+		s.majority = newMajorityLog(s)
 	}
 	s.volume, err = service.Start(service.Config{
 		Fabric: s.fabric, Clock: s.clock, Members: members, Base: cfg.Image.cache().Checkpoint(),

@@ -238,13 +238,18 @@ func printCluster(w io.Writer, sim *simnode.Sim, postgres bool, roots rootFile) 
 }
 
 // printEvents prints what happened to the cluster and what happens to it until ctx
-// ends.
+// ends. It leaves out the phases of a node's start, which concern only the protocol.
 func printEvents(ctx context.Context, w io.Writer, sim *simnode.Sim) {
+	show := func(e simnode.Event) {
+		if e.Kind != "phase" {
+			printLine(w, "%v", e)
+		}
+	}
 	events, stop := sim.Watch()
 	defer stop()
 	var printed uint64
 	for _, e := range sim.Events() {
-		printLine(w, "%v", e)
+		show(e)
 		printed = e.Seq
 	}
 	for {
@@ -256,7 +261,7 @@ func printEvents(ctx context.Context, w io.Writer, sim *simnode.Sim) {
 				return
 			}
 			if e.Seq > printed {
-				printLine(w, "%v", e)
+				show(e)
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -101,4 +102,32 @@ func TestFaultsRepeatAndFollowTheSeed(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, f.faults.kinds, simnode.FaultDropAfter)
 	require.NotContains(t, f.faults.kinds, simnode.FaultKillHead)
+}
+
+func TestSimPrintsTheMajorityAndNoIncarnations(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var out strings.Builder
+		done := make(chan struct{})
+		go func() { printEvents(ctx, &out, sim); close(done) }() // ends with ctx
+		time.Sleep(time.Second)
+		restart := sim.Node(1).Kill()
+		sim.Node(2).Kill()
+		time.Sleep(time.Second)
+		restart()
+		time.Sleep(time.Second)
+		cancel()
+		<-done
+		require.Regexp(t, `(?s)node/2 +kill .* majority +lost, because 1 of 3 nodes .*node/1 +start .* majority +regained`, out.String())
+		require.NotContains(t, out.String(), "incarnation")
+	})
+}
+
+func TestHelpSaysThatNoQuorumConcernsTheStorage(t *testing.T) {
+	_, err := parseSim([]string{"--help"}, io.Discard)
+	var help helpRequest
+	require.ErrorAs(t, err, &help)
+	require.Regexp(t, `no-quorum stops three of the six storage nodes`, strings.Join(strings.Fields(string(help)), " "))
 }

@@ -36,7 +36,10 @@ func kindNames() string {
 
 // define adds the flag. It returns args with "all" for a --faults that has no list.
 func (f *faultsFlag) define(flags *flag.FlagSet, args []string) []string {
-	flags.Func("faults", "play a fault every "+faultSlot.String()+", of these comma-separated `kinds`: "+kindNames(), func(list string) error {
+	usage := "play a fault every " + faultSlot.String() + ", of these comma-separated `kinds`: " + kindNames() + "\n" +
+		"The kinds from kill-head to no-quorum concern the storage: no-quorum stops\n" +
+		"three of the six storage nodes, and leaves the database nodes their majority."
+	flags.Func("faults", usage, func(list string) error {
 		f.names = append(f.names, strings.Split(list, ",")...)
 		return nil
 	})

@@ -74,6 +74,9 @@ type Config struct {
 	Seed uint64
 	// Log takes what happens to the node; nil records nothing.
 	Log *evlog.Log
+	// OnMajority is called when the node begins or ceases to hear a majority of the members. The
+	// node's loop calls it, so it must not wait. It may be nil.
+	OnMajority func(heard bool)
 	// Ledger hears how transactions end. Nil means one of the node's own.
 	Ledger *xact.Ledger
 	// Tamper changes what the node writes to its cache, to show that an oracle
