@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -92,7 +93,7 @@ func TestTheMessageNamesALostMajority(t *testing.T) {
 				conn := simbed.Connect(t, sim, 1)
 				simbed.Exec(t, conn, "begin; "+c.before)
 				c.fault(sim)
-				<-time.After(noticeTime)
+				virtualtime.Sleep(noticeTime)
 				_, err := attempt(conn, c.failing, time.Minute)
 				e := simbed.ServerError(t, err, "40001")
 				require.Equal(t, c.want, e.Message)
@@ -156,10 +157,10 @@ func TestEventsFollowTheMajority(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			simbed.Virtual(t, c.cfg, func(t *testing.T, sim *simnode.Sim) {
 				c.fault(sim)
-				<-time.After(noticeTime)
+				virtualtime.Sleep(noticeTime)
 				require.Len(t, majorityEvents(sim), len(c.want)/2, "during the fault")
 				require.NoError(t, sim.EndFaults(t.Context()))
-				<-time.After(noticeTime)
+				virtualtime.Sleep(noticeTime)
 				require.NoError(t, sim.Close())
 				require.Equal(t, c.want, majorityEvents(sim))
 			})
@@ -170,10 +171,10 @@ func TestEventsFollowTheMajority(t *testing.T) {
 func TestAnEvenSplitLosesTheMajority(t *testing.T) {
 	simbed.Virtual(t, simnode.Config{Nodes: 4}, func(t *testing.T, sim *simnode.Sim) {
 		heal := sim.Partition(atNodes(1, 2), atNodes(3, 4))
-		<-time.After(noticeTime)
+		virtualtime.Sleep(noticeTime)
 		require.Contains(t, majorityEvents(sim), "cluster lost, because no node hears enough others; commits fail")
 		heal()
-		<-time.After(noticeTime)
+		virtualtime.Sleep(noticeTime)
 		all := strings.Join(majorityEvents(sim), "\n")
 		require.Contains(t, all, "cluster regained")
 		require.Equal(t, strings.Count(all, "lost"), strings.Count(all, "regained"), all)
@@ -186,7 +187,7 @@ func TestTheMajorityIsThatOfThePresentMembers(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, sim.RemoveNode(t.Context(), 1))
 		sim.Node(2).Kill()
-		<-time.After(noticeTime)
+		virtualtime.Sleep(noticeTime)
 		require.Empty(t, majorityEvents(sim))
 		sim.Node(4).Kill()
 		require.Equal(t, []string{"cluster lost, because 1 of 3 nodes can vote; commits fail"}, majorityEvents(sim))

@@ -112,12 +112,12 @@ func TestSimPrintsTheMajorityAndNoIncarnations(t *testing.T) {
 		var out strings.Builder
 		done := make(chan struct{})
 		go func() { printEvents(ctx, &out, sim); close(done) }() // ends with ctx
-		time.Sleep(time.Second)
+		virtualtime.Sleep(time.Second)
 		restart := sim.Node(1).Kill()
 		sim.Node(2).Kill()
-		time.Sleep(time.Second)
+		virtualtime.Sleep(time.Second)
 		restart()
-		time.Sleep(time.Second)
+		virtualtime.Sleep(time.Second)
 		cancel()
 		<-done
 		require.Regexp(t, `(?s)node/2 +kill .* majority +lost, because 1 of 3 nodes .*node/1 +start .* majority +regained`, out.String())

@@ -121,7 +121,7 @@ func TestFailedNodeTakesNoPart(t *testing.T) {
 	id := c.commit([]txlog.KeyRef{{Key: "k", Mode: txlog.ModeWritten}}, nil, time.Time{}, 0)
 	require.Empty(t, c.out)
 	require.Equal(t, []event{
-		{txid: id, released: true, done: true, result: origin.Result{TxID: id, Outcome: origin.NoMajority}},
+		{txid: id, released: true, done: true, result: origin.Result{TxID: id, Outcome: origin.NoMajority, Why: whyNotVoting}},
 	}, c.events)
 }
 
