@@ -169,10 +169,10 @@ func TestDropCommitReplyRefusesWhatMeansNothing(t *testing.T) {
 		commits int
 		says    string
 	}{
-		{simnode.AfterCommit, 0, "the replies to 0 commits, allowed are 1 and more"},
-		{simnode.BeforeCommit, -1, "the replies to -1 commits, allowed are 1 and more"},
-		{simnode.CommitPointUnknown, 1, "commit point 0, allowed are BeforeCommit and AfterCommit"},
-		{3, 1, "commit point 3, allowed are BeforeCommit and AfterCommit"},
+		{simnode.AfterCommit, 0, "replies to drop must be at least 1, got 0"},
+		{simnode.BeforeCommit, -1, "replies to drop must be at least 1, got -1"},
+		{simnode.CommitPointUnknown, 1, "commit point 0: want BeforeCommit or AfterCommit"},
+		{3, 1, "commit point 3: want BeforeCommit or AfterCommit"},
 	} {
 		undo, err := sim.Node(1).DropCommitReply(c.point, c.commits)
 		require.ErrorContains(t, err, c.says)

@@ -113,7 +113,7 @@ func (s *Sim) RejectCommits(commits int) (Undo, error) {
 
 func dropCommitReply(scope fault.Scope, point CommitPoint, commits int) (Undo, error) {
 	if point != BeforeCommit && point != AfterCommit {
-		return nil, fmt.Errorf("simnode: commit point %d, allowed are BeforeCommit and AfterCommit", point)
+		return nil, fmt.Errorf("simnode: unknown commit point %d: want BeforeCommit or AfterCommit", point)
 	}
 	return scope.DropCommitReply(fault.Commits(), point == AfterCommit, commits)
 }

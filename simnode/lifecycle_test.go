@@ -21,15 +21,15 @@ import (
 
 func TestStartRefusesWhatCannotBe(t *testing.T) {
 	for name, cfg := range map[string]simnode.Config{
-		"Nodes is 17":            {Nodes: 17},
-		"Nodes is -1":            {Nodes: -1},
-		"Mode is 9":              {Mode: 9},
-		"Sabotage is 200":        {Sabotage: 200},
-		"MaxConnections is -1":   {MaxConnections: -1},
-		"Latency -1ns":           {Latency: -1},
-		"ports 65535 to 65537":   {Port: 65535},
-		"together with InMemory": {Port: 6000, InMemory: true},
-		"empty name":             {Roles: map[string]string{"": "secret"}},
+		"Nodes must be between 1 and 16, got 17":    {Nodes: 17},
+		"Nodes must be between 1 and 16, got -1":    {Nodes: -1},
+		"unknown Mode 9":                            {Mode: 9},
+		"unknown Sabotage 200":                      {Sabotage: 200},
+		"MaxConnections must be at least 1, got -1": {MaxConnections: -1},
+		"Latency -1ns":                              {Latency: -1},
+		"got 65535 to 65537":                        {Port: 65535},
+		"together with InMemory":                    {Port: 6000, InMemory: true},
+		"empty name":                                {Roles: map[string]string{"": "secret"}},
 	} {
 		sim, err := simnode.Start(context.Background(), cfg)
 		require.ErrorContains(t, err, name)

@@ -97,7 +97,7 @@ func (n *Node) Reset() {
 // commits end with 40003.
 func (n *Node) SetLag(lag time.Duration) error {
 	if lag < 0 {
-		return fmt.Errorf("simnode: a lag of %v, allowed are 0 and more", lag)
+		return fmt.Errorf("simnode: lag must not be negative, got %v", lag)
 	}
 	if n.sim.postgres != nil {
 		return fmt.Errorf("simnode: SetLag: %w", ErrNotSimulated)

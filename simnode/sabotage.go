@@ -44,7 +44,7 @@ func ParseSabotage(name string) (Sabotage, error) {
 			return Sabotage(i), nil
 		}
 	}
-	return NoSabotage, fmt.Errorf("simnode: no sabotage %q, allowed are %s", name, strings.Join(sabotageNames[:], ", "))
+	return NoSabotage, fmt.Errorf("simnode: unknown sabotage %q: want one of %s", name, strings.Join(sabotageNames[:], ", "))
 }
 
 const (

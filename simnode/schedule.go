@@ -230,11 +230,11 @@ func NewSchedule(sim *Sim, faults []Fault) (*Schedule, error) {
 		case f.Kind <= FaultReadOnly && (f.Node < 1 || f.Node > len(sim.everyNode())):
 			return nil, fmt.Errorf("simnode: fault %d is on node %d, the nodes are 1 to %d", i+1, f.Node, len(sim.everyNode()))
 		case f.From < last || f.Until < f.From:
-			return nil, fmt.Errorf("simnode: fault %d is from %v until %v, allowed are times in order, without overlap", i+1, f.From, f.Until)
+			return nil, fmt.Errorf("simnode: fault %d is from %v until %v: times must be in order, without overlap", i+1, f.From, f.Until)
 		case f.Kind.commitPoint() != CommitPointUnknown && f.Commits < 1:
-			return nil, fmt.Errorf("simnode: fault %d drops the replies to %d commits, allowed are 1 and more", i+1, f.Commits)
+			return nil, fmt.Errorf("simnode: fault %d must drop the reply to at least 1 commit, got %d", i+1, f.Commits)
 		case f.Kind.commitPoint() == CommitPointUnknown && f.Commits != 0:
-			return nil, fmt.Errorf("simnode: fault %d is of kind %v and has %d commits, allowed is 0", i+1, f.Kind, f.Commits)
+			return nil, fmt.Errorf("simnode: fault %d is of kind %v, so Commits must be 0, got %d", i+1, f.Kind, f.Commits)
 		}
 		last = f.Until
 	}

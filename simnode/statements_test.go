@@ -141,13 +141,13 @@ func TestStatementFaultsRefuseNonsense(t *testing.T) {
 	n := simbed.Start(t, simnode.Config{}).Node(1)
 	all := simnode.Statements("%")
 	for want, try := range map[string]func() (simnode.Undo, error){
-		`SQLSTATE "5310"`:   func() (simnode.Undo, error) { return n.Fail(all, "5310", 1) },
-		`SQLSTATE "00000"`:  func() (simnode.Undo, error) { return n.Fail(all, "00000", 1) },
-		"empty Selector":    func() (simnode.Undo, error) { return n.CutAfter(simnode.Selector{}, 1) },
-		"probability of 2":  func() (simnode.Undo, error) { return n.CutBefore(all.Share(2), 1) },
-		"for -1 statements": func() (simnode.Undo, error) { return n.CutBefore(all, -1) },
-		"a delay of 0s":     func() (simnode.Undo, error) { return n.Delay(all, 0, 1) },
-		"RejectCommits(0)":  func() (simnode.Undo, error) { return n.RejectCommits(0) },
+		`SQLSTATE "5310"`:                             func() (simnode.Undo, error) { return n.Fail(all, "5310", 1) },
+		`SQLSTATE "00000"`:                            func() (simnode.Undo, error) { return n.Fail(all, "00000", 1) },
+		"empty Selector":                              func() (simnode.Undo, error) { return n.CutAfter(simnode.Selector{}, 1) },
+		"between 0 and 1, got 2":                      func() (simnode.Undo, error) { return n.CutBefore(all.Share(2), 1) },
+		"or 0 for all statements, got -1":             func() (simnode.Undo, error) { return n.CutBefore(all, -1) },
+		"delay must be positive, got 0s":              func() (simnode.Undo, error) { return n.Delay(all, 0, 1) },
+		"commits to reject must be at least 1, got 0": func() (simnode.Undo, error) { return n.RejectCommits(0) },
 	} {
 		_, err := try()
 		require.ErrorContains(t, err, want)
@@ -178,7 +178,7 @@ func TestSelectorsReadSQL(t *testing.T) {
 		}
 		for _, share := range []float64{-0.5, math.NaN()} {
 			_, err := sim.Node(1).Fail(simnode.Tables("t").Share(share), "53100", 1)
-			assert.ErrorContains(t, err, "allowed are 0 to 1")
+			assert.ErrorContains(t, err, "share must be between 0 and 1")
 		}
 	})
 }

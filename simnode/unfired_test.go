@@ -88,13 +88,13 @@ func TestRequireFired(t *testing.T) {
 func TestSelectorsRefuseNonsense(t *testing.T) {
 	sim := simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true})
 	for want, try := range map[string]func() (simnode.Undo, error){
-		"match number 0":  func() (simnode.Undo, error) { return sim.CutAfter(simnode.Commits().Nth(0), 1) },
-		"query is empty":  func() (simnode.Undo, error) { return sim.CutAfter(simnode.Named(""), 1) },
-		"empty Selector":  func() (simnode.Undo, error) { return sim.CutAfter(simnode.Selector{}.Commits(), 1) },
-		"after -1 rows":   func() (simnode.Undo, error) { return sim.CutWithin(simnode.Tables("\xff"), -1, 1) },
-		"has no rows":     func() (simnode.Undo, error) { return sim.CutWithin(simnode.Commits(), 1, 1) },
-		"to 0 commits":    func() (simnode.Undo, error) { return sim.DropCommitReply(simnode.AfterCommit, 0) },
-		"RejectCommits(0": func() (simnode.Undo, error) { return sim.RejectCommits(0) },
+		"nth must be at least 1, got 0":                  func() (simnode.Undo, error) { return sim.CutAfter(simnode.Commits().Nth(0), 1) },
+		"query is empty":                                 func() (simnode.Undo, error) { return sim.CutAfter(simnode.Named(""), 1) },
+		"empty Selector":                                 func() (simnode.Undo, error) { return sim.CutAfter(simnode.Selector{}.Commits(), 1) },
+		"rows before a cut must not be negative, got -1": func() (simnode.Undo, error) { return sim.CutWithin(simnode.Tables("\xff"), -1, 1) },
+		"has no rows":                                    func() (simnode.Undo, error) { return sim.CutWithin(simnode.Commits(), 1, 1) },
+		"replies to drop must be at least 1, got 0":      func() (simnode.Undo, error) { return sim.DropCommitReply(simnode.AfterCommit, 0) },
+		"commits to reject must be at least 1, got 0":    func() (simnode.Undo, error) { return sim.RejectCommits(0) },
 	} {
 		_, err := try()
 		assert.ErrorContains(t, err, want)

@@ -37,7 +37,7 @@ func (f compareFlags) check(flags *flag.FlagSet, stderr io.Writer) (err error) {
 		}
 	})
 	if err == nil && (min(f.promote, f.delay) <= 0 || max(f.promote, f.delay) > time.Hour) {
-		return badUsage(stderr, "--promote-after is %v and --endpoint-delay %v, allowed are more than 0 and up to 1h", f.promote, f.delay)
+		return badUsage(stderr, "--promote-after and --endpoint-delay must be positive and at most 1h, got %v and %v", f.promote, f.delay)
 	}
 	return err
 }

@@ -16,7 +16,7 @@ import (
 func TestFlagsOfTheSingleWriterAreChecked(t *testing.T) {
 	for line, want := range map[string]string{
 		"demo --compare --duration 9s":         "--duration doesn't go with --compare",
-		"demo --compare --promote-after 0":     "allowed are more than 0",
+		"demo --compare --promote-after 0":     "must be positive and at most 1h, got 0s",
 		"demo --endpoint-delay 1s":             "--endpoint-delay needs --compare",
 		"sim --promote-after 1s":               "need --single-writer or --aurora",
 		"sim --aurora --endpoint-delay -1s":    "may not be negative",

@@ -94,9 +94,9 @@ func parseDemo(args []string, stderr io.Writer) (demoFlags, error) {
 	var err error
 	switch f.sabotage, err = simnode.ParseSabotage(sabotage); {
 	case err != nil:
-		return f, badUsage(stderr, "--sabotage is %q, allowed are lost-write, double-apply and stale-cache", sabotage)
+		return f, badUsage(stderr, "unknown --sabotage %q: want lost-write, double-apply or stale-cache", sabotage)
 	case f.nodes < 3 || f.nodes > simnode.MaxNodes:
-		return f, badUsage(stderr, "--nodes is %d, allowed are 3 (one may die and a majority is left) to %d", f.nodes, simnode.MaxNodes)
+		return f, badUsage(stderr, "--nodes must be between 3 and %d, got %d: a majority must be left when one node dies", simnode.MaxNodes, f.nodes)
 	case f.duration < shortestDemo:
 		return f, badUsage(stderr, "--duration is %v, but must be at least %v, because each fault needs its time", f.duration, shortestDemo)
 	}

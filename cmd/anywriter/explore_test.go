@@ -116,7 +116,7 @@ func TestExploreSaysWhyItCannotJudge(t *testing.T) {
 	for args, want := range map[string]string{
 		``:                                               "needs a command",
 		`sh once.sh`:                                     "the command follows --",
-		`--copies 0 -- true`:                             "allowed are 1 to 6",
+		`--copies 0 -- true`:                             "--copies must be between 1 and 6, got 0",
 		`--budget soon -- true`:                          `invalid value "soon"`,
 		`--timeout -1s -- true`:                          "must be positive",
 		`--copies postgres://u:secret@h`:                 `invalid value \(not shown\)`,

@@ -118,9 +118,9 @@ func parseExplore(args []string, help io.Writer) (exploreFlags, error) {
 	case len(f.command) == 0:
 		return f, errors.New("explore needs a command: anywriter explore [flags] -- COMMAND")
 	case f.copies < 1 || f.copies > explore.MaxCopies:
-		return f, fmt.Errorf("--copies is %d, allowed are 1 to %d", f.copies, explore.MaxCopies)
+		return f, fmt.Errorf("--copies must be between 1 and %d, got %d", explore.MaxCopies, f.copies)
 	case cfg.Jobs < 1 || cfg.Jobs > explore.MaxJobs:
-		return f, fmt.Errorf("--jobs is %d, allowed are 1 to %d", cfg.Jobs, explore.MaxJobs)
+		return f, fmt.Errorf("--jobs must be between 1 and %d, got %d", explore.MaxJobs, cfg.Jobs)
 	case cfg.Timeout < 0:
 		return f, fmt.Errorf("--timeout is %v, it must be positive", cfg.Timeout)
 	}

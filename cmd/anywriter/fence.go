@@ -53,7 +53,7 @@ func parseFence(args []string, stderr io.Writer) (action string, f fenceFlags, e
 	case f.dsn == "":
 		return "", f, badUsage(stderr, "fence needs a data source name: give it as an argument or in %s", dsnVariable)
 	case f.olderThan < cluster.MinFenceAge:
-		return "", f, badUsage(stderr, "--older-than is %v, allowed are %v and more: younger rows may still be needed", f.olderThan, cluster.MinFenceAge)
+		return "", f, badUsage(stderr, "--older-than must be at least %v, got %v: younger rows may still be needed", cluster.MinFenceAge, f.olderThan)
 	case f.timeout <= 0:
 		return "", f, badUsage(stderr, "--timeout is %v, it must be positive", f.timeout)
 	}

@@ -36,7 +36,7 @@ func TestFenceCommand(t *testing.T) {
 	for want, args := range map[string][]string{
 		`want install, status or purge`: {"fence"},
 		`fence "remove": want install`:  {"fence", "remove"},
-		"allowed are 1h0m0s and more":   {"fence", "purge", "--older-than", "1m"},
+		"at least 1h0m0s, got 1m0s":     {"fence", "purge", "--older-than", "1m"},
 		"takes one data source name":    {"fence", "status", server.DSN(), "now"},
 		"--timeout is 0s":               {"fence", "status", "--timeout", "0"},
 	} {

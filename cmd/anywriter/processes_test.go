@@ -108,7 +108,7 @@ func TestExploreRejectsBadFlagsAndSetup(t *testing.T) {
 		`--serve a --worker`:    "--worker and --serve",
 		`--retry`:               "needs --serve",
 		`--once`:                "needs the token",
-		`--jobs 0`:              "--jobs is 0",
+		`--jobs 0`:              "--jobs must be between 1 and",
 		`--stub pay-url`:        "name of an environment variable",
 		`--stub =s.sql`:         "name of an environment variable",
 		`--stub DATABASE_URL`:   "uses the variable DATABASE_URL itself",

@@ -10,7 +10,7 @@ import (
 func defineServerVersion(flags *flag.FlagSet, version *int) {
 	flags.Func("server-version", "major `version` of PostgreSQL that is simulated, 15 or 16 (default 15, with --dsql 16)", func(text string) (err error) {
 		if *version, err = strconv.Atoi(text); err != nil || *version != 15 && *version != 16 {
-			return errors.New("allowed are 15 and 16; for another version use --postgres")
+			return errors.New("want 15 or 16; for another version use --postgres")
 		}
 		return nil
 	})

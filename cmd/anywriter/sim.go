@@ -71,11 +71,11 @@ func parseSim(args []string, stderr io.Writer) (f simFlags, err error) {
 	case flags.NArg() > 0:
 		return f, badUsage(stderr, "sim takes no argument %q; put -- before a command: anywriter sim [flags] -- COMMAND", flags.Arg(0))
 	case cfg.Nodes < 1 || cfg.Nodes > simnode.MaxNodes:
-		return f, badUsage(stderr, "--nodes is %d, allowed are 1 to %d", cfg.Nodes, simnode.MaxNodes)
+		return f, badUsage(stderr, "--nodes must be between 1 and %d, got %d", simnode.MaxNodes, cfg.Nodes)
 	case cfg.Port < 0 || cfg.Port+cfg.Nodes-1 > 65535:
-		return f, badUsage(stderr, "--port is %d, allowed are 0 to %d with %d nodes", cfg.Port, 65536-cfg.Nodes, cfg.Nodes)
+		return f, badUsage(stderr, "--port must be between 0 and %d with %d nodes, got %d", 65536-cfg.Nodes, cfg.Nodes, cfg.Port)
 	case *memory < 0 || *memory > 1<<20:
-		return f, badUsage(stderr, "--statement-memory-mb is %d, allowed are 1 to 1048576", *memory)
+		return f, badUsage(stderr, "--statement-memory-mb must be between 1 and 1048576, got %d", *memory)
 	case f.command != nil && len(f.command) == 0:
 		return f, badUsage(stderr, "a command must follow --")
 	case cfg.ServerVersion != 0 && cfg.Postgres != "":

@@ -63,7 +63,7 @@ func (f *faultsFlag) resolve(cfg simnode.Config, stderr io.Writer) error {
 		case name == "all":
 			f.kinds = append(f.kinds, slices.DeleteFunc(every, impossible)...)
 		case i < 0:
-			return badUsage(stderr, "--faults has %q, allowed are %s", name, kindNames())
+			return badUsage(stderr, "unknown kind %q in --faults: want one of %s", name, kindNames())
 		case impossible(every[i]):
 			return badUsage(stderr, "--faults %s needs the simulated storage, not --postgres", name)
 		default:

@@ -35,7 +35,7 @@ func parseStatus(args []string, stderr io.Writer) (f statusFlags, err error) {
 	flags.DurationVar(&f.interval, "interval", time.Second, "time between the reports of --watch and --http")
 	args = f.http.define(flags, args)
 	if f.target, err = parseTarget(flags, args, stderr); err == nil && f.interval < shortestInterval {
-		err = badUsage(stderr, "--interval is %v, allowed are %v and more", f.interval, shortestInterval)
+		err = badUsage(stderr, "--interval must be at least %v, got %v", shortestInterval, f.interval)
 	}
 	return f, err
 }

@@ -38,7 +38,7 @@ func runVerify(ctx context.Context, args []string, stdout, stderr io.Writer) err
 		return err
 	}
 	if *duration < minVerifyDuration || *duration > maxVerifyDuration {
-		return badUsage(stderr, "--duration is %v, allowed are %v to %v", *duration, minVerifyDuration, maxVerifyDuration)
+		return badUsage(stderr, "--duration must be between %v and %v, got %v", minVerifyDuration, maxVerifyDuration, *duration)
 	}
 	config, err := cluster.ParseConfig(t.dsns...)
 	if err != nil {

@@ -22,8 +22,8 @@ func TestVerifyRefusesBadInput(t *testing.T) {
 	const dsn = "postgres://app:secret@127.0.0.1:1/bank"
 	for args, want := range map[string]string{
 		"":                                      "needs a data source name",
-		dsn + " --duration 0":                   "allowed are 1s to 1h",
-		dsn + " --duration 2h":                  "allowed are 1s to 1h",
+		dsn + " --duration 0":                   "must be between 1s and 1h",
+		dsn + " --duration 2h":                  "must be between 1s and 1h",
 		dsn + " --timeout -1s":                  "must be positive",
 		dsn + " --jsonn":                        "did you mean --json",
 		"--duration " + dsn:                     "invalid value",

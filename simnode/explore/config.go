@@ -220,7 +220,7 @@ func ParseBudget(text string) (Budget, error) {
 	if d, err := time.ParseDuration(text); err == nil && d > 0 {
 		return Budget{Time: d}, nil
 	}
-	return Budget{}, fmt.Errorf("the budget is %q, allowed are a number of runs such as 500 and a time such as 30s", text)
+	return Budget{}, fmt.Errorf("invalid budget %q: want a number of runs such as 500, or a time such as 30s", text)
 }
 
 func (c Config) withDefaults() Config {
@@ -239,7 +239,7 @@ func (c Config) withDefaults() Config {
 func (c Config) validate() error {
 	switch {
 	case len(c.Programs) < 1 || len(c.Programs) > MaxCopies:
-		return fmt.Errorf("%d programs are to run at once, allowed are 1 to %d", len(c.Programs), MaxCopies)
+		return fmt.Errorf("the number of programs must be between 1 and %d, got %d", MaxCopies, len(c.Programs))
 	case slices.ContainsFunc(c.Programs, func(p Program) bool { return p == nil }):
 		return errors.New("a program is nil")
 	case c.Image != nil && c.Postgres != "":
@@ -261,7 +261,7 @@ func (c Config) validate() error {
 	case c.Timeout < 0 || c.Budget.Runs < 0 || c.Budget.Time < 0:
 		return errors.New("the timeout and the budget may not be negative")
 	case c.Jobs < 1 || c.Jobs > MaxJobs:
-		return fmt.Errorf("%s is %d, allowed are 1 to %d", c.option("Jobs", "--jobs"), c.Jobs, MaxJobs)
+		return fmt.Errorf("%s must be between 1 and %d, got %d", c.option("Jobs", "--jobs"), MaxJobs, c.Jobs)
 	case c.Worker && c.Service != nil:
 		return fmt.Errorf("%s and %s can't be used together", c.option("Worker", "--worker"), c.option("Service", "--serve"))
 	case c.Retry && c.Service == nil:

@@ -361,7 +361,7 @@ func TestNoVerdict(t *testing.T) {
 	waits := func(ctx context.Context, _ explore.Copy) (string, error) { <-ctx.Done(); return "", ctx.Err() }
 	const short = 200 * time.Millisecond
 	for want, cfg := range map[string]explore.Config{
-		"allowed are 1 to 6":                           {},
+		"between 1 and 6, got 0":                       {},
 		"sends no statement that reads or writes data": {Programs: one(script("select 1"))},
 		"no fault was tried: the budget ran out":       {Programs: one(debit(1)), Budget: explore.Budget{Runs: 3}},
 		"a program is nil":                             {Programs: one(nil)},

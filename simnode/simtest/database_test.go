@@ -121,7 +121,7 @@ func TestOptionsOfTheCluster(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, connectByDSN(t, db, cfg.InMemory).Ping(t.Context()))
 	}
-	for want, cfg := range map[string]simnode.Config{"Nodes is 99": {Nodes: 99}, "not Config.Postgres": {Postgres: "host=/nowhere"}} {
+	for want, cfg := range map[string]simnode.Config{"Nodes must be between 1 and 16, got 99": {Nodes: 99}, "not Config.Postgres": {Postgres: "host=/nowhere"}} {
 		test := runInner(t, func(t testing.TB) { simtest.New(t, nil, simtest.Cluster(cfg)) })
 		require.True(t, test.failed)
 		require.Contains(t, test.log.String(), want)

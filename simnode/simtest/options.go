@@ -161,7 +161,7 @@ func parseFailScope(text string) (failScope, error) {
 	}
 	switch on, err := strconv.ParseBool(cmp.Or(text, "0")); {
 	case err != nil:
-		return failNone, fmt.Errorf("%s is %q, allowed are 1, 0, true, false and snapshot (only REPEATABLE READ and SERIALIZABLE transactions)", failFirstVariable, text)
+		return failNone, fmt.Errorf("%s is %q: want 1, 0, true, false or snapshot (only REPEATABLE READ and SERIALIZABLE transactions)", failFirstVariable, text)
 	case on:
 		return failAll, nil
 	}

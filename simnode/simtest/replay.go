@@ -23,7 +23,7 @@ func replaysOnce(field bool, token string) (bool, error) {
 	once, err := strconv.ParseBool(cmp.Or(os.Getenv(onceVariable), "0"))
 	switch {
 	case err != nil:
-		return false, fmt.Errorf("%s is %q, allowed are 0 and 1", onceVariable, os.Getenv(onceVariable))
+		return false, fmt.Errorf("%s must be 0 or 1, got %q", onceVariable, os.Getenv(onceVariable))
 	case once && token == "" && os.Getenv(replayVariable) == "":
 		return false, fmt.Errorf("%s needs the token of a run in %s", onceVariable, replayVariable)
 	}

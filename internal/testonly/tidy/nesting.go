@@ -20,7 +20,7 @@ func Nesting(files []*File) []Finding {
 				continue
 			}
 			if depth := nesting(fn.Body); depth > MaxNesting {
-				out = append(out, f.finding(fn.Pos(), "nesting", "%s nests %d deep, allowed are %d", fn.Name.Name, depth, MaxNesting))
+				out = append(out, f.finding(fn.Pos(), "nesting", "%s nests %d deep, want at most %d", fn.Name.Name, depth, MaxNesting))
 			}
 		}
 	}

@@ -66,7 +66,7 @@ func TestServerVersionFollowsTheData(t *testing.T) {
 	}
 	simbed.Fails(t, simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1), "42703", columnsOf16)
 	for want, cfg := range map[string]simnode.Config{
-		"allowed are 15 and 16": {ServerVersion: 17}, "DSQL has version 16": {ServerVersion: 15, DSQL: true},
+		"must be 15 or 16, got 17": {ServerVersion: 17}, "DSQL has version 16": {ServerVersion: 15, DSQL: true},
 		"a cluster of version 16": {ServerVersion: 15, Image: image}, "has its own": {ServerVersion: 16, Postgres: "host=" + t.TempDir()},
 	} {
 		_, err := simnode.Start(t.Context(), cfg)

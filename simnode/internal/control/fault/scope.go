@@ -44,7 +44,7 @@ func (s Scope) FailAfterCommit(sel Selector, code string, times int) (func(), er
 
 func checkCode(code string) error {
 	if !seam.IsErrorCode(code) {
-		return fmt.Errorf("simnode: SQLSTATE %q, allowed are five digits and capital letters of an error", code)
+		return fmt.Errorf("simnode: invalid SQLSTATE %q: want the code of an error, five digits or capital letters", code)
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func checkCode(code string) error {
 // Delay makes the selected statements or commits wait before they run.
 func (s Scope) Delay(sel Selector, wait time.Duration, times int) (func(), error) {
 	if wait <= 0 {
-		return nil, fmt.Errorf("simnode: a delay of %v, allowed is more than 0", wait)
+		return nil, fmt.Errorf("simnode: delay must be positive, got %v", wait)
 	}
 	return s.addAction("delay", "delay "+wait.String(), sel, hook.Action{Delay: wait}, times)
 }
@@ -71,7 +71,7 @@ func (s Scope) CutAfter(sel Selector, times int) (func(), error) {
 func (s Scope) CutWithin(sel Selector, rows, times int) (func(), error) {
 	switch {
 	case rows < 0:
-		return nil, fmt.Errorf("simnode: a cut after %d rows, allowed are 0 and more", rows)
+		return nil, fmt.Errorf("simnode: the number of rows before a cut must not be negative, got %d", rows)
 	case sel.commits:
 		return nil, errors.New("simnode: a commit has no rows to cut within: use CutAfter")
 	}
@@ -82,7 +82,7 @@ func (s Scope) CutWithin(sel Selector, rows, times int) (func(), error) {
 // committed is set and otherwise before it. commits must be at least 1.
 func (s Scope) DropCommitReply(sel Selector, committed bool, commits int) (func(), error) {
 	if commits < 1 {
-		return nil, fmt.Errorf("simnode: the replies to %d commits, allowed are 1 and more", commits)
+		return nil, fmt.Errorf("simnode: the number of commit replies to drop must be at least 1, got %d", commits)
 	}
 	r, side := &rule{Selector: sel, action: hook.Action{Cut: hook.CutBefore}, times: commits}, commitSide(committed)
 	if committed {
@@ -98,7 +98,7 @@ func (s Scope) DropCommitReply(sel Selector, committed bool, commits int) (func(
 // RejectCommits ends the selected commits with 40001. commits must be at least 1.
 func (s Scope) RejectCommits(sel Selector, commits int) (func(), error) {
 	if commits < 1 {
-		return nil, fmt.Errorf("simnode: RejectCommits(%d), allowed are 1 and more", commits)
+		return nil, fmt.Errorf("simnode: the number of commits to reject must be at least 1, got %d", commits)
 	}
 	r := &rule{Selector: sel, action: hook.Action{Code: "40001"}, times: commits}
 	return s.add(r, "reject_commits", "reject with 40001: "+sel.String(), ruleEvents{
@@ -123,7 +123,7 @@ func (s Scope) add(r *rule, kind, text string, events ruleEvents) (func(), error
 		return nil, err
 	}
 	if r.times < 0 {
-		return nil, fmt.Errorf("simnode: a fault for %d statements, allowed are 1 and more, or 0 for all", r.times)
+		return nil, fmt.Errorf("simnode: times must be positive, or 0 for all statements, got %d", r.times)
 	}
 	source := "cluster"
 	if s.node != 0 {

@@ -85,7 +85,7 @@ func (s *Storage) DropRequests(n int, share float64) (func(), error) {
 // DelayRequests delays every request to storage node n.
 func (s *Storage) DelayRequests(n int, delay time.Duration) (func(), error) {
 	if delay < 0 {
-		return nil, fmt.Errorf("simnode: SlowStorage: the delay is %v, allowed are 0 and more", delay)
+		return nil, fmt.Errorf("simnode: SlowStorage: the delay must not be negative, got %v", delay)
 	}
 	return s.impairNode("SlowStorage", "slow_storage", "latency", n, fmt.Sprint("delay=", delay), func(l *fabric.Link) { l.Latency += delay })
 }

@@ -50,7 +50,7 @@ func (s *schema) linkFunctions() (all []adminsql.Function) {
 	add("set_loss", []string{"share float8"}, func(args *adminsql.Args) inject {
 		share := args.Float("share")
 		if share < 0 || share > 1 {
-			args.Refuse("a share of %v, allowed are 0 to 1", share)
+			args.Refuse("share must be between 0 and 1, got %v", share)
 		}
 		return func(a, b address.Group) (func(), error) { return s.Network.SetLoss(a, b, share) }
 	})
@@ -77,7 +77,7 @@ func (s *schema) parseGroup(a *adminsql.Args, param string) address.Group {
 		case err == nil && word == "head" && address.Head(number).Addrs != nil:
 			group = append(group, address.Head(number))
 		default:
-			a.Refuse(`there is no place "%s", allowed are the number of a node, clients, storage, storage 1 to 6 and head 1 to 3`, place)
+			a.Refuse(`there is no place "%s": want the number of a node, clients, storage, storage 1 to 6, or head 1 to 3`, place)
 		}
 	}
 	return address.Union(group...)

@@ -46,7 +46,7 @@ func (s *schema) nodeFunctions() []adminsql.Function {
 		{Name: "set_max_connections", Params: []string{"node bigint", "connections bigint"}, Plan: func(a *adminsql.Args) adminsql.Action {
 			n, limit := s.findNode(a, a.Int("node")), a.Int("connections")
 			if limit < 0 {
-				a.Refuse("a limit of %d connections, allowed are 0 and more", limit)
+				a.Refuse("connections must not be negative, got %d", limit)
 			}
 			return voidAction(adminsql.AtOnce, func(context.Context) error { return n.SetMaxConnections(limit) })
 		}},

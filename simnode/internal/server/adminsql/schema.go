@@ -108,7 +108,7 @@ func (a *Args) Duration(name string) time.Duration {
 	const yearSeconds = 366 * 24 * 60 * 60
 	seconds := a.Float(name)
 	if seconds < 0 || seconds > yearSeconds {
-		a.Refuse("the argument %s is %v seconds, allowed are 0 to a year", name, seconds)
+		a.Refuse("the argument %s must be between 0 and a year, got %v seconds", name, seconds)
 		return 0
 	}
 	return time.Duration(seconds * float64(time.Second)).Round(time.Microsecond)

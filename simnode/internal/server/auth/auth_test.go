@@ -131,11 +131,11 @@ func TestChangedPassword(t *testing.T) {
 
 func TestBadConfig(t *testing.T) {
 	for want, cfg := range map[string]auth.Config{
-		"auth: method 9 is unknown, allowed are trust and scram-sha-256": {Method: 9},
-		"auth: 10 iterations are too few, at least 4096 are needed":      {Iterations: 10},
-		"auth: a role has an empty name":                                 {Roles: []auth.Role{{Password: "x"}}},
-		"auth: reading 32 random bytes: unexpected EOF":                  {Rand: bytes.NewReader(make([]byte, 31))},
-		"auth: reading 16 random bytes: EOF":                             {Rand: bytes.NewReader(make([]byte, 32)), Roles: []auth.Role{{Name: "a", Password: "b"}}},
+		"auth: unknown method 9: want trust or scram-sha-256":       {Method: 9},
+		"auth: 10 iterations are too few, at least 4096 are needed": {Iterations: 10},
+		"auth: a role has an empty name":                            {Roles: []auth.Role{{Password: "x"}}},
+		"auth: reading 32 random bytes: unexpected EOF":             {Rand: bytes.NewReader(make([]byte, 31))},
+		"auth: reading 16 random bytes: EOF":                        {Rand: bytes.NewReader(make([]byte, 32)), Roles: []auth.Role{{Name: "a", Password: "b"}}},
 	} {
 		_, err := auth.New(cfg)
 		require.EqualError(t, err, want)

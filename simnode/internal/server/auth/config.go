@@ -80,7 +80,7 @@ func (c Config) withDefaults() Config {
 
 func (c Config) validate() error {
 	if c.Method != MethodTrust && c.Method != MethodSCRAM {
-		return fmt.Errorf("auth: method %d is unknown, allowed are trust and scram-sha-256", c.Method)
+		return fmt.Errorf("auth: unknown method %d: want trust or scram-sha-256", c.Method)
 	}
 	if c.Iterations < defaultIterations {
 		return fmt.Errorf("auth: %d iterations are too few, at least %d are needed", c.Iterations, defaultIterations)

@@ -143,7 +143,7 @@ func (t *Tap) faultError(code string) *sqlerr.Error {
 	}
 	switch {
 	case !IsErrorCode(code):
-		return sqlerr.New("XX000", "a hook has answered with the SQLSTATE %q, allowed are five digits and capital letters of an error", code)
+		return sqlerr.New("XX000", "a hook has answered with the SQLSTATE %q: want the code of an error, five digits or capital letters", code)
 	case code[:4] == "57P0":
 		return sqlerr.Fatal(code, "a simulated fault has ended the session")
 	default:

@@ -140,11 +140,11 @@ func (c Config) validate() error {
 	case c.Open == nil:
 		return errors.New("wire: Config.Open is not set")
 	case c.MaxConnections < 0:
-		return fmt.Errorf("wire: MaxConnections is %d, allowed is 1 and more, or 0 for %d", c.MaxConnections, defaultMaxConnections)
+		return fmt.Errorf("wire: MaxConnections must be positive, or 0 for %d, got %d", defaultMaxConnections, c.MaxConnections)
 	case c.MaxMessageBytes < maxStartupBytes:
-		return fmt.Errorf("wire: MaxMessageBytes is %d, allowed is %d and more, or 0 for %d", c.MaxMessageBytes, maxStartupBytes, defaultMaxMessageBytes)
+		return fmt.Errorf("wire: MaxMessageBytes must be at least %d, or 0 for %d, got %d", maxStartupBytes, defaultMaxMessageBytes, c.MaxMessageBytes)
 	case c.HandshakeTimeout < 0:
-		return fmt.Errorf("wire: HandshakeTimeout is %v, allowed is a positive time, or 0 for %v", c.HandshakeTimeout, defaultHandshakeTimeout)
+		return fmt.Errorf("wire: HandshakeTimeout must be positive, or 0 for %v, got %v", defaultHandshakeTimeout, c.HandshakeTimeout)
 	}
 	return nil
 }

@@ -140,13 +140,13 @@ func TestStartup(t *testing.T) {
 		{"no terminator", string(packet(version30, "user\x00postgres\x00")), "ErrorResponse FATAL 08P01 invalid startup packet layout: expected terminator as last byte | detail: parameter name is not terminated."},
 		{"name without value", string(packet(version30, "user\x00postgres")), "ErrorResponse FATAL 08P01 invalid startup packet layout: expected terminator as last byte | detail: value of parameter user is not terminated."},
 		{"bytes after the terminator", string(packet(version30, startBody+"x")), "ErrorResponse FATAL 08P01 invalid startup packet layout: expected terminator as last byte | detail: 1 bytes are left over."},
-		{"too short", "\x00\x00\x00\x07abc", "ErrorResponse FATAL 08P01 invalid length of startup packet: 7, allowed are 8 to 10004"},
-		{"too long", string(packet(version30, strings.Repeat("x", 10_000))), "ErrorResponse FATAL 08P01 invalid length of startup packet: 10008, allowed are 8 to 10004"},
-		{"HTTP", "GET / HTTP/1.1\r\n\r\n", "ErrorResponse FATAL 08P01 invalid length of startup packet: 1195725856, allowed are 8 to 10004"},
-		{"TLS without asking", "\x16\x03\x01\x02\x00\x01\x00", "ErrorResponse FATAL 08P01 invalid length of startup packet: 369295618, allowed are 8 to 10004"},
+		{"too short", "\x00\x00\x00\x07abc", "ErrorResponse FATAL 08P01 invalid length of startup packet: 7, want 8 to 10004"},
+		{"too long", string(packet(version30, strings.Repeat("x", 10_000))), "ErrorResponse FATAL 08P01 invalid length of startup packet: 10008, want 8 to 10004"},
+		{"HTTP", "GET / HTTP/1.1\r\n\r\n", "ErrorResponse FATAL 08P01 invalid length of startup packet: 1195725856, want 8 to 10004"},
+		{"TLS without asking", "\x16\x03\x01\x02\x00\x01\x00", "ErrorResponse FATAL 08P01 invalid length of startup packet: 369295618, want 8 to 10004"},
 		{"cut off", string(packet(version30, startBody)[:20]), "ErrorResponse FATAL 08P01 incomplete startup message from client"},
 		{"nothing", "", ""},
-		{"odd options", string(packet(version30, "user\x00postgres\x00options\x00-x\x00\x00")), `ErrorResponse FATAL 42601 invalid command-line argument for server process: -x | hint: Allowed are "-c name=value" and "--name=value".`},
+		{"odd options", string(packet(version30, "user\x00postgres\x00options\x00-x\x00\x00")), `ErrorResponse FATAL 42601 invalid command-line argument for server process: -x | hint: Use "-c name=value" or "--name=value".`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := rawDial(t, f.addr())
@@ -238,7 +238,7 @@ func TestSCRAMOutOfOrder(t *testing.T) {
 		{"not SCRAM", "08P01 malformed SCRAM message", frame('p', "SCRAM-SHA-256\x00\x00\x00\x00\x03abc")},
 		{"then not SCRAM", "08P01 malformed SCRAM message", append(frame('p', first), frame('p', "nonsense")...)},
 		{"then a query", "08P01 expected SASL response, got Sync message", append(frame('p', first), frame('S', "")...)},
-		{"too long", "08P01 password message of 70000 bytes is too long, allowed are 65535", frame('p', strings.Repeat("x", 70_000))},
+		{"too long", "08P01 password message of 70000 bytes is too long: the limit is 65535", frame('p', strings.Repeat("x", 70_000))},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := rawDial(t, f.addr())
@@ -259,9 +259,9 @@ func TestMalformed(t *testing.T) {
 		{"unknown type", "invalid frontend message type 33", frame('!', "")},
 		{"length below 4", "invalid message length 3 in Query message, at least 4 is allowed", []byte("Q\x00\x00\x00\x03")},
 		{"negative length", "invalid message length -1 in Query message, at least 4 is allowed", []byte("Q\xff\xff\xff\xff")},
-		{"too long", "Query message of 1073741825 bytes is too long, allowed are 1048576", []byte("Q\x40\x00\x00\x05")},
+		{"too long", "Query message of 1073741825 bytes is too long: the limit is 1048576", []byte("Q\x40\x00\x00\x05")},
 		{"too long and cut off", "incomplete Query message from client", []byte("Q\x00\x10\x00\x05")},
-		{"too long for its kind", "Sync message of 10001 bytes is too long, allowed are 10000", []byte("S\x00\x00\x27\x15")},
+		{"too long for its kind", "Sync message of 10001 bytes is too long: the limit is 10000", []byte("S\x00\x00\x27\x15")},
 		{"header cut off", "incomplete message header from client", []byte("Q\x00\x00")},
 		{"body cut off", "incomplete Query message from client", []byte("Q\x00\x00\x00\x10sel")},
 		{"password", "unexpected password message: authentication is over", frame('p', "x")},
@@ -302,8 +302,8 @@ func TestMalformedBodies(t *testing.T) {
 		{"Bind with a parameter of -2", "invalid Bind message: parameter 1 is cut off", frame('B', "a\x00b\x00\x00\x00\x00\x01\xff\xff\xff\xfe\x00\x00")},
 		{"Bind without result formats", "invalid Bind message: number of result format codes is cut off", frame('B', "a\x00b\x00\x00\x00\x00\x00")},
 		{"Describe of nothing", "invalid Describe message: kind of object is cut off", frame('D', "")},
-		{"Describe of X", "invalid Describe message: kind of object is 88, allowed are 'S' and 'P'", frame('D', "Xa\x00")},
-		{"Close of X", "invalid Close message: kind of object is 88, allowed are 'S' and 'P'", frame('C', "Xa\x00")},
+		{"Describe of X", "invalid Describe message: kind of object must be 'S' or 'P', got 88", frame('D', "Xa\x00")},
+		{"Close of X", "invalid Close message: kind of object must be 'S' or 'P', got 88", frame('C', "Xa\x00")},
 		{"Close without end", "invalid Close message: name is not terminated", frame('C', "Sa")},
 		{"Execute without rows", "invalid Execute message: number of rows is cut off", frame('E', "a\x00\x00")},
 		{"Sync with a body", "invalid Sync message: 1 bytes are left over", frame('S', "x")},
@@ -348,7 +348,7 @@ func TestOversizedIsTold(t *testing.T) {
 	f := serveFakes(t, nil)
 	r := rawDial(t, f.addr())
 	r.send(packet(version30, startBody), []byte("Q\x7f\xff\xff\xff"), make([]byte, 64<<10))
-	require.Contains(t, r.rest(), "FATAL 08P01 Query message of 2147483643 bytes is too long, allowed are 268435456")
+	require.Contains(t, r.rest(), "FATAL 08P01 Query message of 2147483643 bytes is too long: the limit is 268435456")
 }
 
 func TestErrorFields(t *testing.T) {
@@ -606,11 +606,11 @@ func TestBadConfig(t *testing.T) {
 	require.NoError(t, err)
 	open := func(context.Context, session.Startup) (wire.Session, error) { return nil, errors.New("none") }
 	for want, cfg := range map[string]wire.Config{
-		"wire: Config.Auth is not set":                                              {Open: open},
-		"wire: Config.Open is not set":                                              {Auth: store},
-		"wire: MaxConnections is -1, allowed is 1 and more, or 0 for 100":           {Auth: store, Open: open, MaxConnections: -1},
-		"wire: MaxMessageBytes is 5, allowed is 10000 and more, or 0 for 268435456": {Auth: store, Open: open, MaxMessageBytes: 5},
-		"wire: HandshakeTimeout is -1ns, allowed is a positive time, or 0 for 1m0s": {Auth: store, Open: open, HandshakeTimeout: -1},
+		"wire: Config.Auth is not set":                                            {Open: open},
+		"wire: Config.Open is not set":                                            {Auth: store},
+		"wire: MaxConnections must be positive, or 0 for 100, got -1":             {Auth: store, Open: open, MaxConnections: -1},
+		"wire: MaxMessageBytes must be at least 10000, or 0 for 268435456, got 5": {Auth: store, Open: open, MaxMessageBytes: 5},
+		"wire: HandshakeTimeout must be positive, or 0 for 1m0s, got -1ns":        {Auth: store, Open: open, HandshakeTimeout: -1},
 	} {
 		_, err := wire.NewServer(cfg)
 		require.EqualError(t, err, want)

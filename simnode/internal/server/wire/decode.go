@@ -171,7 +171,7 @@ func decodeTarget(message string, data []byte) (kind byte, name string, err erro
 	kind = b.uint8("kind of object")
 	name = b.cstring("name")
 	if b.bad == "" && kind != 'S' && kind != 'P' {
-		b.fail("kind of object is %d, allowed are 'S' and 'P'", kind)
+		b.fail("kind of object must be 'S' or 'P', got %d", kind)
 	}
 	return kind, name, b.err()
 }

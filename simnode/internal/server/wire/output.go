@@ -171,7 +171,7 @@ func appendDataRow(buf []byte, row types.Row, r *session.Result) ([]byte, error)
 		binary.BigEndian.PutUint32(buf[at:], uint32(len(buf)-at-4))
 	}
 	if len(buf)-start > 1<<30 {
-		return nil, sqlerr.New("54000", "a row of %d bytes is too long, allowed is 1 GiB", len(buf)-start)
+		return nil, sqlerr.New("54000", "a row of %d bytes is too long: the limit is 1 GiB", len(buf)-start)
 	}
 	binary.BigEndian.PutUint32(buf[start+1:], uint32(len(buf)-start-1))
 	return buf, nil

@@ -99,7 +99,7 @@ func (r *reader) message() (byte, []byte, error) {
 	case size < 4:
 		return kind, nil, sqlerr.Fatal("08P01", "invalid message length %d in %s message, at least 4 is allowed", size, messageName(kind))
 	case size-4 > limit && (r.strict || !carriesData(kind) || size-4 > maxSkippedBytes):
-		return kind, nil, sqlerr.Fatal("08P01", "%s message of %d bytes is too long, allowed are %d", messageName(kind), size-4, limit)
+		return kind, nil, sqlerr.Fatal("08P01", "%s message of %d bytes is too long: the limit is %d", messageName(kind), size-4, limit)
 	}
 	var body []byte
 	if size-4 <= limit {

@@ -78,7 +78,7 @@ func (c *conn) startupPacket() ([]byte, error) {
 	}
 	size := binary.BigEndian.Uint32(head)
 	if size < 8 || size > maxStartupBytes+4 {
-		return nil, sqlerr.Fatal("08P01", "invalid length of startup packet: %d, allowed are 8 to %d", size, maxStartupBytes+4)
+		return nil, sqlerr.Fatal("08P01", "invalid length of startup packet: %d, want 8 to %d", size, maxStartupBytes+4)
 	}
 	packet, err := c.in.next(int(size) - 4)
 	if err != nil {
@@ -191,7 +191,7 @@ func parseOptions(text string) ([]session.Parameter, error) {
 		name, value, valued := strings.Cut(setting, "=")
 		if !ok || !valued || name == "" {
 			return nil, sqlerr.Fatal("42601", "invalid command-line argument for server process: %s", word).
-				WithHint("Allowed are \"-c name=value\" and \"--name=value\".")
+				WithHint("Use \"-c name=value\" or \"--name=value\".")
 		}
 		out = append(out, session.Parameter{Name: strings.ReplaceAll(name, "-", "_"), Value: value})
 	}

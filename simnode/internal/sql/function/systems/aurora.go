@@ -102,7 +102,7 @@ func injection(inject func(c *core.Context, a core.Aurora, args []types.Datum) e
 func injectCrash(c *core.Context, a core.Aurora, args []types.Datum) error {
 	switch kind := strings.ToLower(args[0].(string)); {
 	case kind != "instance" && kind != "dispatcher" && kind != "node":
-		return sqlerr.New("22023", "crash type \"%s\" is unknown, allowed are instance, dispatcher and node", args[0])
+		return sqlerr.New("22023", "unknown crash type \"%s\": want instance, dispatcher or node", args[0])
 	case kind == "dispatcher" && c.Standby():
 		return sqlerr.New("55000", "only the writer has a dispatcher")
 	}
@@ -142,7 +142,7 @@ func injectDiskFault(_ *core.Context, a core.Aurora, args []types.Datum) error {
 	const longestMillis = 3_600_000
 	least, most := args[4].(float64), args[5].(float64)
 	if ordered := 0 <= least && least <= most && most <= longestMillis; !ordered {
-		return sqlerr.New("22023", "a delay of %v to %v ms is out of range, allowed are 0 to %d with the minimum first", least, most, longestMillis)
+		return sqlerr.New("22023", "a delay of %v to %v ms is out of range: want 0 to %d, with the minimum first", least, most, longestMillis)
 	}
 	a.CongestStorage(index, share, lasts, time.Duration(least*float64(time.Millisecond)), time.Duration(most*float64(time.Millisecond)))
 	return nil
@@ -152,10 +152,10 @@ func injectDiskFault(_ *core.Context, a core.Aurora, args []types.Datum) error {
 func extent(percent, seconds types.Datum) (share float64, lasts time.Duration, err error) {
 	share, lasts = percent.(float64)/100, time.Duration(seconds.(int32))*time.Second
 	if valid := share >= 0 && share <= 1; !valid {
-		return 0, 0, sqlerr.New("22023", "percentage %v is out of range, allowed are 0 to 100", percent)
+		return 0, 0, sqlerr.New("22023", "percentage must be between 0 and 100, got %v", percent)
 	}
 	if lasts < 0 {
-		return 0, 0, sqlerr.New("22023", "time interval %v is out of range, allowed are 0 seconds and more", seconds)
+		return 0, 0, sqlerr.New("22023", "time interval must not be negative, got %v", seconds)
 	}
 	return share, lasts, nil
 }
