@@ -1,12 +1,14 @@
 package simnode_test
 
 import (
+	"database/sql"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
@@ -192,4 +194,26 @@ func TestTheMajorityIsThatOfThePresentMembers(t *testing.T) {
 		sim.Node(4).Kill()
 		require.Equal(t, []string{"cluster lost, because 1 of 3 nodes can vote; commits fail"}, majorityEvents(sim))
 	})
+}
+
+func TestTheDriverTakesALostMajorityForARetryableAbort(t *testing.T) {
+	for _, cluster := range []simnode.Config{{}, {DSQL: true}} {
+		simbed.Virtual(t, cluster, func(t *testing.T, sim *simnode.Sim) {
+			cfg, err := driver.ParseConfig(sim.DSN())
+			require.NoError(t, err)
+			cfg.DialFunc = sim.Dial
+			db := sql.OpenDB(driver.NewConnector(cfg))
+			defer db.Close()
+			tx, err := db.Begin()
+			require.NoError(t, err)
+			_, err = tx.Exec("update t set n = 1")
+			require.NoError(t, err)
+			sim.Partition(atNodes(1), atNodes(2, 3))
+			sim.Partition(atNodes(2), atNodes(3))
+			err = tx.Commit()
+			require.ErrorContains(t, err, "the commit has no majority")
+			require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err))
+			require.True(t, driver.IsRetryable(err))
+		})
+	}
 }

@@ -81,7 +81,7 @@ func TestLocksOfAnUnreachableNodeGoAfterThreeSeconds(t *testing.T) {
 				undo()
 				simbed.Ready(t, sim)
 
-				simbed.Fails(t, locker, "40001", "commit")
+				require.Contains(t, simbed.Fails(t, locker, "40001", "commit").Message, "update: the node was frozen or cut off")
 				simbed.Fails(t, reader, "40001", "table v")
 				simbed.Exec(t, reader, "rollback")
 				simbed.Exec(t, reader, "truncate v")
