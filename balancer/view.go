@@ -10,7 +10,8 @@ import (
 type State uint8
 
 const (
-	// Unknown means that no probe has finished yet. The candidate is never picked.
+	// Unknown means that no probe has finished yet, or that the node must get no work for another
+	// reason than its health, such as a refused login. The candidate is never picked.
 	Unknown State = iota
 	// Up means that the candidate is healthy.
 	Up
