@@ -152,7 +152,7 @@ func TestRetriesAreLogged(t *testing.T) {
 	})
 }
 
-// Stats counts no retry that says nothing about a node. The log has it, with a mark.
+// The log also has the retries that Stats leaves out, with a mark.
 func TestUncountedRetriesAreLogged(t *testing.T) {
 	requireUncounted := func(t *testing.T, l *native, log *debugLog, kind string) {
 		t.Helper()
@@ -177,7 +177,20 @@ func TestUncountedRetriesAreLogged(t *testing.T) {
 			requireUncounted(t, l, log, "StalePlan")
 		})
 	})
-	// No transaction tells Retry its cluster here.
+	// No transaction tells Retry its cluster in the next two cases.
+	t.Run("Retry around a statement", func(t *testing.T) {
+		inLedger(t, "&retry_max_attempts=1", func(t *testing.T, l *native) {
+			log := newDebugLog()
+			l.c.SetLogger(slog.New(log))
+			_, err := l.sim.Node(1).Fail(simnode.Commands("select 17"), "40001", 1)
+			require.NoError(t, err)
+			require.NoError(t, cluster.Retry(l.at(1), nil, func(ctx context.Context) error {
+				_, err := l.c.Exec(ctx, "select 17")
+				return err
+			}))
+			requireUncounted(t, l, log, "Conflict")
+		})
+	})
 	t.Run("no node", func(t *testing.T) {
 		inLedger(t, "", func(t *testing.T, l *native) {
 			log := newDebugLog()
@@ -307,29 +320,24 @@ func TestNoDebugRecordsWithoutLogger(t *testing.T) {
 	assert.Empty(t, log.with(retryMessage))
 }
 
+// TestDebugRecordsAreFreeAtInfo covers retries. A whole retry has no fixed count, because the
+// simulator allocates during its random backoff.
 func TestLoggerAtInfoAddsNoAllocations(t *testing.T) {
 	if longtest.Race {
 		t.Skip("sync.Pool drops values at random under the race detector")
 	}
 	// The simulator and the probes allocate in this process too, so the cheapest run counts.
-	fewest := func(run func()) float64 {
+	fewest := func(log *slog.Logger) float64 {
 		least := math.Inf(1)
-		for range 30 {
-			least = min(least, testing.AllocsPerRun(1, run))
-		}
-		return least
-	}
-	measure := func(log *slog.Logger) (statement, retry float64) {
 		inLedger(t, "", func(t *testing.T, l *native) {
 			l.c.SetLogger(log)
-			statement = fewest(func() { exec(l.at(1), t, l.c, "select 17") })
-			retry = fewest(l.retryOnce)
+			for range 30 {
+				least = min(least, testing.AllocsPerRun(1, func() { exec(l.at(1), t, l.c, "select 17") }))
+			}
 		})
-		return statement, retry
+		return least
 	}
 	log := newDebugLog()
 	log.level.Set(slog.LevelInfo)
-	statement, retry := measure(nil)
-	statementAtInfo, retryAtInfo := measure(slog.New(log))
-	assert.Equal(t, []float64{statement, retry}, []float64{statementAtInfo, retryAtInfo})
+	assert.Equal(t, fewest(nil), fewest(slog.New(log)))
 }
