@@ -19,7 +19,7 @@ type majorityLog struct {
 
 	mu       sync.Mutex
 	state    majorityState
-	hears    map[*Node]bool // hears has the last report of each node's present process
+	hears    map[*Node]bool // hears has the last report of each node since its start or its last freeze
 	minority map[*Node]bool // minority has the nodes whose own loss was logged, and not yet its end
 }
 
@@ -64,7 +64,7 @@ func (m *majorityLog) processChanged(n *Node) {
 	members := m.sim.volume.Members()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if n.process.Load() == nil {
+	if n.process.Load() == nil || n.frozen.Load() {
 		delete(m.hears, n)
 	}
 	m.checkCluster(members)

@@ -183,6 +183,32 @@ func TestAnEvenSplitLosesTheMajority(t *testing.T) {
 	})
 }
 
+// What a node heard before it froze says nothing about the links after its thaw.
+func TestAThawBehindAPartitionRegainsNothing(t *testing.T) {
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		sim.Node(3).Kill()
+		sim.Node(2).Freeze()
+		heal := sim.Partition(atNodes(1), atNodes(2))
+		virtualtime.Sleep(noticeTime)
+		sim.Node(2).Thaw()
+		virtualtime.Sleep(noticeTime)
+		want := []string{"cluster lost, because 1 of 3 nodes can vote; commits fail"}
+		require.Equal(t, want, majorityEvents(sim))
+		heal()
+		virtualtime.Sleep(noticeTime)
+		require.Equal(t, append(want, "cluster regained"), majorityEvents(sim))
+	})
+}
+
+func TestABriefFreezeRegainsTheMajority(t *testing.T) {
+	simbed.Virtual(t, simnode.Config{Nodes: 1}, func(t *testing.T, sim *simnode.Sim) {
+		sim.Node(1).Freeze()
+		sim.Node(1).Thaw()
+		virtualtime.Sleep(noticeTime)
+		require.Equal(t, []string{"cluster lost, because 0 of 1 nodes can vote; commits fail", "cluster regained"}, majorityEvents(sim))
+	})
+}
+
 func TestTheMajorityIsThatOfThePresentMembers(t *testing.T) {
 	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		_, err := sim.AddNode(t.Context())

@@ -63,7 +63,7 @@ func (n *Node) Freeze() {
 
 // Thaw lets a frozen node go on, with whatever the clock says by then.
 func (n *Node) Thaw() {
-	n.hearing.thawedAt.Store(int64(n.now())) // before the loop can go on
+	n.hearing.thaw(n.now())
 	if ch := n.frozen.thaw.Swap(nil); ch != nil {
 		n.inbox.duty.Suspend(false)
 		close(*ch)
