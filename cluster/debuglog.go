@@ -20,6 +20,8 @@ type retryRecord struct {
 	// attempt is the number of the failed attempt, from 1, and err its error.
 	attempt int
 	err     error
+	// timedOut is set if the attempt has outlasted RetryOptions.AttemptTimeout.
+	timedOut bool
 	// wait is the backoff between the two attempts.
 	wait time.Duration
 	// counted is set if NodeStats.Retries and EventListener.Retried report the retry too.
@@ -29,10 +31,14 @@ type retryRecord struct {
 // attrs returns the attributes of the log record.
 func (r retryRecord) attrs() []slog.Attr {
 	a := describeAttempt(r.attempt, r.err, time.Time{}, time.Time{}, r.wait)
+	kind := cmp.Or(a.Kind, unclassifiedKind(r.err))
+	if r.timedOut && a.SQLState == "" { // the error only shows that the call was interrupted
+		kind = "AttemptTimeout"
+	}
 	attrs := []slog.Attr{
 		slog.String("node", a.Node),
 		slog.Int("attempt", a.Number),
-		slog.String("kind", cmp.Or(a.Kind, unclassifiedKind(r.err))),
+		slog.String("kind", kind),
 		slog.String("sqlstate", a.SQLState),
 		slog.Duration("wait", a.Wait),
 	}

@@ -207,6 +207,25 @@ func TestUncountedRetriesAreLogged(t *testing.T) {
 	})
 }
 
+func TestAttemptTimeoutIsLoggedAsSuch(t *testing.T) {
+	inLedger(t, "", func(t *testing.T, l *native) {
+		log := newDebugLog()
+		l.c.SetLogger(slog.New(log))
+		_, err := l.sim.Node(1).Delay(simnode.Commands("update"), time.Second, 1)
+		require.NoError(t, err)
+		opts := &cluster.RetryOptions{AttemptTimeout: 150 * time.Millisecond}
+		require.NoError(t, cluster.Retry(l.at(1), opts, func(ctx context.Context) error {
+			return pgx.BeginFunc(ctx, l.c, func(tx pgx.Tx) error {
+				_, err := tx.Exec(ctx, "update ledger set n = 1")
+				return err
+			})
+		}))
+		records := log.with(retryMessage)
+		require.Len(t, records, 1)
+		require.Equal(t, "AttemptTimeout", records[0].attrs["kind"])
+	})
+}
+
 // retryOnce runs a statement whose first attempt fails.
 func (l *native) retryOnce() {
 	_, err := l.sim.Node(1).Fail(simnode.Commands("select 17"), "40001", 1)
