@@ -38,7 +38,7 @@ type handover struct {
 // handoverTimeout outlasts ordinary transactions. A longer one may be waiting for the new write itself.
 const handoverTimeout = time.Second
 
-// following reports whether the pool's other writes must go to the preferred writer too, because work
+// following reports whether the pool's other writes must go to the one writer too, because work
 // with Target.Gathers is open or has ended within GatherFor.
 func (g *gatherer) following(now int64) bool {
 	return g.leaders.Load() > 0 || now < g.followUntil.Load()
