@@ -122,7 +122,7 @@ func parseExplore(args []string, help io.Writer) (exploreFlags, error) {
 	case cfg.Jobs < 1 || cfg.Jobs > explore.MaxJobs:
 		return f, fmt.Errorf("--jobs must be between 1 and %d, got %d", explore.MaxJobs, cfg.Jobs)
 	case cfg.Timeout < 0:
-		return f, fmt.Errorf("--timeout is %v, it must be positive", cfg.Timeout)
+		return f, fmt.Errorf("--timeout must be positive, got %v", cfg.Timeout)
 	}
 	return f, nil
 }

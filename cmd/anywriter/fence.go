@@ -55,7 +55,7 @@ func parseFence(args []string, stderr io.Writer) (action string, f fenceFlags, e
 	case f.olderThan < cluster.MinFenceAge:
 		return "", f, badUsage(stderr, "--older-than must be at least %v, got %v: younger rows may still be needed", cluster.MinFenceAge, f.olderThan)
 	case f.timeout <= 0:
-		return "", f, badUsage(stderr, "--timeout is %v, it must be positive", f.timeout)
+		return "", f, badUsage(stderr, "--timeout must be positive, got %v", f.timeout)
 	}
 	return action, f, nil
 }

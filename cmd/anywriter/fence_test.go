@@ -34,11 +34,11 @@ func TestFenceCommand(t *testing.T) {
 	require.Equal(t, "deleted 0 rows older than 48h0m0s\n", stdout)
 
 	for want, args := range map[string][]string{
-		`want install, status or purge`: {"fence"},
-		`fence "remove": want install`:  {"fence", "remove"},
-		"at least 1h0m0s, got 1m0s":     {"fence", "purge", "--older-than", "1m"},
-		"takes one data source name":    {"fence", "status", server.DSN(), "now"},
-		"--timeout is 0s":               {"fence", "status", "--timeout", "0"},
+		`want install, status or purge`:      {"fence"},
+		`fence "remove": want install`:       {"fence", "remove"},
+		"at least 1h0m0s, got 1m0s":          {"fence", "purge", "--older-than", "1m"},
+		"takes one data source name":         {"fence", "status", server.DSN(), "now"},
+		"--timeout must be positive, got 0s": {"fence", "status", "--timeout", "0"},
 	} {
 		status, _, stderr = command(t, args...)
 		require.Equal(t, exitUsage, status)

@@ -32,7 +32,7 @@ func parseTarget(flags *flag.FlagSet, args []string, stderr io.Writer) (target, 
 	case slices.Contains(t.dsns, ""):
 		return t, badUsage(stderr, "%s needs a data source name that isn't empty: give it as an argument or in %s", flags.Name(), dsnVariable)
 	case t.timeout <= 0:
-		return t, badUsage(stderr, "--timeout is %v, it must be positive", t.timeout)
+		return t, badUsage(stderr, "--timeout must be positive, got %v", t.timeout)
 	}
 	return t, nil
 }

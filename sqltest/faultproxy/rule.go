@@ -160,7 +160,7 @@ func (r Rule) validate() error {
 	case r.Action == 0 || int(r.Action) >= len(actionNames):
 		return fmt.Errorf("faultproxy: rule has %v (%d); use Cut, Reset, Hold, Delay, Drop, CutReply, DropReply or Observe", r.Action, r.Action)
 	case r.Action == Delay && r.Delay <= 0:
-		return fmt.Errorf("faultproxy: a delay of %v; it must be positive", r.Delay)
+		return fmt.Errorf("faultproxy: delay must be positive, got %v", r.Delay)
 	case (r.Action == CutReply || r.Action == DropReply) && r.Direction != ToServer:
 		return fmt.Errorf("faultproxy: %v belongs to a message to the server", r.Action)
 	case r.Nth < 0 || r.Offset < 0 || r.Place > InStream:
