@@ -169,6 +169,16 @@ func batchShape(statements int) shape {
 	}}
 }
 
+func readBatchShape(statements int) shape {
+	return shape{fmt.Sprint("batch of ", statements, " reads"), 1, 1, func(ctx context.Context, c client) error {
+		var batch pgx.Batch
+		for range statements {
+			batch.Queue(readOneRow, 3)
+		}
+		return c.pool.SendBatch(ctx, &batch).Close()
+	}}
+}
+
 // processorShapes take as many round trips as with pgx, except for a new literal text.
 func processorShapes() (shapes []shape) {
 	for _, callers := range []int{16, 200} {
@@ -194,7 +204,7 @@ func processorShapes() (shapes []shape) {
 		texts++ // each text is new, as an ORM's are
 		return fmt.Sprintf("insert into shaped values (%d, 'first'), %s", texts, rows)
 	})...)
-	return append(shapes, batchShape(100_000))
+	return append(shapes, batchShape(100_000), readBatchShape(100_000))
 }
 
 // benchShapes measures the shapes against PostgreSQL, whose own processor time isn't counted:
