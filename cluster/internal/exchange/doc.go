@@ -13,6 +13,7 @@
 //   - literal.go: an Exec without arguments
 //   - batch.go, request.go: batches and COPY
 //   - package argmemo: why a retry doesn't ask a Valuer again
+//   - reset.go: how a session is cleaned for its next user
 //   - rawuse.go: whether prepared statements survive the application's own calls
 //   - setup.go: a wrapper's settings
 //   - pgpool.go: what changes behind Pgpool-II
