@@ -8,6 +8,8 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
+const namedStatementsKey = "pooler_statements=named"
+
 // startBouncer starts a PgBouncer with few server sessions in front of the shared
 // server.
 func startBouncer(t *testing.T, mode string) *pgtest.Bouncer {

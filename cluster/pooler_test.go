@@ -32,8 +32,7 @@ type pooler struct {
 	named   []string // names of prepared statements that clients made or used
 }
 
-// These are process IDs for a pooler's logins. With one that could be Pgpool-II's, the driver looks
-// for a pooler before it names a statement, so no mode shows a name.
+// These are process IDs for a pooler's logins. Only the first could be Pgpool-II's.
 const (
 	plausiblePID = 1
 	inventedPID  = 1 << 30
@@ -218,9 +217,14 @@ func TestTransactionPooler(t *testing.T) {
 		require.Empty(t, p.names())
 		require.EqualValues(t, 15, rows()-before, "one row for each write")
 	})
-	// In the default mode there are some: the count is able to find them.
+	t.Run("the default mode", func(t *testing.T) {
+		p, dsn := startPooler(t, inventedPID)
+		poolerWork(t, drivertest.OpenDSN(t, dsn))
+		require.Empty(t, p.names())
+	})
+	// With the key there are some: the count is able to find them.
 	p, dsn := startPooler(t, inventedPID)
-	_, _ = drivertest.OpenDSN(t, dsn).Exec("select $1::int", 1) // works if it meets the same session twice
+	_, _ = drivertest.OpenDSN(t, drivertest.WithParams(dsn, namedStatementsKey)).Exec("select $1::int", 1)
 	require.NotEmpty(t, p.names())
 }
 

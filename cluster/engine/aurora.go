@@ -11,8 +11,9 @@ func aurora() Profile {
 		Progress:      auroraProgress,
 		Identity: "select c.system_identifier::pg_catalog.text, pg_catalog.aurora_db_instance_identifier(), null::pg_catalog.text as extensions " +
 			"from pg_catalog.pg_control_system() c",
-		IdentityFallback: "select null::pg_catalog.text, pg_catalog.aurora_db_instance_identifier(), null::pg_catalog.text as extensions",
-		Reset:            postgresReset,
+		IdentityFallback:     "select null::pg_catalog.text, pg_catalog.aurora_db_instance_identifier(), null::pg_catalog.text as extensions",
+		Reset:                postgresReset,
+		ResetKeepingSettings: postgresResetKeepingSettings,
 		Fence: Support{
 			Valid: true,
 			Why:   "one writer decides a unique key, and a failover within the Region keeps the storage",

@@ -7,12 +7,14 @@ package engine
 // RESET ALL doesn't reset the role. SET SESSION AUTHORIZATION DEFAULT does; CockroachDB
 // knows no other form of that command.
 func cockroachdb() Profile {
+	const resetKeepingSettings = "close all; discard sequences; discard temp"
 	return Profile{
-		Name:      "cockroachdb",
-		Probe:     "select 1",
-		Identity:  "select crdb_internal.cluster_id()::text, crdb_internal.node_id()::text, null::text",
-		Reset:     "set session authorization default; reset all; close all; discard sequences; discard temp",
-		ReadGuard: ReadGuard{AsOfSystemTime: true},
+		Name:                 "cockroachdb",
+		Probe:                "select 1",
+		Identity:             "select crdb_internal.cluster_id()::text, crdb_internal.node_id()::text, null::text",
+		Reset:                "set session authorization default; reset all; " + resetKeepingSettings,
+		ResetKeepingSettings: resetKeepingSettings,
+		ReadGuard:            ReadGuard{AsOfSystemTime: true},
 		Fence: Support{
 			Valid: true,
 			Why:   "a unique key belongs to one range, which decides by Raft",

@@ -5,12 +5,13 @@ package engine
 // majority of the others answers reads, as current as any, and no writes.
 func simnode() Profile {
 	return Profile{
-		Name:             "simnode",
-		Probe:            "show simnode.role",
-		Roles:            true,
-		ClusterParameter: "simnode.cluster_id",
-		NodeParameter:    "simnode.node_id",
-		Reset:            postgresReset,
+		Name:                 "simnode",
+		Probe:                "show simnode.role",
+		Roles:                true,
+		ClusterParameter:     "simnode.cluster_id",
+		NodeParameter:        "simnode.node_id",
+		Reset:                postgresReset,
+		ResetKeepingSettings: postgresResetKeepingSettings,
 		Fence: Support{
 			Valid: true,
 			Why:   "every write is certified by a majority of the nodes and decided by one log",

@@ -36,6 +36,7 @@ var probes = [...]struct {
 	{"show pool_version /* anywriter", NodeProbe},
 	{"select pg_catalog.pg_backend_pid()", SessionProbe},
 	{"reset all; reset session authorization;", Housekeeping},
+	{"close all; unlisten *; select pg_catalog.pg_advisory_unlock_all();", Housekeeping},
 	{"reset /* anywriter */ all", Housekeeping},
 	{"select pg_catalog.txid_current_if_assigned()", Housekeeping},
 	{"select p.proname from pg_catalog.pg_proc p,", Housekeeping},

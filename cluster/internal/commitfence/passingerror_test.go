@@ -49,7 +49,7 @@ func TestPassingErrorsConcludeNothing(t *testing.T) {
 		assert.True(t, Interrupted(ctx, conn, err), "%s of the table's definition: %v", code, err)
 
 		// The process ID 1 shows a pooler.
-		preparer := prepared.New(conn, prepared.NewCache(8))
+		preparer := prepared.New(conn, prepared.NewCache(8), nil)
 		entry, err := preparer.Describe(ctx, prepared.Request{SQL: "select 1", Named: true})
 		require.NoError(t, err)
 		assert.Empty(t, entry.Desc.Name, "%s of the process ID", code)

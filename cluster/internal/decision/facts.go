@@ -234,6 +234,8 @@ type Session struct {
 	LastAttempt bool
 	// Cached is set if the statement's description is from an earlier execution.
 	Cached bool
+	// LostPoolerName is set if a pooler didn't know a statement of pooler_statements=named. The pool then uses no names.
+	LostPoolerName bool
 	// InputConsumed is set if rows of a COPY were read from their source, which can't be rewound.
 	InputConsumed bool
 	// TakesSessionLock is set if the statement takes an advisory lock that a rollback doesn't release.

@@ -28,6 +28,11 @@ type pooler struct {
 	primary serverDialer
 	// standby, if set, gets the plain SELECTs outside transactions.
 	standby serverDialer
+	// routesByLastText makes the last text of a request choose the server, also for the transaction that
+	// the request begins. PgCat does so. It needs transactionMode.
+	routesByLastText bool
+	// hidesStandby keeps the driver's own queries on the primary.
+	hidesStandby bool
 	// transactionMode makes clients share server connections between transactions.
 	transactionMode bool
 	// answersBegin makes the pooler answer a request that begins with BEGIN by itself, unless the request
@@ -250,12 +255,28 @@ func needsPrimary(sql string) bool {
 	return !isSelect(sql) || slices.ContainsFunc([]string{"for update", "for share", "nextval(", "pg_advisory"}, contains)
 }
 
+// choosesStandby reports whether a request with these texts goes to the standby.
+func (c *poolerClient) choosesStandby(texts []string) bool {
+	p := c.pooler
+	switch {
+	case c.status != 'I':
+		return p.routesByLastText && c.servers[0].toStandby
+	case p.standby == nil, len(texts) == 0:
+		return false
+	case p.hidesStandby && strings.Contains(strings.Join(texts, ";"), "pg_catalog."):
+		return false
+	case p.routesByLastText:
+		return !needsPrimary(texts[len(texts)-1])
+	default:
+		return !slices.ContainsFunc(texts, needsPrimary)
+	}
+}
+
 // forward sends a request to a server, and its response to the client.
 func (c *poolerClient) forward(request []message) error {
 	request[0] = c.pooler.mixedSet.rewrite(request[0])
 	texts, parsed, used := c.inspect(request)
-	toStandby := c.pooler.standby != nil && c.status == 'I' && len(texts) > 0 && !slices.ContainsFunc(texts, needsPrimary)
-	server, err := c.server(toStandby)
+	server, err := c.server(c.choosesStandby(texts))
 	if err != nil {
 		return err
 	}

@@ -66,6 +66,53 @@ func TestSplittingProxy(t *testing.T) {
 	}
 }
 
+// BEGIN must not share its flush with a read, or the whole transaction runs on the standby.
+func TestProxyThatRoutesByTheLastText(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	primary := startPrimary(t)
+	standby := primary.Standby(t)
+	for name, c := range map[string]struct {
+		hidesStandby bool
+		refusals     int
+	}{"probes show the standby": {false, 0}, "only a refused write shows it": {true, 1}} {
+		proxy := &pooler{
+			primary: dialTCP(primary.Addr()), standby: dialTCP(standby.Addr()),
+			transactionMode: true, routesByLastText: true, hidesStandby: c.hidesStandby,
+		}
+		dsn := proxy.listen(t)
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				db := drivertest.OpenDSN(t, dsn+"&max_conns_per_node=1")
+				refusals := 0
+				for range 10 {
+					if err := readThenWrite(db); err != nil {
+						drivertest.RequireState(t, err, "25006")
+						refusals++
+					}
+					virtualtime.Sleep(probeInterval)
+				}
+				require.Equal(t, c.refusals, refusals)
+			})
+		})
+	}
+}
+
+func readThenWrite(db *sql.DB) error {
+	tx, err := db.Begin()
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if err := tx.QueryRow(countOrders+" where id = $1", 1).Scan(new(int)); err != nil {
+		return err
+	}
+	if _, err := tx.Exec(insertOrder); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
 // When the pool's connections fill a pooler, the prober can't log in. The connections
 // still work.
 func TestFullPooler(t *testing.T) {

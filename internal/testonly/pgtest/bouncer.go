@@ -67,7 +67,7 @@ cd / && rm -rf "$2"
 // OpenBouncer is Bouncer for callers without a test; they must call Close. The error
 // wraps ErrNoProgram if PgBouncer isn't installed.
 func (s *Server) OpenBouncer(opts BouncerOptions) (*Bouncer, error) {
-	program, err := findProgram("pgbouncer")
+	program, err := findBouncer()
 	if err != nil {
 		return nil, err
 	}
@@ -78,6 +78,35 @@ func (s *Server) OpenBouncer(opts BouncerOptions) (*Bouncer, error) {
 		}
 	}
 	return s.tryBouncer(program, opts)
+}
+
+// BouncerEnv is the environment variable that names another PgBouncer program than the installed one.
+const BouncerEnv = "ANYWRITER_PGBOUNCER"
+
+func findBouncer() (string, error) {
+	if program := os.Getenv(BouncerEnv); program != "" {
+		return exec.LookPath(program)
+	}
+	return findProgram("pgbouncer")
+}
+
+// BouncerTracksStatements reports whether PgBouncer has the setting max_prepared_statements, with which
+// it keeps a client's prepared statements in transaction mode. It skips the test as Bouncer does.
+func BouncerTracksStatements(t testing.TB) bool {
+	t.Helper()
+	program, err := findBouncer()
+	if err != nil {
+		Missing(t, err)
+	}
+	var major, minor int
+	version, err := exec.Command(program, "--version").Output()
+	if err == nil {
+		_, err = fmt.Sscanf(string(version), "PgBouncer %d.%d", &major, &minor)
+	}
+	if err != nil {
+		t.Fatalf("the version of %s: %v", program, err)
+	}
+	return major > 1 || minor >= 21
 }
 
 // errPortTaken is the error of a start at a port that another program has taken

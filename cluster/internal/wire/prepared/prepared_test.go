@@ -23,7 +23,7 @@ func TestErrorsWithSyncAfterBegin(t *testing.T) {
 	conn, err := pgconn.Connect(ctx, bouncer.DSN())
 	require.NoError(t, err)
 	defer conn.Close(ctx)
-	p := New(conn, NewCache(8))
+	p := New(conn, NewCache(8), nil)
 	describe := func(begin, sql string) (*Entry, error) {
 		return p.Describe(ctx, Request{SQL: sql, Begin: begin, SyncAfterBegin: true, Named: true, TraceBegin: func() trace.Span { return trace.Span{} }})
 	}

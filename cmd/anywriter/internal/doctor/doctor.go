@@ -12,6 +12,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+	"github.com/anywriter/anywriter/internal/dsn"
 )
 
 // BadName is the diagnosis of a configuration that the driver refuses.
@@ -253,7 +254,19 @@ func (e *examination) node(ctx context.Context, n status.Node) []Finding {
 	if _, n.Stats.Err = e.observer.Ask(ctx, n.Addr, "select 1"); n.Stats.Err != nil {
 		return []Finding{e.failure(ctx, n.Stats)}
 	}
-	return slices.Concat(out, e.replication(ctx, n), e.settings(ctx, n))
+	return slices.Concat(out, e.replication(ctx, n), e.pooler(n), e.settings(ctx, n))
+}
+
+// pooler mentions the key with which the server behind a pooler can reuse its plans.
+func (e *examination) pooler(n status.Node) []Finding {
+	if !n.Pooler || e.config.Settings.PoolerStatements == dsn.PoolerStatementsNamed {
+		return nil
+	}
+	return []Finding{{
+		Level: Note, What: "Behind a pooler, the server parses and plans each statement again.",
+		Remedy: "If the pooler keeps prepared statements, as PgBouncer does in session mode and by default since 1.24, " +
+			"consider pooler_statements=named. The guide to poolers says what that costs.",
+	}}
 }
 
 // failure explains a node that can't be used.

@@ -48,6 +48,7 @@ func TestPostgreSQLProblems(t *testing.T) {
 		"No usable node matches":       {server.DSN() + "&target_session_attrs=read-only"},
 		"Writes can go to 1 of 2":      {server.DSN(), standby.DSN()},
 		"(pooler) answers":             {bouncer.DSN()},
+		"pooler_statements=named":      {bouncer.DSN()},
 		"ignore_startup_parameters":    {bouncer.DSN() + "&work_mem=8MB"},
 	} {
 		t.Run(want, func(t *testing.T) {

@@ -1,0 +1,218 @@
+//go:build unix
+
+package cluster_test
+
+import (
+	"context"
+	"database/sql"
+	"net"
+	"testing"
+	"testing/synctest"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
+)
+
+// poolModes are the modes of PgBouncer that allow transactions.
+var poolModes = []string{"session", "transaction"}
+
+// onConn runs statements in one checkout, and waits for the session's reset.
+func onConn(t *testing.T, db *sql.DB, texts ...string) {
+	t.Helper()
+	conn, err := db.Conn(t.Context())
+	require.NoError(t, err)
+	defer synctest.Wait()
+	defer conn.Close()
+	for _, text := range texts {
+		require.NoError(t, errorOnly(conn.ExecContext(t.Context(), text)), text)
+	}
+}
+
+// resetCauses returns uses of a DB after which the session is reset.
+func resetCauses() map[string]func(*testing.T, *sql.DB) {
+	causes := map[string]func(*testing.T, *sql.DB){}
+	for _, text := range []string{
+		"set work_mem = '1MB'", "set time zone 'America/Lima'", "select pg_advisory_lock_shared(89)", "create temp table passing (n int)", "discard all",
+	} {
+		causes[text] = func(t *testing.T, db *sql.DB) { onConn(t, db, text) }
+	}
+	for name, use := range rawUses {
+		causes[name] = func(t *testing.T, db *sql.DB) { use(t, db, func(pc *pgx.Conn) { mustExec(t, pc, "select 1") }) }
+		causes[name+" with SET"] = func(t *testing.T, db *sql.DB) {
+			use(t, db, func(pc *pgx.Conn) { mustExec(t, pc, "set work_mem = '1MB'") })
+		}
+	}
+	return causes
+}
+
+// PgBouncer applies a login's parameters by SET, so RESET ALL undoes them.
+func TestResetKeepsTheLoginsSettingsBehindBouncer(t *testing.T) {
+	const (
+		direct   = "timezone=Asia/Tokyo&application_name=shop&client_encoding=LATIN1&datestyle=ISO,%20DMY&standard_conforming_strings=off"
+		options  = "application_name=shop&options=-c%20TimeZone%3DAsia/Tokyo%20--client_encoding%3DLATIN1%20-cdatestyle%3DISO,%5C%20DMY&standard_conforming_strings=off"
+		settings = `select concat_ws(' ', '2024-03-01 09:00'::timestamptz at time zone 'UTC', current_setting('application_name'),
+			current_setting('client_encoding'), current_setting('DateStyle'), current_setting('standard_conforming_strings'))`
+	)
+	logins := []string{direct}
+	if pgtest.BouncerTracksStatements(t) { // older versions refuse options
+		logins = append(logins, options)
+	}
+	for _, mode := range poolModes {
+		t.Run(mode, func(t *testing.T) {
+			b := startBouncer(t, mode)
+			for _, login := range logins {
+				virtualtime.Test(t, func(t *testing.T) {
+					db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), oneQuietConn, login))
+					for name, cause := range resetCauses() {
+						cause(t, db)
+						require.Equal(t, "2024-03-01 00:00:00 shop LATIN1 ISO, DMY off", valueIn[string](t, db, settings), name)
+					}
+				})
+			}
+		})
+	}
+}
+
+func TestHookFindsTheLoginsSettingsBehindBouncer(t *testing.T) {
+	b := startBouncer(t, "session")
+	virtualtime.Test(t, func(t *testing.T) {
+		var zones []string
+		db := drivertest.OpenWith(t, drivertest.WithParams(b.DSN(), oneQuietConn, "timezone=Asia/Tokyo"), func(c *driver.Config) {
+			c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+				zones = append(zones, conn.PgConn().ParameterStatus("TimeZone"))
+				return conn.PgConn().Exec(ctx, "set time zone 'America/Lima'").Close()
+			}
+		})
+		onConn(t, db, "set work_mem = '1MB'")
+		require.Equal(t, "America/Lima", valueIn[string](t, db, "show time zone"))
+		require.Equal(t, []string{"Asia/Tokyo", "Asia/Tokyo"}, zones)
+	})
+}
+
+// startConnectQueryBouncer starts a PgBouncer whose only session has the settings of connectQueryState.
+func startConnectQueryBouncer(t *testing.T) *pgtest.Bouncer {
+	return drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{
+		Settings:     map[string]string{"pool_mode": "transaction", "default_pool_size": "1"},
+		ConnectQuery: "set search_path = tenant, public; set role pg_monitor",
+	})
+}
+
+const (
+	pathAndRole       = "select current_setting('search_path') || ' ' || current_user"
+	connectQueryState = "tenant, public pg_monitor"
+	defaultState      = `"$user", public postgres`
+)
+
+func TestRawUseKeepsTheConnectQuery(t *testing.T) {
+	b := startConnectQueryBouncer(t)
+	drivertest.WithShared(t, func(t *testing.T) {
+		dsn := drivertest.WithParams(b.DSN(), oneQuietConn)
+		db, neighbour := drivertest.OpenDSN(t, dsn), drivertest.OpenDSN(t, dsn)
+		// One in a thousand of PgBouncer's logins names a process ID that could be Pgpool-II's.
+		withSmallPID := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
+			c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+				return smallProcess{conn}, err
+			}
+		})
+		const leftovers = `select (select count(*) from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()) +
+			(select count(*) from pg_class where relnamespace = pg_my_temp_schema()) +
+			(select count(*) from pg_cursors where is_holdable) + (select count(*) from pg_listening_channels())`
+		for _, db := range []*sql.DB{db, withSmallPID} {
+			for name, use := range rawUses {
+				use(t, db, func(pc *pgx.Conn) {
+					mustExec(t, pc, "select pg_advisory_lock(89); create temp table passing (n int); listen news; declare held cursor with hold for select 1")
+				})
+				for _, client := range []*sql.DB{db, neighbour} {
+					require.Equal(t, connectQueryState, valueIn[string](t, client, pathAndRole), name)
+					require.Zero(t, valueIn[int](t, client, leftovers), name)
+				}
+			}
+		}
+	})
+}
+
+// A setting must not reach the pooler's other clients, even if that undoes the connect_query.
+func TestVisibleSettingGetsTheFullResetBehindBouncer(t *testing.T) {
+	const set = "set search_path = other"
+	nothing := func(*pgx.Conn) {}
+	for name, c := range map[string]struct {
+		param string
+		use   func(*testing.T, *sql.DB)
+	}{
+		"on the pgx.Conn": {use: func(t *testing.T, db *sql.DB) { rawByAcquire(t, db, func(pc *pgx.Conn) { mustExec(t, pc, set) }) }},
+		"before the raw use": {use: func(t *testing.T, db *sql.DB) {
+			tx := begin(t, drivertest.ClusterOf(t, db))
+			mustExec(t, tx, set)
+			nothing(tx.Conn())
+			require.NoError(t, tx.Commit(t.Context()))
+		}},
+		"in BeginQuery": {use: func(t *testing.T, db *sql.DB) {
+			tx, err := drivertest.ClusterOf(t, db).BeginTx(t.Context(), pgx.TxOptions{BeginQuery: "begin; " + set})
+			require.NoError(t, err)
+			nothing(tx.Conn())
+			require.NoError(t, tx.Commit(t.Context()))
+		}},
+		"strict":          {param: "session_reset=strict", use: func(t *testing.T, db *sql.DB) { rawByAcquire(t, db, nothing) }},
+		"without raw use": {use: func(t *testing.T, db *sql.DB) { onConn(t, db, "select pg_advisory_lock_shared(89)") }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := startConnectQueryBouncer(t)
+			drivertest.WithShared(t, func(t *testing.T) {
+				db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), oneQuietConn, c.param))
+				c.use(t, db)
+				synctest.Wait()
+				require.Equal(t, defaultState, valueIn[string](t, db, pathAndRole))
+			})
+		})
+	}
+}
+
+// In session mode, PgBouncer removes a hidden setting when its client leaves.
+func TestRawUseThatMayHideASettingEndsItsConnectionToAPooler(t *testing.T) {
+	b := startBouncer(t, "session")
+	drivertest.WithShared(t, func(t *testing.T) {
+		execOK(t, drivertest.OpenPgx(t), `drop table if exists hiding; create table hiding (n int);
+			create or replace function hide() returns text language sql as $$ select set_config('work_mem', '1MB', false) $$;
+			create or replace function hide_in_trigger() returns trigger language plpgsql as 'begin perform hide(); return null; end';
+			create trigger hides after insert or truncate on hiding execute function hide_in_trigger()`)
+		dsn := drivertest.WithParams(b.DSN(), oneQuietConn)
+		db := drivertest.OpenDSN(t, dsn)
+		connOf := func(db *sql.DB, use func(*pgx.Conn)) (conn *pgx.Conn) {
+			rawByAcquire(t, db, func(pc *pgx.Conn) {
+				conn = pc
+				use(pc)
+			})
+			return conn
+		}
+		read := func(pc *pgx.Conn) {
+			require.Equal(t, "4MB", scanned[string](t, pc, "select current_setting('work_mem')"))
+		}
+		for name, use := range map[string]func(*pgx.Conn){
+			"function": func(pc *pgx.Conn) { mustExec(t, pc, "select hide()") },
+			"write":    func(pc *pgx.Conn) { mustExec(t, pc, "insert into hiding values (1)") },
+			"TRUNCATE": func(pc *pgx.Conn) { mustExec(t, pc, "truncate hiding") },
+			"COPY": func(pc *pgx.Conn) {
+				_, err := pc.CopyFrom(t.Context(), pgx.Identifier{"hiding"}, []string{"n"}, pgx.CopyFromRows([][]any{{1}}))
+				require.NoError(t, err)
+			},
+		} {
+			require.NotSame(t, connOf(db, use), connOf(db, read), name)
+		}
+
+		first := connOf(db, read)
+		execOK(t, db, "delete from hiding")
+		connOf(db, read)
+		require.Same(t, first, connOf(db, read), "the write of an earlier checkout doesn't count")
+
+		hooked := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
+			c.AfterConnect = func(context.Context, *pgx.Conn) error { return nil }
+		})
+		require.NotSame(t, connOf(hooked, read), connOf(hooked, read), "a hook needs a session without its settings")
+	})
+}

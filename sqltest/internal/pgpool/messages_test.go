@@ -1,0 +1,99 @@
+//go:build unix
+
+package pgpool
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
+)
+
+// Pgpool-II answers the Close of a name that it doesn't know at once, ahead of earlier commands.
+func TestStatementsAfterADuplicateKey(t *testing.T) {
+	parallel(t)
+	r := startRig(t, unbalanced)
+	for name, addr := range map[string]string{
+		"one server":       pgtest.StartPgpool(t, pgtest.PgpoolOptions{}, r.first).Addr(),
+		"unused standby":   r.Addr(),
+		"reads on standby": pgtest.StartPgpool(t, streaming, r.first, r.second).Addr(),
+	} {
+		for _, key := range []string{"pooler_statements=unnamed", "pooler_statements=named"} {
+			t.Run(name+"/"+key, func(t *testing.T) {
+				queryValue(t, r.first.Addr(), "truncate t; insert into t values (1)")
+				db := open(t, addr, "max_conns_per_node=1", "retry_max_attempts=1", key) // a retry would hide the broken connection
+				for id := 2; id < 5; id++ {
+					tx, err := db.Begin()
+					require.NoError(t, err)
+					_, err = tx.Exec("insert into t values ($1)", 1)
+					drivertest.RequireState(t, err, "23505")
+					_, err = tx.Exec("insert into t values ($1)", id)
+					drivertest.RequireState(t, err, "25P02")
+					require.NoError(t, tx.Rollback())
+
+					tx, err = db.Begin()
+					require.NoError(t, err)
+					_, err = tx.Exec(fmt.Sprintf("insert into t values ($1, %d)", id), id)
+					require.NoError(t, err)
+					require.NoError(t, tx.Commit())
+				}
+				require.Equal(t, "4", queryValue(t, r.first.Addr(), "select count(*) from t"))
+			})
+		}
+	}
+}
+
+// By the extended protocol, Pgpool-II can drop the error of an implicit commit.
+func TestDeferredKeyInAnExecWithoutArguments(t *testing.T) {
+	parallel(t)
+	r := startRig(t, streaming)
+	queryValue(t, r.first.Addr(), "create table deferred (id int unique deferrable initially deferred); insert into deferred values (1)")
+	for name, addr := range map[string]string{
+		"reads on the standby": r.Addr(),
+		"reads on either":      pgtest.StartPgpool(t, pgtest.PgpoolOptions{}, r.first, r.second).Addr(),
+		"unused standby":       pgtest.StartPgpool(t, unbalanced, r.first, r.second).Addr(),
+	} {
+		for _, mode := range drivertest.ExecModes {
+			t.Run(name+"/"+mode, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), hang)
+				defer cancel()
+				for range 3 { // each session draws its server for reads
+					db := open(t, addr, "default_query_exec_mode="+mode)
+					for range 3 {
+						_, err := db.ExecContext(ctx, "insert into deferred values (1)")
+						drivertest.RequireState(t, err, "23505")
+					}
+					require.NoError(t, db.Close())
+				}
+			})
+		}
+	}
+}
+
+// Pgpool-II passes a login's parameters on to its servers, so the full reset loses nothing.
+func TestRawUseGetsTheFullReset(t *testing.T) {
+	parallel(t)
+	r := startRig(t, streaming)
+	queryValue(t, r.first.Addr(), "create function hide() returns text language sql as $$ select set_config('work_mem', '1MB', false) $$")
+	db := open(t, r.Addr(), "max_conns_per_node=1", "timezone=Asia/Tokyo")
+	var conns []*pgx.Conn
+	for range 2 {
+		conn, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, driver.WithPgx(t.Context(), conn, func(pc *pgx.Conn) error {
+			conns = append(conns, pc)
+			var settings string // hide is volatile, so the query runs on the primary
+			err := pc.QueryRow(t.Context(), "select current_setting('work_mem') || current_setting('TimeZone') || hide()").Scan(&settings)
+			require.Equal(t, "4MBAsia/Tokyo1MB", settings)
+			return err
+		}))
+		require.NoError(t, conn.Close())
+	}
+	require.Same(t, conns[0], conns[1])
+}
