@@ -1,6 +1,6 @@
 // Package parity has only tests. They run generated programs on pgx and on the driver, each with one
 // connection to a healthy PostgreSQL server, and compare the two after every call. They use only the
-// public API, and set no key but the exec mode and the size of the pool.
+// public API, and set no key of the driver but the exec mode and the size of the pool.
 //
 // Open parity_test.go first. program_test.go draws a program from the texts of statements_test.go.
 // sqlclient_test.go and pgxclient_test.go make its calls through the two interfaces. After each call,
@@ -8,6 +8,8 @@
 // oracle_test.go compares the records. excuses_test.go has the allowed differences, each of which is a row
 // of docs/reference/pgx-differences.md, and history_test.go has the facts on which they depend.
 //
-// The programs have no faults, poolers, hooks, tracers or second caller. They never fill a statement cache,
+// pooler_test.go runs the same programs behind PgBouncer and Pgpool-II, beside a second client.
+//
+// The programs have no faults, hooks, tracers or second caller. They never fill a statement cache,
 // and don't choose an exec mode for a single call.
 package parity

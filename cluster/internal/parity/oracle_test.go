@@ -15,6 +15,8 @@ const (
 	aspectError      aspect = "error"
 	aspectResult     aspect = "result"
 	aspectStored     aspect = "stored rows"
+	aspectSettings   aspect = "settings"
+	aspectNeighbour  aspect = "settings of another client"
 	aspectTx         aspect = "transaction status"
 	aspectFormats    aspect = "formats"
 	aspectSnapshot   aspect = "snapshot"
@@ -81,7 +83,7 @@ func compare(t *testing.T, srv *server, p program) (v verdict) {
 				v.excuses = append(v.excuses, x.name)
 			}
 		}
-		if v.difference == nil {
+		if v.difference == nil && srv.pooler == nil {
 			v.difference = v.costDifference(e)
 		}
 		if v.difference != nil {
@@ -97,8 +99,17 @@ func compare(t *testing.T, srv *server, p program) (v verdict) {
 func runOnDriver(t *testing.T, srv *server, p program) (records []record) {
 	r := startOnDriver(t, srv, p)
 	defer r.close()
+	h := newHistory(p)
+	awaitsLogin := false // behind a pooler, the reset after a use of the *pgx.Conn may replace the connection
 	for _, s := range p.steps {
-		records = append(records, r.do(s))
+		e := event{history: h, step: s, ours: r.do(s)}
+		mayBeReplaced := srv.pooler != nil && e.usedRaw && e.endsCheckout()
+		awaitsLogin = e.ours.txStatus == closed && (mayBeReplaced || awaitsLogin && len(e.ours.roundTrips) == 0)
+		if awaitsLogin {
+			e.ours.txStatus = idle
+		}
+		h.add(e)
+		records = append(records, e.ours)
 	}
 	return records
 }
@@ -150,6 +161,10 @@ func (e event) outcomeDifference() *difference {
 		return &difference{aspect: aspectResult, ours: ours.text, pgx: pgx.text}
 	case ours.txStatus != pgx.txStatus && (ours.txStatus != idle || pgx.txStatus != inTx): // BEGIN may be pending
 		return &difference{aspect: aspectTx, ours: string(ours.txStatus), pgx: string(pgx.txStatus)}
+	case ours.settings != pgx.settings && ours.settings != "" && pgx.settings != "":
+		return &difference{aspect: aspectSettings, ours: ours.settings, pgx: pgx.settings}
+	case ours.neighbourChange != "":
+		return &difference{aspect: aspectNeighbour, ours: ours.neighbourChange, pgx: "unchanged"}
 	case ours.stored != pgx.stored:
 		return &difference{aspect: aspectStored, ours: linesNotIn(ours.stored, pgx.stored), pgx: linesNotIn(pgx.stored, ours.stored)}
 	default:
