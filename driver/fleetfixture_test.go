@@ -92,17 +92,23 @@ func (s fleetServers) awaitEmpty(t testing.TB) {
 func (s fleetServers) cpuTime(t testing.TB) (sum time.Duration) {
 	for i := range s.servers {
 		for _, pid := range s.processes(t, i) {
-			stat, err := os.ReadFile("/proc/" + pid + "/schedstat")
+			used, err := processCPUTime(pid)
 			if err != nil {
 				t.Skip(err)
 			}
-			var used time.Duration
-			_, err = fmt.Sscan(string(stat), &used)
-			require.NoError(t, err)
 			sum += used
 		}
 	}
 	return sum
+}
+
+// processCPUTime returns the processor time that a process has used. It needs Linux.
+func processCPUTime(pid string) (used time.Duration, err error) {
+	stat, err := os.ReadFile("/proc/" + pid + "/schedstat")
+	if err == nil {
+		_, err = fmt.Sscan(string(stat), &used)
+	}
+	return used, err
 }
 
 // admitsVisitor reports whether another program can log in to every server.
