@@ -39,7 +39,7 @@ func CastKind(from, to OID) Coercion {
 	if from == to {
 		return Implicit
 	}
-	if to == VoidOID || from == VoidOID || to == Unknown {
+	if to == VoidOID || to == Unknown {
 		return None
 	}
 	if from == Unknown {
