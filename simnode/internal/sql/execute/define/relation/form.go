@@ -115,19 +115,26 @@ func (c *Command) compile(x tree.Expr, slots int) (func(types.Row) (types.Datum,
 
 // generatedValue compiles the expression of a generated column.
 func (d *draft) generatedValue(i int) (func(types.Row) (types.Datum, error), error) {
-	m, c := d.Meaning(), &d.Columns[i]
-	e, err := analyze.ParseExpr(m, c.Generated)
+	x, slots, err := d.generation(&d.Columns[i])
 	if err != nil {
-		return nil, err
-	}
-	x, slots, err := analyze.OverTable(m, e, d.Table, analyze.InGenerated)
-	if err != nil {
-		return nil, err
-	}
-	if x, err = analyze.Assign(m, x, c.Type, c.TypMod, c.Name, e); err != nil {
 		return nil, err
 	}
 	return d.compile(x, slots)
+}
+
+// generation analyses the expression of a generated column, over the new row.
+func (d *draft) generation(c *catalog.Column) (_ tree.Expr, slots int, _ error) {
+	m := d.Meaning()
+	e, err := analyze.ParseExpr(m, c.Generated)
+	if err != nil {
+		return nil, 0, err
+	}
+	x, slots, err := analyze.OverTable(m, e, d.Table, analyze.InGenerated)
+	if err != nil {
+		return nil, 0, err
+	}
+	x, err = analyze.Assign(m, x, c.Type, c.TypMod, c.Name, e)
+	return x, slots, err
 }
 
 // defaultValue compiles the default of a new column, nil if it is NULL.

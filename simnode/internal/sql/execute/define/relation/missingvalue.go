@@ -7,6 +7,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -30,12 +31,18 @@ func (d *draft) planRewrite() error {
 			return err
 		}
 	}
+	for i := range d.fills {
+		if f := &d.fills[i]; d.rewritten && f.stable {
+			f.computedOnce = false
+		}
+	}
 	d.markMissing(d.Table, d.Columns)
 	return nil
 }
 
 // planAddition looks at the default of a new column. As in PostgreSQL, it computes one that isn't volatile
-// once, even if the table has no rows.
+// once, even if the table has no rows. If any command rewrites the table, a stable default is computed again
+// for each row.
 func (d *draft) planAddition(f *fill) error {
 	m := d.Meaning()
 	m.Inline = true
@@ -61,6 +68,10 @@ func (d *draft) planAddition(f *fill) error {
 	}
 	f.missing = datum != nil
 	f.value, f.computedOnce = datum, true
+	f.stable = tree.Any(x, func(e tree.Expr) bool {
+		call, ok := e.(*tree.Call)
+		return ok && call.Fn.Volatility == core.Stable
+	})
 	return err
 }
 

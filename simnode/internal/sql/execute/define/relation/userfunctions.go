@@ -11,9 +11,9 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
-// A user's function in a default or in USING may read the table that is being altered. In PostgreSQL it sees
-// all the old rows, with a constant default or NULL in the new columns. The simulator writes the new rows into
-// an empty storage, so it calls such functions before the table gets that storage.
+// A user's function in a default, a generated column or USING may read the table that is being altered. In
+// PostgreSQL it sees all the old rows, with a constant default or NULL in the new columns. The simulator writes
+// the new rows into an empty storage, so it calls such functions before the table gets that storage.
 
 // callsUserFunction reports whether an expression calls a function that may run queries. The check of a
 // domain may call one too.
@@ -40,6 +40,8 @@ func (d *draft) fillsCallUserFunction() (bool, error) {
 		var x tree.Expr
 		var err error
 		switch {
+		case d.Columns[i].Generated != "" && (f.from < 0 || f.cast):
+			x, _, err = d.generation(&d.Columns[i])
 		case f.from < 0 && f.added != nil:
 			x, _, err = d.defaultOf(d.Meaning(), f.added)
 		case f.from >= 0 && f.cast:
