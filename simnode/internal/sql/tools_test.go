@@ -18,9 +18,11 @@ import (
 )
 
 // forgetText takes out of a PostgreSQL server what the simulator doesn't carry over: the comments on
-// built-in objects and extensions, and the bodies of their SQL functions.
-const forgetText = `delete from pg_description where objoid <> 'public'::regnamespace
-		and (objoid < 16384 or objoid in (select objid from pg_depend where deptype = 'e' union select oid from pg_extension));
+// built-in objects and those of extensions, and the bodies of their SQL functions. The extensions themselves get the
+// simulator's descriptions.
+const forgetText = `delete from pg_description where objoid <> 'public'::regnamespace and classoid <> 'pg_extension'::regclass
+		and (objoid < 16384 or objoid in (select objid from pg_depend where deptype = 'e'));
+	update pg_description set description = extname || ' extension' from pg_extension x where objoid = x.oid and extname <> 'plpgsql';
 	delete from pg_shdescription where objoid < 16384;
 	update pg_proc set prosrc = '' where prolang = 14 and oid in (select objid from pg_depend where deptype = 'e')`
 

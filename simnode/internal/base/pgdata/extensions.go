@@ -34,6 +34,12 @@ type Extension struct {
 	functions []string
 }
 
+// Description returns the comment of a new extension. PostgreSQL's own words aren't part of the data.
+func (x *Extension) Description() string { return x.Name + " extension" }
+
+// PlpgsqlDescription is the comment of the extension that every database has. Old dumps repeat it.
+const PlpgsqlDescription = "PL/pgSQL procedural language"
+
 // Proc finds the first function with a source, given without the extension's name; nil if there is none.
 func (x *Extension) Proc(source string) *Proc {
 	for _, p := range x.Procs {

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,11 +20,27 @@ func BuiltinACL(r Reader, function uint32) *Entry {
 	return e
 }
 
+// InitialFunctionACL returns the privileges that an extension's script gives to one of its functions, or nil
+// for the default.
+func InitialFunctionACL(function uint32) ACL { return slices.Clone(extensionACLs()[function]) }
+
 // initialACLs has the built-in functions that not everybody may call, such as pg_reload_conf.
-var initialACLs = sync.OnceValue(func() map[uint32]ACL {
+var initialACLs = sync.OnceValue(func() map[uint32]ACL { return functionACLs(pgdata.V16.Rows("pg_proc")) })
+
+// extensionACLs is initialACLs for the functions of extensions.
+var extensionACLs = sync.OnceValue(func() map[uint32]ACL {
+	var rows [][]string
+	for _, x := range pgdata.Extensions() {
+		rows = append(rows, pgdata.ExtensionRows(x.Name, "pg_proc")...)
+	}
+	return functionACLs(rows)
+})
+
+// functionACLs returns the privileges in rows of pg_proc, by the functions' OIDs. It omits the default ones.
+func functionACLs(rows [][]string) map[uint32]ACL {
 	out := map[uint32]ACL{}
 	roles := RolesAt(pgdata.V16, nil)
-	for _, row := range pgdata.V16.Rows("pg_proc") {
+	for _, row := range rows {
 		items := row[len(row)-1] // proacl
 		if items == pgdata.Null {
 			continue
@@ -37,4 +54,4 @@ var initialACLs = sync.OnceValue(func() map[uint32]ACL {
 		out[uint32(oid)] = acl
 	}
 	return out
-})
+}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define/relation"
@@ -90,7 +91,7 @@ func (c *command) comment(n *ast.Comment) error {
 		return c.changeDatabase(o.Name, func(e *catalog.Entry) { e.Comment = n.Text })
 	}
 	if o.Kind == ast.ObjectExtension && o.Name == "plpgsql" {
-		if n.Text == "PL/pgSQL procedural language" { // PostgreSQL's comment, which old dumps repeat
+		if n.Text == pgdata.PlpgsqlDescription {
 			return nil
 		}
 		return sqlerr.Unsupported("a comment on what every database has")

@@ -31,7 +31,7 @@ func (c *command) createExtension(n *ast.CreateExtension) error {
 	if err != nil {
 		return err
 	}
-	x := &catalog.Extension{Name: n.Name, Version: version, Schema: n.Schema, Owner: c.Env.User}
+	x := &catalog.Extension{Name: n.Name, Version: version, Schema: n.Schema, Owner: c.Env.User, Comment: def.Description()}
 	if x.Schema == "" {
 		if x.Schema = c.Env.Path.Creation(c.Tx); x.Schema == "" {
 			return sqlerr.New("3F000", "no schema has been selected to create in")
@@ -101,7 +101,7 @@ func (c *command) members(x *catalog.Extension, def *pgdata.Extension) error {
 		x.Members = append(x.Members, t.OID)
 	}
 	for _, p := range def.Procs {
-		f := &catalog.Function{Proc: *p, Schema: x.Schema, Language: "c", Parallel: 's'}
+		f := &catalog.Function{Proc: *p, Schema: x.Schema, Language: "c", Parallel: 's', ACL: catalog.InitialFunctionACL(p.OID)}
 		f.Body = strings.TrimPrefix(p.Source, x.Name+".")
 		if p.Kind == 'a' {
 			step := def.Proc(f.Body)

@@ -45,9 +45,9 @@ func statistics() table {
 // available lists the extensions that the cluster has, with the details of their versions or without.
 func available(details bool) core.Code {
 	return core.Records(func(*core.Context, []types.Datum) [][]types.Datum {
-		rows := [][]types.Datum{{"plpgsql", "1.0", true, true, false, "pg_catalog", nil, nil}}
+		rows := [][]types.Datum{{"plpgsql", "1.0", true, true, false, "pg_catalog", nil, pgdata.PlpgsqlDescription}}
 		for _, x := range pgdata.Extensions() {
-			rows = append(rows, []types.Datum{x.Name, x.Version, true, x.Trusted, true, nil, nil, nil})
+			rows = append(rows, []types.Datum{x.Name, x.Version, true, x.Trusted, true, nil, nil, x.Description()})
 		}
 		for i, row := range rows {
 			if !details {

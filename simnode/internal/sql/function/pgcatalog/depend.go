@@ -226,6 +226,9 @@ func (s *Source) comments(to *rows) error {
 			to.add("objoid", of.oid, "classoid", of.class, "objsubid", int32(of.part), "description", text)
 		}
 	}
+	if s.only == nil { // plpgsql has no descriptor, so a search by descriptors can't mean it
+		tell(object{class: extensionClass, oid: plpgsqlOID()}, pgdata.PlpgsqlDescription)
+	}
 	for _, r := range s.relations(catalog.KindTable, catalog.KindView, catalog.KindMaterialized, catalog.KindPartitioned,
 		catalog.KindSequence, catalog.KindType, catalog.KindFunctions, catalog.KindSchema, catalog.KindExtension, catalog.KindEntry) {
 		switch r.Kind {

@@ -9,6 +9,9 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
+// plpgsqlOID returns the OID of the only extension of a new database.
+func plpgsqlOID() uint32 { return formOf(catalog.SystemTable("pg_extension")).fixed[0][0].(uint32) }
+
 // extensionRows adds what the database's extensions have in a catalog.
 func (s *Source) extensionRows(t *catalog.Table, to *rows) {
 	if !pgdata.Extends(t.Name) {
@@ -56,13 +59,18 @@ func WithExtensionGrant(extension string, acl catalog.ACL) catalog.ACL {
 	return acl.OrDefault('r').Change(grant, true)
 }
 
-// initialPrivileges tells pg_dump which grants on views CREATE EXTENSION makes.
+// initialPrivileges tells pg_dump which grants on views and functions CREATE EXTENSION makes.
 func (s *Source) initialPrivileges(to *rows) error {
 	for _, r := range s.relations(catalog.KindExtension) {
 		views := slices.DeleteFunc(slices.Clone(r.Extension.Members), pgdata.OfExtension)
 		for _, view := range catalog.Tables(s.Reader, views) {
 			acl := s.acl(WithExtensionGrant(r.Name, nil), view.Owner)
 			to.add("objoid", view.OID, "classoid", uint32(classClass), "objsubid", int32(0), "privtype", "e", "initprivs", acl)
+		}
+		for _, p := range pgdata.ExtensionNamed(r.Name).Procs {
+			if acl := catalog.InitialFunctionACL(p.OID); acl != nil {
+				to.add("objoid", p.OID, "classoid", uint32(procClass), "objsubid", int32(0), "privtype", "e", "initprivs", s.acl(acl, catalog.Bootstrap))
+			}
 		}
 	}
 	return nil
