@@ -296,6 +296,7 @@ func (n *Node) launch() (*process, error) {
 		MaxConnections:       n.sim.cfg.MaxConnections,
 		StatementMemoryBytes: n.sim.cfg.StatementMemoryBytes,
 		CutOff:               n.cutOff,
+		CaughtMissing:        func(feature string) { n.sim.missing.Load().Add(feature) },
 	}
 	if service := n.sim.dsql; service != nil {
 		cfg.Engine, cfg.Service = service, service

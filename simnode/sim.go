@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/simsupport/missingfeature"
 	"github.com/anywriter/anywriter/internal/simsupport/scratchdb"
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
@@ -85,6 +86,8 @@ type Sim struct {
 	network  *fault.Network
 	storage  *fault.Storage
 	adminSQL *adminsql.Handler
+
+	missing atomic.Pointer[missingfeature.Log] // see testAPI.LogMissingFeatures
 
 	generation uint64         // how many images lie between an empty cluster and this one
 	random     *mathrand.Rand // see newRandom

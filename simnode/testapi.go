@@ -7,6 +7,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/simsupport/migrationwatch"
+	"github.com/anywriter/anywriter/internal/simsupport/missingfeature"
 	"github.com/anywriter/anywriter/internal/simsupport/scratchdb"
 	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
@@ -49,6 +50,10 @@ func (testAPI) WatchMigrations(s *Sim, w *migrationwatch.Watch) {
 		}
 	}})
 }
+
+// LogMissingFeatures adds to log, in place of an earlier one, each feature that the simulator lacks and whose
+// error an exception handler catches. log may be nil.
+func (testAPI) LogMissingFeatures(s *Sim, log *missingfeature.Log) { s.missing.Store(log) }
 
 // MaintenanceUser returns the login to a cluster with Config.DSQL for the tools' own SQL. Its sessions
 // are a superuser's, on the plain engine: DSQL's refusals and limits don't hold for them.

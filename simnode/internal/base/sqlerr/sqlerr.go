@@ -34,6 +34,8 @@ type Error struct {
 	Rival Rival
 	// Cause is the end of Message that WithCause has added.
 	Cause string
+	// Missing names the feature that only a real server has, if that is the error's reason. Clients don't get it.
+	Missing string
 }
 
 // Rival says how far the transaction was that a commit has lost to.
@@ -62,7 +64,13 @@ const RealServerAdvice = "to run the tests on a real PostgreSQL server, " +
 
 // Unsupported is 0A000 with the feature's name.
 func Unsupported(feature string) *Error {
-	return New("0A000", "%s is not supported by the simulated cluster; %s", feature, RealServerAdvice)
+	return New("0A000", "%s is not supported by the simulated cluster; %s", feature, RealServerAdvice).ForMissing(feature)
+}
+
+// ForMissing returns e with Missing set.
+func (e *Error) ForMissing(feature string) *Error {
+	e.Missing = feature
+	return e
 }
 
 // TooDeep is 54001 for more than limit of something, such as "levels of JSON". PostgreSQL's hint names

@@ -11,6 +11,7 @@ const newestSimulated = 16
 // Since returns e, saying that a feature came with a later major version of PostgreSQL, and that
 // only a real server has it.
 func (e *Error) Since(version int, feature string) *Error {
+	e.Missing = feature
 	if version <= newestSimulated { // the client may already have that version
 		return e.withVersion(feature, fmt.Sprintf("came with PostgreSQL %d and isn't simulated", version), RealServerAdvice)
 	}

@@ -21,6 +21,8 @@ type environment struct {
 	settings *setting.Values
 	identity *identity
 	tx       *transaction // only read
+	// warnedMissing has the features that host.CaughtMissing has warned of since the last statement ended.
+	warnedMissing []string
 }
 
 // refresh fills what may change with each statement.

@@ -3,7 +3,9 @@ package session
 import (
 	"cmp"
 	"context"
+	"slices"
 
+	"github.com/anywriter/anywriter/internal/simsupport/missingfeature"
 	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/cache/access"
@@ -123,4 +125,20 @@ func (h host) VacateDatabase(ctx context.Context, name string, mayEnd func(role 
 
 func (h host) Restart(ctx context.Context, commit, chain bool) (*mvcc.Txn, error) {
 	return h.tx.restart(ctx, commit, chain)
+}
+
+// CaughtMissing implements dml.Host. A statement gets one warning for a feature, however many rows it has.
+// The warning ignores client_min_messages, which migrations often raise.
+func (h host) CaughtMissing(feature string) {
+	if slices.Contains(h.env.warnedMissing, feature) {
+		return
+	}
+	h.env.warnedMissing = append(h.env.warnedMissing, feature)
+	if h.cfg.CaughtMissing != nil {
+		h.cfg.CaughtMissing(feature)
+	}
+	h.env.client.Notice(&sqlerr.Error{
+		Severity: "WARNING", Code: "01000", Routine: missingfeature.Routine,
+		Message: missingfeature.Warning(feature) + "; " + sqlerr.RealServerAdvice,
+	})
 }

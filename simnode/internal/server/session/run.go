@@ -28,6 +28,7 @@ type execution struct {
 // run carries out a statement that is not the session's own. Its rows have left
 // for out, or lie in the portal, when it returns.
 func (s *Session) run(ctx context.Context, x execution) (string, error) {
+	defer func() { s.env.warnedMissing = nil }()
 	tag, err := s.tx.withEscalation(x.prepared.stmt.Text, func() (string, error) { return s.runProgram(ctx, x) })
 	if n, ok := x.prepared.stmt.Node.(*ast.AlterTable); ok && err == nil && n.Commands[0].Concurrently {
 		err = s.outlastDetached(ctx, n)

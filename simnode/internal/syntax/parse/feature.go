@@ -75,7 +75,6 @@ var nodeFeatures = map[string]string{
 	"JsonIsPredicate": "IS JSON",
 	"JsonParseExpr":   "JSON()",
 	"RangeTableFunc":  "XMLTABLE",
-	"XmlExpr":         "a function of SQL/XML",
 	"XmlSerialize":    "XMLSERIALIZE",
 }
 
@@ -86,6 +85,12 @@ func nodeFeature(n *pgquery.Node) string {
 			return "CREATE TYPE of a base type or a shell type"
 		}
 		return "CREATE " + objectWords(s.Kind)
+	}
+	if x := n.GetXmlExpr(); x != nil {
+		if x.Op == pgquery.XmlExprOp_IS_DOCUMENT {
+			return "IS DOCUMENT"
+		}
+		return strings.TrimPrefix(x.Op.String(), "IS_") // such as XMLPARSE
 	}
 	return cmp.Or(nodeFeatures[nodeName(n)], otherSyntax)
 }

@@ -36,6 +36,8 @@ func TestRefusalsNameTheFeature(t *testing.T) {
 		"grant set on parameter work_mem to r":                  "GRANT or REVOKE ON PARAMETER",
 		"select * from t tablesample system (1) repeatable (2)": "TABLESAMPLE … REPEATABLE",
 		"select * from xmltable('/a' passing x columns a int)":  "XMLTABLE",
+		"select xmlparse(document x)":                           "XMLPARSE",
+		"select x is document":                                  "IS DOCUMENT",
 	} {
 		stmts, err := parse.Parse(sql)
 		require.NoError(t, err, sql)

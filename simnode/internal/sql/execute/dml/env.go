@@ -81,6 +81,8 @@ type Host interface {
 	// Mark returns a function that undoes all later changes of settings, and releases the
 	// cluster-wide locks that the transaction has taken since.
 	Mark() (undo func())
+	// CaughtMissing warns that an exception handler has caught the error for a feature that the simulator lacks.
+	CaughtMissing(feature string)
 	// FollowRoles updates User and SessionUser, whose roles may have been renamed or dropped.
 	FollowRoles()
 	// InBlock reports whether the client controls the transaction, so that no procedure may end it.

@@ -218,6 +218,9 @@ func (a *activation) guarded(b *plpgsql.Block) (flow, error) {
 	}
 	a.tx.RollbackTo(mark)
 	undo()
+	if e.Missing != "" && a.env.Host != nil {
+		a.env.Host.CaughtMissing(e.Missing)
+	}
 	caught := *e
 	if again := (*thrown)(nil); !errors.As(err, &again) {
 		caught.Where = joinLines(e.Where, a.runner.context())
