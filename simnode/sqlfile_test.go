@@ -159,3 +159,15 @@ func TestAPatternMustMatch(t *testing.T) {
 	require.ErrorContains(t, loadFiles(t, "", fsys, "["), "syntax error in pattern")
 	require.ErrorContains(t, loadFiles(t, "", nil), "is nil")
 }
+
+func TestTheSummaryNamesAMissingFeatureThatAHandlerHasCaught(t *testing.T) {
+	const call = "insert into log (v) select title('<a/>') from generate_series(1, 2);\n"
+	summary, values, err := loadOver(t, startWithLog(t), files{
+		"a.sql": `set client_min_messages = error; create function title(body xml) returns text language plpgsql as
+			$$ begin return xpath('/a', body); exception when others then return 'none'; end $$;` + "\n" + call + call,
+		"b.sql": call + "do $$ begin raise feature_not_supported; exception when others then raise warning 'mine'; end $$",
+	})
+	require.NoError(t, err)
+	require.Equal(t, "none,none,none,none,none,none", values)
+	require.Regexp(t, `^plain SQL, 2 files applied, 0 skipped; a.sql:3: an exception handler has caught [^;]*function xpath\([^;]*$`, summary)
+}

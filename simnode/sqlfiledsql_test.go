@@ -186,3 +186,27 @@ copy t (n) from stdin;
 `}.fs()))
 	require.Equal(t, "3", string(queryURL(t, url, "select count(*) from t")[0][0]))
 }
+
+// DSQL takes one change of the schema in a transaction, and no write beside it.
+func TestOneQueryIsOneTransactionOnDSQL(t *testing.T) {
+	const table, other, insert = "create table a (n int primary key);\n", "create table b (n int);\n", "insert into a values (1);\n"
+	for sql, want := range map[string]string{
+		table + other:  "1_a.sql:3 ",
+		table + insert: "1_a.sql:3 ",
+		table + "commit;\n" + insert + "delete from a;\n":            "",
+		table + "commit;\n" + insert + "select 1;\n" + other:         "1_a.sql:6 ",
+		"set search_path = public;\n" + table + "select * from a;\n": "",
+	} {
+		url := startDSQL(t)
+		plan, err := migration.Read(inDbmate(sql).fs(), "")
+		require.NoError(t, err)
+		require.NoError(t, sqlfile.Run(t.Context(), url, plan), sql)
+		require.Equal(t, want != "", len(plan.Warnings) == 1, "%s\n%s", sql, plan.Summary())
+		require.Contains(t, plan.Summary(), want)
+
+		conn, err := pgconn.Connect(t.Context(), startDSQL(t))
+		require.NoError(t, err)
+		require.Equal(t, want != "", conn.Exec(t.Context(), sql).Close() != nil, "the query itself: %s", sql)
+		require.NoError(t, conn.Close(t.Context()))
+	}
+}

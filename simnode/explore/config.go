@@ -186,9 +186,11 @@ type Config struct {
 	// several times a second.
 	Progress func(Progress)
 
-	watch      *migrationwatch.Watch // may be nil
-	sawSecrets func(secret.Known)    // may be nil
-	oracleLog  oracleLog             // may be nil
+	watch *migrationwatch.Watch // may be nil
+	// knownMissing has the missing features that get no note.
+	knownMissing []string
+	sawSecrets   func(secret.Known) // may be nil
+	oracleLog    oracleLog          // may be nil
 }
 
 // Progress is how far an exploration is.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/simsupport/migrationwatch"
+	"github.com/anywriter/anywriter/internal/simsupport/missingfeature"
 	"github.com/anywriter/anywriter/internal/simsupport/scratchdb"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
@@ -48,6 +49,7 @@ type simulated struct {
 	cluster  simnode.Config
 	keyOrder bool
 	watch    *migrationwatch.Watch // may be nil
+	missing  *missingfeature.Log   // may be nil
 }
 
 // newSimulated returns an empty database.
@@ -65,6 +67,7 @@ func (d simulated) Start(ctx context.Context) (*simnode.Sim, func() error, error
 		return nil, nil, err
 	}
 	friend.Of(sim).WatchMigrations(sim, d.watch)
+	friend.Of(sim).LogMissingFeatures(sim, d.missing)
 	if d.keyOrder {
 		friend.Of(sim).UseKeyOrder(sim)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/simsupport/migrationwatch"
+	"github.com/anywriter/anywriter/internal/simsupport/missingfeature"
 	"github.com/anywriter/anywriter/internal/simsupport/scratchdb"
 	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -40,6 +41,9 @@ var _ simtestAPI = friend.Of(Config{}.simtestAccess)
 // WatchMigrations makes an exploration show w the statements of all its runs. w may be nil.
 func (simtestAPI) WatchMigrations(cfg *Config, w *migrationwatch.Watch) { cfg.watch = w }
 
+// OmitMissingFeatures names the features that the simulator lacks and of which the caller has already warned.
+func (simtestAPI) OmitMissingFeatures(cfg *Config, features []string) { cfg.knownMissing = features }
+
 // RunOnTemplate is Run with the Scope of Config.Template, whose databases and roles the runs may use.
 // template may be nil.
 func (simtestAPI) RunOnTemplate(ctx context.Context, cfg Config, template *scratchdb.Scope) (*report.Report, error) {
@@ -65,7 +69,9 @@ func run(ctx context.Context, cfg Config, scope *scratchdb.Scope) (r *report.Rep
 	if cfg.Postgres == "" {
 		first := newSimulated(cfg)
 		first.cluster.Image, first.watch = cfg.Image, cfg.watch
-		return exploreOn(ctx, first, cfg, replay)
+		first.missing = &missingfeature.Log{Known: cfg.knownMissing}
+		r, err = exploreOn(ctx, first, cfg, replay)
+		return r, withMissingFeatures(r, err, first.missing.Features())
 	}
 	owner, err := scratchdb.Open(ctx, cfg.Postgres, "explore")
 	if err != nil {
@@ -131,6 +137,19 @@ func exploreOn(ctx context.Context, empty database, cfg Config, replay record.Pl
 		s.report.End = report.Interrupted
 	}
 	return &s.report, err
+}
+
+// withMissingFeatures adds a warning for each feature to the error, or else to the report.
+func withMissingFeatures(r *report.Report, err error, features []string) error {
+	for _, feature := range features {
+		note := "In the database, " + missingfeature.Warning(feature) + "."
+		if err != nil {
+			err = fmt.Errorf("%w\n%s", err, note)
+		} else {
+			r.Notes = append(r.Notes, note)
+		}
+	}
+	return err
 }
 
 // withRefusals adds what the nodes have refused to the error, or else to the report. A program may hide

@@ -11,6 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/simsupport/migration"
+	"github.com/anywriter/anywriter/internal/simsupport/missingfeature"
+	"github.com/anywriter/anywriter/internal/simsupport/sqlfile"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -32,6 +36,10 @@ type built struct {
 	template string
 	// clockEnd is later than every time that the build has read. It is zero outside of virtual time.
 	clockEnd time.Time
+	// missing has the features that the simulator lacks, and whose errors a handler has caught during the build.
+	missing []string
+	// warnings has what the build has found beyond Schema.summary. It names the missing features.
+	warnings []string
 }
 
 // build returns the schema for a target, or ends the test. s may be nil.
@@ -43,7 +51,7 @@ func (s *Schema) build(t testing.TB, where target) built {
 	var result built
 	b, err := s.get()
 	if err == nil {
-		result, err = b.builds.get(where, func() (built, error) { return buildOutside(where, b.migrate) })
+		result, err = b.builds.get(where, func() (built, error) { return b.build(where) })
 	}
 	if err != nil {
 		t.Fatalf("simtest: the schema can't be built: %v", err)
@@ -66,8 +74,25 @@ type migrateFunc = func(ctx context.Context, dsn string) error
 
 // builder builds a schema once for each target.
 type builder struct {
+	// Either migrate or plan is set.
 	migrate migrateFunc
+	plan    *migration.Plan
 	builds  onceMap[target, built]
+}
+
+// build builds the schema for a target.
+func (b *builder) build(where target) (built, error) {
+	if b.plan == nil {
+		result, err := buildOutside(where, b.migrate)
+		for _, feature := range result.missing {
+			result.warnings = append(result.warnings, missingfeature.Warning(feature))
+		}
+		return result, err
+	}
+	plan := b.plan.Clone() // builds for other targets may run meanwhile
+	result, err := buildOutside(where, func(ctx context.Context, dsn string) error { return sqlfile.Run(ctx, dsn, plan) })
+	result.warnings = plan.Warnings[len(b.plan.Warnings):]
+	return result, err
 }
 
 // onceMap computes one result for each key. The zero value is ready, and is safe for concurrent use.
@@ -95,11 +120,11 @@ type keyedBuilder struct {
 	builder *builder
 }
 
-// share returns Schema.get for a schema. migrate is used only if the key is new.
-func (c *buildCache) share(key any, migrate migrateFunc) func() (*builder, error) {
+// share returns Schema.get for a schema. b is used only if the key is new.
+func (c *buildCache) share(key any, b *builder) func() (*builder, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	entry := keyedBuilder{key, &builder{migrate: migrate}}
+	entry := keyedBuilder{key, b}
 	if i := slices.IndexFunc(c.list, func(other keyedBuilder) bool { return other.key == key }); i >= 0 {
 		entry = c.list[i]
 		c.list = slices.Delete(c.list, i, i+1)
@@ -157,9 +182,12 @@ func buildImage(ctx context.Context, where target, migrate migrateFunc) (result 
 		return built{}, err
 	}
 	defer sim.Close()
+	missing := new(missingfeature.Log)
+	friend.Of(sim).LogMissingFeatures(sim, missing)
 	if err := migrate(ctx, sim.DSN()); err != nil {
 		return built{}, err
 	}
+	result.missing = missing.Features()
 	result.image, err = sim.Image(ctx)
 	return result, err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/simsupport/missingfeature"
 	"github.com/anywriter/anywriter/internal/simsupport/scratchdb"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/dsql/login"
@@ -58,10 +59,12 @@ func New(t testing.TB, schema *Schema, options ...Option) *DB {
 	where := s.target(t)
 	built := schema.build(t, where)
 	watch := schema.watch()
+	missing := &missingfeature.Log{Known: built.missing}
 	t.Cleanup(func() {
 		t.Helper()
-		if t.Failed() {
-			schema.logSummary(t)
+		schema.logSummary(t, built, t.Failed())
+		for _, feature := range missing.Features() {
+			t.Log("simtest: " + missingfeature.Warning(feature))
 		}
 		logFinding(t, watch)
 	})
@@ -81,6 +84,7 @@ func New(t testing.TB, schema *Schema, options ...Option) *DB {
 	t.Cleanup(db.end)
 	db.Sim.Intercept(db.journal.hooks())
 	friend.Of(db.Sim).WatchMigrations(db.Sim, watch)
+	friend.Of(db.Sim).LogMissingFeatures(db.Sim, missing)
 	if s.failFirst != failNone {
 		db.attempts = newAttempts(s.failFirst)
 		db.Sim.Intercept(db.attempts.hooks())

@@ -145,12 +145,11 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 	}
 	watch := e.Schema.watch()
 	friend.Of(cfg).WatchMigrations(&cfg, watch)
+	friend.Of(cfg).OmitMissingFeatures(&cfg, built.missing)
 	r, err := friend.Of(cfg).RunOnTemplate(t.Context(), cfg, template)
 	served.logFirstError(t)
 	logFinding(t, watch)
-	if err != nil || r.Finding != nil {
-		e.Schema.logSummary(t) // before the report, which ends with the line that replays it
-	}
+	e.Schema.logSummary(t, built, err != nil || r.Finding != nil) // before the report, which ends with the line that replays it
 	if err != nil {
 		t.Fatal(err)
 	}

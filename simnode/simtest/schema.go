@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -23,6 +24,8 @@ type Schema struct {
 	get func() (*builder, error)
 	// summary says how the files were read. get sets it; it stays empty for Migrate.
 	summary string
+	// hasWarnings is set together with summary, if that has a warning.
+	hasWarnings bool
 	// loaded is what the files create. get sets it; it stays nil for Migrate.
 	loaded *migrationwatch.Schema
 }
@@ -31,7 +34,7 @@ type Schema struct {
 // is a file, a glob or a folder; none stands for the root of fsys. Files recognises a folder's migration
 // tool and follows its rules; docs/guides/migration-tools.md lists the tools. Other files run in the natural
 // order of their names. A mistake is reported with file, line and SQLSTATE. A test that fails logs the
-// tool and the files that were skipped.
+// tool and the files that were skipped. Every test logs a warning, such as that the tool would refuse a file.
 //
 // Files doesn't fill the tool's table of versions. Use [Migrate] for code that migrates when it starts;
 // a test logs that advice if a client applies the migrations again.
@@ -56,9 +59,8 @@ func Migrations(tool string, fsys fs.FS, patterns ...string) *Schema {
 			return nil, err
 		}
 		s.summary, s.loaded = plan.Summary(), sqlfile.SchemaOf(plan)
-		return recent.share(digest(plan), func(ctx context.Context, dsn string) error {
-			return sqlfile.Run(ctx, dsn, plan)
-		})()
+		s.hasWarnings = len(plan.Warnings) > 0
+		return recent.share(digest(plan), &builder{plan: plan})()
 	})
 	return s
 }
@@ -70,17 +72,25 @@ func digest(plan *migration.Plan) [sha256.Size]byte {
 	for _, step := range plan.Steps {
 		fmt.Fprintf(h, "%q %q %t %t %t %q %q\n", step.File, step.Tool, step.Transaction, step.Dump, step.NewSession, step.Prepare, step.Reset)
 		for _, st := range step.Statements {
-			fmt.Fprintf(h, "%d %d %d\n%s%s", st.Line, len(st.SQL), len(st.Data), st.SQL, st.Data)
+			fmt.Fprintf(h, "%d %t %d %d\n%s%s", st.Line, st.ContinuesQuery, len(st.SQL), len(st.Data), st.SQL, st.Data)
 		}
 	}
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// logSummary logs how the schema's files were read. The caller has built the schema. s may be nil.
-func (s *Schema) logSummary(t testing.TB) {
+// logSummary logs how the schema was built, if the test has failed or there is a warning. s may be nil.
+func (s *Schema) logSummary(t testing.TB, b built, failed bool) {
 	t.Helper()
-	if s != nil && s.summary != "" {
-		t.Log("simtest: schema: " + s.summary)
+	if s == nil {
+		return
+	}
+	parts := b.warnings
+	if s.summary != "" {
+		parts = slices.Concat([]string{s.summary}, parts)
+	}
+	hasWarnings := s.hasWarnings || len(b.warnings) > 0
+	if len(parts) > 0 && (failed || hasWarnings) {
+		t.Log("simtest: schema: " + strings.Join(parts, "; "))
 	}
 }
 
@@ -110,5 +120,5 @@ func logFinding(t testing.TB, w *migrationwatch.Watch) {
 // each time that it is made: keep its Schema in a variable of the package.
 func Migrate(migrate func(ctx context.Context, dsn string) error) *Schema {
 	// Functions can't be compared, but their Values can: they are equal for one and the same closure.
-	return &Schema{get: recent.share(reflect.ValueOf(migrate), migrate)}
+	return &Schema{get: recent.share(reflect.ValueOf(migrate), &builder{migrate: migrate})}
 }

@@ -16,9 +16,11 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
+	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/simtest"
 )
 
@@ -142,4 +144,53 @@ func TestMigratingAgainIsExplainedOnce(t *testing.T) {
 		require.NoError(t, execOn(t.Context(), dsn, "create database empty"))
 		require.NoError(t, execOn(t.Context(), strings.Replace(dsn, "/postgres?", "/empty?", 1), versions))
 	}))
+}
+
+func TestAPassingTestLogsACaughtMissingFeatureOnce(t *testing.T) {
+	const (
+		function = `create table docs (title text); create function title(body xml) returns text language plpgsql as
+			$$ begin return xpath('/a', body); exception when others then return null; end $$;`
+		call = "insert into docs values (title('<a/>'));"
+	)
+	migrate := simtest.Migrate(func(ctx context.Context, dsn string) error { return execOn(ctx, dsn, function+call) })
+	for name, test := range map[string]struct {
+		schema *simtest.Schema
+		sql    string
+		want   int
+	}{
+		"in the test":    {sqlText(function), "select title('<a/>'), count(*) from docs; select title('<b/>')", 1},
+		"in the files":   {sqlText(function + call), "table docs", 1},
+		"in both":        {sqlText(function + call), "select title('<a/>'), count(*) from docs", 1},
+		"in Migrate":     {migrate, "table docs", 1},
+		"without a call": {sqlText(function), "table docs", 0},
+	} {
+		for how, run := range map[string]func(testing.TB){
+			"New": func(inner testing.TB) {
+				require.NoError(t, execOn(t.Context(), simtest.New(inner, test.schema).DSN(), test.sql))
+			},
+			"Explore": func(inner testing.TB) {
+				simtest.Explorer{Schema: test.schema, Budget: explore.Budget{Runs: 8}}.Run(inner, func(ctx context.Context, c *simtest.Copy) (any, error) {
+					return nil, execOn(ctx, c.DSN(), test.sql)
+				})
+			},
+		} {
+			passed := runInner(t, run)
+			require.False(t, passed.failed, passed.log.String())
+			assert.Equal(t, test.want, strings.Count(passed.log.String(), "function xpath("), "%s, %s: %s", name, how, &passed.log)
+		}
+	}
+}
+
+func TestAPassingTestLogsThatTheToolWouldRefuseAFile(t *testing.T) {
+	for _, sql := range []string{"alter type e add value 'b'; select 'b'::e", "create table t (n int); create index concurrently on t (n)"} {
+		for range 2 { // the second schema shares the build of the first
+			schema := simtest.Files(fstest.MapFS{
+				"1_a.sql": {Data: []byte("-- migrate:up\ncreate type e as enum ('a')")},
+				"2_b.sql": {Data: []byte("-- migrate:up transaction:false\n" + sql)},
+			})
+			passed := runInner(t, func(t testing.TB) { simtest.New(t, schema) })
+			require.False(t, passed.failed)
+			assert.Equal(t, 1, strings.Count(passed.log.String(), "dbmate would refuse the file"), sql)
+		}
+	}
 }

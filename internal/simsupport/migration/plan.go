@@ -18,11 +18,14 @@ type Plan struct {
 	Skipped        []string
 	DownMigrations int
 	// Warnings describes the guesses that may make the schema differ from the project's, and the files that
-	// their tool would refuse.
+	// their tool would refuse. Running the plan may add more.
 	Warnings []string
 	// VersionTables has the tables in which the tools would have recorded the migrations. The plan
 	// records nothing, so a tool that runs afterwards applies every migration again.
 	VersionTables []VersionTable
+
+	// refused has the files that Warnings names as refused by their tool.
+	refused []string
 }
 
 // VersionTable is the table in which a tool records the migrations that it has applied.
@@ -52,6 +55,8 @@ type Step struct {
 
 	// refusal is the warning that the tool itself would refuse the file, or "".
 	refusal string
+	// queryAdvice says how a statement gets a query of its own.
+	queryAdvice string
 }
 
 // Statement is one command.
@@ -62,13 +67,35 @@ type Statement struct {
 	// Data is the rows of COPY FROM STDIN, which begin on DataLine. DataLine is 0 for other commands.
 	Data     string
 	DataLine int
-
-	// sharesQuery is true if the tool sends the command in one query with another.
-	sharesQuery bool
+	// SharesQuery is true if the tool sends the command in one query with another, and ContinuesQuery if
+	// that includes the previous one.
+	SharesQuery, ContinuesQuery bool
 }
 
 // BeginsTransaction reports whether the statement is BEGIN or START TRANSACTION.
 func (st Statement) BeginsTransaction() bool { return beginsTransaction.MatchString(st.SQL) }
+
+// ControlsTransaction reports whether the statement begins or ends a transaction, or concerns a savepoint.
+func (st Statement) ControlsTransaction() bool { return controlsTransaction.MatchString(st.SQL) }
+
+// TakesNoSnapshot reports whether the statement only concerns settings or locks, so that SET TRANSACTION may follow it.
+func (st Statement) TakesNoSnapshot() bool { return takesNoSnapshot.MatchString(st.SQL) }
+
+// Clone returns a copy of the plan whose warnings can be added to.
+func (p *Plan) Clone() *Plan {
+	clone := *p
+	clone.Warnings, clone.refused = slices.Clone(p.Warnings), slices.Clone(p.refused)
+	return &clone
+}
+
+// AddRefusal warns that a statement of a step fails for a reason in the query that its tool sends it in. A
+// file gets no second warning that its tool would refuse it.
+func (p *Plan) AddRefusal(step Step, st Statement, reason string) {
+	if !slices.Contains(p.refused, step.File) {
+		p.refused = append(p.refused, step.File)
+		p.Warnings = append(p.Warnings, queryRefusal(st, reason, step.Tool, step.queryAdvice))
+	}
+}
 
 // Summary returns one line with the tools, the number of files applied and the files skipped.
 func (p *Plan) Summary() string {

@@ -42,6 +42,7 @@ func Read(fsys fs.FS, toolName string, patterns ...string) (*Plan, error) {
 	for _, step := range r.plan.Steps {
 		if step.refusal != "" {
 			r.plan.Warnings = appendNew(r.plan.Warnings, step.refusal)
+			r.plan.refused = append(r.plan.refused, step.File)
 		}
 	}
 	return &r.plan, nil

@@ -43,7 +43,7 @@ func (t *tool) steps(f *folder, name string) ([]Step, error) {
 	}
 	var steps []Step
 	for _, section := range t.sections(name, text) {
-		step := Step{File: name, NewSession: t.runsPsql, OptOutAdvice: t.optOutAdvice, Reset: t.reset}
+		step := Step{File: name, NewSession: t.runsPsql, OptOutAdvice: t.optOutAdvice, Reset: t.reset, queryAdvice: t.sharedQueryAdvice()}
 		if t.name != plain.name {
 			step.Tool = t.name
 		}
@@ -140,7 +140,7 @@ func (t *tool) statements(f *folder, name string, s section) ([]Statement, error
 		}
 		for _, text := range texts {
 			statements := f.session.split(name, text, p.line)
-			t.markSharedQueries(statements, p.isBlock)
+			t.markSharedQueries(statements, p.isBlock || len(texts) > 1)
 			all = append(all, statements...)
 			p.line += LineBreaks(text)
 		}
@@ -159,11 +159,12 @@ func (t *tool) statements(f *folder, name string, s section) ([]Statement, error
 	return all, checkStatements(all, placeholder)
 }
 
-// markSharedQueries sets Statement.sharesQuery in the statements of a piece, or of a result of split.
+// markSharedQueries sets Statement.SharesQuery in the statements of a piece, or of a result of split. isBlock says
+// that markers or a delimiter of the file enclose them.
 func (t *tool) markSharedQueries(statements []Statement, isBlock bool) {
 	switch {
 	case t.sends == sendsStatements:
-	case t.sends == sendsPieces, t.sends == sendsLines && isBlock:
+	case t.sends == sendsPieces, isBlock && (t.sends == sendsLines || t.sends == sendsBlocks):
 		markOneQuery(statements)
 	case t.sends == sendsLines:
 		for i := 1; i < len(statements); i++ {
@@ -175,8 +176,10 @@ func (t *tool) markSharedQueries(statements []Statement, isBlock bool) {
 }
 
 func markOneQuery(statements []Statement) {
-	for i := range statements {
-		statements[i].sharesQuery = len(statements) > 1
+	for i := 1; i < len(statements); i++ {
+		statements[i-1].SharesQuery = true
+		statements[i].SharesQuery = true
+		statements[i].ContinuesQuery = true
 	}
 }
 

@@ -99,6 +99,8 @@ const (
 	sendsStatements querying = iota
 	// sendsLines ends a query at a line that ends with a semicolon, except in a block between two boundary markers.
 	sendsLines
+	// sendsBlocks is sendsPieces for a file that chooses a delimiter, and sendsStatements for others.
+	sendsBlocks
 	// sendsPieces is one query for each result of the tool's split.
 	sendsPieces
 	// sendsSections is one query for each up part of a file.

@@ -149,7 +149,7 @@ var tools = []*tool{
 		signature: re(`^-- atlas:(txmode|checkpoint|delimiter|txtar)\b`), weakSignature: true, layout: hasFile(`^atlas\.sum$`),
 		files: numberedSQL, list: listAtlas, omits: re(`\.sql$`), split: splitAtlas,
 		transaction: true, noTransaction: re(`^-- atlas:txmode\s+none\b`),
-		wraps: wrapsAll, optOutAdvice: "begin it with the line -- atlas:txmode none",
+		wraps: wrapsAll, sends: sendsBlocks, optOutAdvice: "begin it with the line -- atlas:txmode none",
 	},
 	{
 		// As for Drizzle, each file gets a transaction of its own.

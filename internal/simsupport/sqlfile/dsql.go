@@ -95,7 +95,7 @@ type stepCheck struct {
 	isSplit bool
 }
 
-// runStep is the function runStep, but returns only the errors that aren't the server's.
+// runStep is session.runStep, but returns only the errors that aren't the server's.
 func (c *dsqlCheck) runStep(ctx context.Context, conn *pgconn.PgConn, step migration.Step) error {
 	s := stepCheck{dsqlCheck: c, conn: conn, step: step}
 	if err := s.toolCommands(ctx, step.Prepare); err != nil {

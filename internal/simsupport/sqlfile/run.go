@@ -13,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/simsupport/migration"
 	"github.com/anywriter/anywriter/internal/simsupport/migrationwatch"
+	"github.com/anywriter/anywriter/internal/simsupport/missingfeature"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -32,17 +33,21 @@ func (e *Error) Error() string {
 	if !errors.As(e.Err, &refused) {
 		return fmt.Sprintf("%s:%d: %v", e.File, e.Line, e.Err)
 	}
-	message, _, cut := strings.Cut(refused.Message, "\n") // after an open quote it has the rest of the file
-	if cut {
-		message += "…"
-	}
-	text := fmt.Sprintf("%s:%d: %s (SQLSTATE %s)", e.File, e.Line, message, refused.Code)
+	text := fmt.Sprintf("%s:%d: %s (SQLSTATE %s)", e.File, e.Line, firstLine(refused.Message), refused.Code)
 	for _, more := range []string{refused.Detail, refused.Hint, e.hint} {
 		if more != "" {
 			text += "\n\t" + more
 		}
 	}
 	return text
+}
+
+// firstLine shortens a server's message. After an open quote it has the rest of the file.
+func firstLine(message string) string {
+	if line, _, cut := strings.Cut(message, "\n"); cut {
+		return line + "…"
+	}
+	return message
 }
 
 // Unwrap returns Err.
@@ -52,11 +57,14 @@ func (e *Error) Unwrap() error { return e.Err }
 // which it returns as an *Error. A file that leaves a transaction open is a mistake, unless its
 // migration tool would commit it.
 //
+// Run adds to the plan's warnings: a file that fails in the queries that its tool would send, and a feature
+// that the simulator lacks and whose error an exception handler has caught.
+//
 // On the simulator's DSQL mode Run goes on after a mistake, and returns all of them as *Errors.
 //
 // In the output of pg_dump, owners and privileges of roles that don't exist are skipped.
 func Run(ctx context.Context, url string, plan *migration.Plan) error {
-	var l loader
+	l := loader{plan: plan}
 	for steps := plan.Steps; len(steps) > 0; {
 		n := 1
 		for n < len(steps) && !steps[n].NewSession {
@@ -87,35 +95,75 @@ func SchemaOf(plan *migration.Plan) *migrationwatch.Schema {
 
 // loader runs one plan.
 type loader struct {
+	plan *migration.Plan
+	// missing has the features that the plan's warnings name.
+	missing []string
 	// check is nil unless the server stands in for DSQL.
 	check *dsqlCheck
 }
 
 // runSession runs steps on one new connection.
 func (l *loader) runSession(ctx context.Context, url string, steps []migration.Step) error {
-	conn, err := pgconn.Connect(ctx, url)
-	if err != nil {
+	s := &session{loader: l, current: steps[0].Statements[0]}
+	if err := s.connect(ctx, url); err != nil {
 		return fmt.Errorf("loading %s: %w", steps[0].File, err)
 	}
+	conn := s.conn
 	defer func() { _ = conn.Close(ctx) }() // this also rolls back after an error
 	if l.check == nil && isDSQL(ctx, conn) {
 		l.check = new(dsqlCheck)
 	}
-	run := runStep
+	run := s.runStep
 	if l.check != nil {
-		run = l.check.runStep
+		run = func(ctx context.Context, step migration.Step) error {
+			warnOfQueriesOnDSQL(l.plan, step)
+			return l.check.runStep(ctx, conn, step)
+		}
 	}
 	for _, step := range steps {
-		if err := run(ctx, conn, step); err != nil {
+		if err := run(ctx, step); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// session is one connection of a loader.
+type session struct {
+	*loader
+	conn *pgconn.PgConn
+	// current is the last statement that was sent.
+	current migration.Statement
+}
+
+func (s *session) connect(ctx context.Context, url string) error {
+	cfg, err := pgconn.ParseConfig(url)
+	if err != nil {
+		return err
+	}
+	cfg.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) { s.noteMissingFeature(n) }
+	s.conn, err = pgconn.ConnectConfig(ctx, cfg)
+	return err
+}
+
+// noteMissingFeature adds the first warning about each missing feature to the plan.
+func (s *session) noteMissingFeature(n *pgconn.Notice) {
+	feature := missingfeature.FeatureOf(n.Message)
+	if n.Routine == missingfeature.Routine && !slices.Contains(s.missing, feature) {
+		s.missing = append(s.missing, feature)
+		s.plan.Warnings = append(s.plan.Warnings, fmt.Sprintf("%s:%d: %s", s.current.File, s.current.Line, missingfeature.Warning(feature)))
+	}
+}
+
+func (s *session) runStatement(ctx context.Context, st migration.Statement) error {
+	s.current = st
+	return runStatement(ctx, s.conn, st)
+}
+
 var errNeverCommitted = errors.New("the transaction that begins here is never committed; add COMMIT after its last statement, or remove its BEGIN")
 
-func runStep(ctx context.Context, conn *pgconn.PgConn, step migration.Step) error {
+func (s *session) runStep(ctx context.Context, step migration.Step) error {
+	conn := s.conn
 	first, last := step.Statements[0], step.Statements[len(step.Statements)-1]
 	before, after := step.Prepare, step.Reset
 	if step.Transaction && !first.BeginsTransaction() {
@@ -125,20 +173,15 @@ func runStep(ctx context.Context, conn *pgconn.PgConn, step migration.Step) erro
 		return err
 	}
 	begun := first // the last statement that was sent outside a transaction
-	for _, st := range step.Statements {
+	for rest := step.Statements; len(rest) > 0; {
 		if conn.TxStatus() == 'I' {
-			begun = st
+			begun = rest[0]
 		}
-		err := runStatement(ctx, conn, st)
-		if step.Dump && conn.TxStatus() == 'I' && isForeign(st, err) {
-			err = nil
-			if strings.HasPrefix(st.SQL, setsAuthorization) { // the previous owner mustn't get the next objects
-				err = conn.Exec(ctx, "reset session authorization").Close()
-			}
-		}
+		n, err := s.runNext(ctx, step, rest)
 		if err != nil {
-			return &Error{File: st.File, Line: lineOf(st, err), Err: err, hint: hintFor(step, st, err)}
+			return err
 		}
+		rest = rest[n:]
 	}
 	if conn.TxStatus() != 'I' {
 		if !step.Transaction {
@@ -147,6 +190,34 @@ func runStep(ctx context.Context, conn *pgconn.PgConn, step migration.Step) erro
 		after = slices.Concat([]string{"commit"}, after)
 	}
 	return runCommands(ctx, conn, last, after)
+}
+
+// runNext runs the first of a step's remaining statements, with those that share its implicit transaction.
+// It returns their number.
+func (s *session) runNext(ctx context.Context, step migration.Step, rest []migration.Statement) (int, error) {
+	if s.conn.TxStatus() == 'I' && !step.Dump { // a dump's statements about unknown roles may fail
+		if shared := implicitRun(rest); len(shared) > 0 {
+			t := implicitTransaction{session: s, step: step}
+			return len(shared), t.run(ctx, shared)
+		}
+	}
+	st := rest[0]
+	err := s.runStatement(ctx, st)
+	if step.Dump && s.conn.TxStatus() == 'I' && isForeign(st, err) {
+		err = nil
+		if strings.HasPrefix(st.SQL, setsAuthorization) { // the previous owner mustn't get the next objects
+			err = s.conn.Exec(ctx, "reset session authorization").Close()
+		}
+	}
+	if err != nil {
+		return 0, errorAt(step, st, err)
+	}
+	return 1, nil
+}
+
+// errorAt returns the *Error for a statement that has failed.
+func errorAt(step migration.Step, st migration.Statement, err error) error {
+	return &Error{File: st.File, Line: lineOf(st, err), Err: err, hint: hintFor(step, st, err)}
 }
 
 // runCommands runs commands that aren't in the file. An error is reported at the statement near.

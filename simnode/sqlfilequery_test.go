@@ -1,0 +1,196 @@
+package simnode_test
+
+import (
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/simsupport/migration"
+	"github.com/anywriter/anywriter/internal/simsupport/sqlfile"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
+)
+
+const (
+	queryFixture = `create type e as enum ('a'); create table parent (id int primary key);
+		create table child (id int references parent deferrable initially deferred)`
+	addsValue = "alter type e add value 'b';\n"
+	usesValue = "insert into log (v) values ('b'::e);\n"
+	locksLog  = "lock table log;\ninsert into log (v) values ('locked');\n"
+)
+
+// loadOver loads files over queryFixture, and returns the summary and the values of the table log.
+func loadOver(t *testing.T, url string, f files) (summary, values string, err error) {
+	queryURL(t, url, queryFixture)
+	plan, err := migration.Read(f.fs(), "")
+	require.NoError(t, err)
+	err = sqlfile.Run(t.Context(), url, plan)
+	return plan.Summary(), logged(t, url), err
+}
+
+func inDbmate(sql string) files { return files{"1_a.sql": "-- migrate:up transaction:false\n" + sql} }
+
+// Each tool sends the statements as one query, outside any transaction of its own.
+var oneQuery = map[string]func(sql string) files{
+	"dbmate":              inDbmate,
+	"dbmate after COMMIT": func(sql string) files { return files{"1_a.sql": "-- migrate:up\ncommit;\n" + sql} },
+	"sqlx":                func(sql string) files { return files{"1_a.sql": "-- no-transaction\n" + sql} },
+	"Diesel": func(sql string) files {
+		return files{"2025-01-01-120000_a/up.sql": sql, "2025-01-01-120000_a/metadata.toml": "run_in_transaction = false"}
+	},
+	"goose in a block": func(sql string) files {
+		return files{"1_a.sql": "-- +goose NO TRANSACTION\n-- +goose Up\n-- +goose StatementBegin\n" + sql + "-- +goose StatementEnd\n"}
+	},
+	"goose in a line": func(sql string) files {
+		return files{"1_a.sql": "-- +goose NO TRANSACTION\n-- +goose Up\n" + strings.ReplaceAll(sql, "\n", " ")}
+	},
+	"sql-migrate": func(sql string) files {
+		return files{"1_a.sql": "-- +migrate Up notransaction\n-- +migrate StatementBegin\n" + sql + "-- +migrate StatementEnd\n"}
+	},
+	"golang-migrate after COMMIT": func(sql string) files { return files{"1_a.up.sql": "begin;\ncommit;\n" + sql} },
+	"Postgrator after COMMIT":     func(sql string) files { return files{"1.do.a.sql": "commit;\n" + sql} },
+	"tern after COMMIT":           func(sql string) files { return files{"1_a.sql": "commit;\n" + sql, "tern.conf": ""} },
+	"Drizzle after COMMIT": func(sql string) files {
+		return files{"0000_a.sql": "commit;--> statement-breakpoint\n" + sql, "meta/_journal.json": `{"entries": [{"tag": "0000_a"}]}`}
+	},
+	"Atlas with a delimiter": func(sql string) files {
+		return files{"1_a.sql": "-- atlas:delimiter //\n-- atlas:txmode none\n\n" + sql + "//\n", "atlas.sum": ""}
+	},
+}
+
+func TestOneQueryOfAToolIsOneTransaction(t *testing.T) {
+	for name, write := range oneQuery {
+		tool, _, _ := strings.Cut(name, " ")
+		t.Run(name+"/a new enum value", func(t *testing.T) {
+			summary, values, err := loadOver(t, startWithLog(t), write(addsValue+usesValue))
+			require.NoError(t, err)
+			require.Equal(t, "b", values)
+			require.Regexp(t, `\.sql:\d .*55P04.*, so `+tool+` would refuse the file: \w`, summary)
+		})
+		t.Run(name+"/a lock", func(t *testing.T) {
+			summary, values, err := loadOver(t, startWithLog(t), write(locksLog))
+			require.NoError(t, err)
+			require.Equal(t, "locked", values)
+			require.NotContains(t, summary, "refuse")
+		})
+	}
+}
+
+func TestSeparateQueriesAreSeparateTransactions(t *testing.T) {
+	for name, write := range map[string]func(sql string) files{
+		"goose":       func(sql string) files { return files{"1_a.sql": "-- +goose NO TRANSACTION\n-- +goose Up\n" + sql} },
+		"sql-migrate": func(sql string) files { return files{"1_a.sql": "-- +migrate Up notransaction\n" + sql} },
+		"tern":        func(sql string) files { return files{"1_a.sql": "---- tern: disable-tx ----\n" + sql} },
+		"Atlas":       func(sql string) files { return files{"1_a.sql": "-- atlas:txmode none\n\n" + sql, "atlas.sum": ""} },
+		"plain SQL":   func(sql string) files { return files{"a.sql": sql} },
+		"two queries of goose": func(sql string) files {
+			return files{"1_a.sql": "-- +goose NO TRANSACTION\n-- +goose Up\n" + strings.ReplaceAll(sql, "\n", " select 1;\n")}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			summary, values, err := loadOver(t, startWithLog(t), write(addsValue+usesValue))
+			require.NoError(t, err)
+			require.Equal(t, "b", values)
+			require.NotContains(t, summary, "refuse")
+		})
+	}
+}
+
+// queryCase is a file that dbmate sends as one query.
+type queryCase struct {
+	sql, values string
+	// refusedAt is the place in the warning if PostgreSQL refuses the query.
+	refusedAt string
+}
+
+var queryCases = map[string]queryCase{
+	"an unused enum value":    {addsValue + logs("b"), "b", ""},
+	"a committed enum value":  {addsValue + "commit;\n" + usesValue, "b", ""},
+	"an enum value's block":   {"begin;\n" + addsValue + "commit;\n" + usesValue, "b", ""},
+	"a deferred key":          {"insert into child values (1);\ninsert into parent values (1);\n" + logs("a"), "a", ""},
+	"SET LOCAL":               {"set local my.v = 'a';\ninsert into log (v) values (current_setting('my.v'))", "a", ""},
+	"a table until COMMIT":    {"create temp table x on commit drop as select 'a' v;\ninsert into log (v) table x", "a", ""},
+	"an isolation level":      {"set transaction isolation level serializable;\ninsert into log (v) values (current_setting('transaction_isolation'))", "serializable", ""},
+	"a lock before a level":   {"lock table log;\nset transaction isolation level serializable;\n" + logs("a"), "a", ""},
+	"a lock before BEGIN":     {locksLog + "begin;\n" + logs("a") + ";\ncommit;\n" + locksLog, "locked,a,locked", ""},
+	"a lock and an enum":      {locksLog + addsValue + usesValue + locksLog, "locked,b,locked", ":5 "},
+	"no gap in a sequence":    {logs("a") + ";\n" + addsValue + usesValue + "insert into log (v) select max(n) from log", "a,b,2", ":4 "},
+	"an enum value in DO":     {"do $$ begin " + addsValue + " end $$;\n" + usesValue, "b", ":4 "},
+	"an enum value in BEGIN":  {addsValue + "begin;\n" + usesValue + "commit;", "b", ":4 "},
+	"pending triggers":        {"insert into parent values (1);\ninsert into child values (1);\nalter table child add v int;\n" + logs("a"), "a", ":4 "},
+	"a late isolation level":  {logs("a") + ";\nset transaction isolation level serializable;\n" + logs("b"), "a,b", ":3 "},
+	"a block that commits":    {logs("a") + ";\ndo $$ begin commit; end $$;\n" + logs("b"), "a,b", ":3 "},
+	"a concurrent index":      {locksLog + "create index concurrently on log (v);\n" + logs("a"), "locked,a", ":4 "},
+	"a read-only transaction": {"set transaction read only;\n" + logs("a"), "a", ":3 "},
+	"a commit that fails": {
+		"create function f() returns trigger language plpgsql as $$ begin assert (select count(*) from parent) = 1; return null; end $$;\n" +
+			"create constraint trigger c after insert on parent initially deferred for each row when (new.id = 1) execute function f();\n" +
+			"insert into parent values (1);\ninsert into parent values (2);", "", ":5 ",
+	},
+}
+
+func (c queryCase) check(t *testing.T, url string) {
+	summary, values, err := loadOver(t, url, inDbmate(c.sql))
+	require.NoError(t, err)
+	require.Equal(t, c.values, values)
+	require.Equal(t, min(len(c.refusedAt), 1), strings.Count(summary, "dbmate would refuse"), summary)
+	require.Contains(t, summary, c.refusedAt)
+}
+
+func TestAQueryLoadsAndWarnsIfItFailsAsOneTransaction(t *testing.T) {
+	for name, c := range queryCases {
+		t.Run(name, func(t *testing.T) { c.check(t, startWithLog(t)) })
+	}
+}
+
+func TestTheWarningAboutAQueryAgreesWithPostgreSQL(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	url := pgtest.Referee(t).DSN()
+	conn, err := pgconn.Connect(t.Context(), url)
+	require.NoError(t, err)
+	defer conn.Close(t.Context())
+	const empty = "drop schema public cascade; create schema public; create table log (n serial, v text);"
+	cases := maps.Clone(queryCases)
+	cases["a new enum value"], cases["a lock"] = queryCase{addsValue + usesValue, "b", ":3 "}, queryCase{locksLog, "locked", ""}
+	for name, c := range cases {
+		t.Run(name, func(t *testing.T) {
+			queryURL(t, url, empty+queryFixture)
+			err := conn.Exec(t.Context(), c.sql).Close()
+			require.NoError(t, conn.Exec(t.Context(), "rollback").Close())
+			require.Equal(t, c.refusedAt != "", err != nil, "%v", err)
+			queryURL(t, url, empty)
+			c.check(t, url)
+		})
+	}
+}
+
+func TestAMistakeInAQueryIsReportedAtItsLine(t *testing.T) {
+	for sql, want := range map[string]string{
+		locksLog + "table absent": `^1_a.sql:4: .*42P01`,
+		"create temp table x (n int) on commit drop;\ninsert into x values ('a')": `^1_a.sql:3: .*22P02`,
+		addsValue + "insert into log (n, v) values (null, 'b'::e)":                `^1_a.sql:3: .*23502`,
+		"insert into child values (1);\nselect 1":                                 `^1_a.sql:2: .*23503`,
+		"lock table log;\ninsert into child values (1)":                           `^1_a.sql:3: .*23503`,
+		"select 1;\nbegin;\nselect 1":                                             `^1_a.sql:3: .*never committed`,
+		"begin;\n" + addsValue + usesValue + "commit":                             `^1_a.sql:4: .*55P04`,
+		"set lock_timeout = 'soon';\nselect 1":                                    `^1_a.sql:2: .*22023`,
+	} {
+		_, _, err := loadOver(t, startWithLog(t), inDbmate(sql))
+		require.Error(t, err, sql)
+		require.Regexp(t, want, err.Error(), sql)
+	}
+}
+
+// These tools have a transaction around the file, so the loader refuses what they refuse.
+func TestAFileInItsToolsTransaction(t *testing.T) {
+	for _, name := range []string{"1_a.up.sql", "1.do.a.sql"} {
+		_, _, err := loadOver(t, startWithLog(t), files{name: addsValue + usesValue})
+		require.ErrorContains(t, err, "55P04", name)
+		_, values, err := loadOver(t, startWithLog(t), files{name: locksLog})
+		require.NoError(t, err, name)
+		require.Equal(t, "locked", values, name)
+	}
+}
