@@ -144,3 +144,26 @@ func TestMigratingAgainIsExplainedOnce(t *testing.T) {
 		require.Equal(t, want, strings.Count(output, "Leave out --init."), "%s\n%s", line, output)
 	}
 }
+
+func TestACaughtMissingFeatureIsPrintedOnce(t *testing.T) {
+	w := newWorkplace(t, map[string]string{
+		"schema.sql": `create table docs (); create function title() returns text language plpgsql as
+			$$ begin return xpath('/a', '<a/>'); exception when others then return null; end $$`,
+		"seed.sql": "select title()",
+	})
+	const (
+		call    = `client 'select title(), count(*) from docs'`
+		warning = `an exception handler has caught .*function xpath\(`
+	)
+	for line, want := range map[string]string{
+		`anywriter sim --init schema.sql -- sh -c "` + call + ";" + call + `"`: "(?m)^anywriter: " + warning,
+		`anywriter sim --init schema.sql --setup "` + call + `" -- true`:       "(?m)^anywriter: " + warning,
+		`anywriter sim --init schema.sql --init seed.sql -- ` + call:           "(?m)^schema: .*seed.sql:1: " + warning,
+		`anywriter explore --init schema.sql --budget 8 -- ` + call:            "(?i)" + warning,
+	} {
+		status, stdout, stderr := w.run(line)
+		require.Equal(t, exitOK, status, "%s\n%s", line, stderr)
+		require.Regexp(t, want, stdout+stderr, line)
+		require.Equal(t, 1, strings.Count(stdout+stderr, "function xpath("), "%s\n%s", line, stdout+stderr)
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/child"
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/simsupport/migrationwatch"
+	"github.com/anywriter/anywriter/internal/simsupport/missingfeature"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -158,11 +159,25 @@ func buildSchema(ctx context.Context, schema schemaFlag, sim *simnode.Sim, roots
 	defer p.family.Close()
 	watch := schema.newWatch(func(f migrationwatch.Finding) { printLine(stderr, "anywriter: %s", withRemedy(f)) })
 	friend.Of(sim).WatchMigrations(sim, watch)
-	err := schema.build(ctx, roots.verified(server), watch, stderr, func(line string) error { return p.runSetup(ctx, server, line) })
+	inSummary := new(missingfeature.Log)
+	friend.Of(sim).LogMissingFeatures(sim, inSummary)
+	afterInit := sync.OnceFunc(func() { printMissingFeatures(stderr, sim, inSummary.Features()) })
+	defer afterInit()
+	err := schema.build(ctx, roots.verified(server), watch, stderr, func(line string) error {
+		afterInit()
+		return p.runSetup(ctx, server, line)
+	})
 	if ctx.Err() != nil {
 		return errors.New("interrupted before the cluster was ready")
 	}
 	return err
+}
+
+// printMissingFeatures prints a line from now on, when an exception handler first catches the error for a feature
+// that the simulator lacks. It omits the known features.
+func printMissingFeatures(w io.Writer, sim *simnode.Sim, known []string) {
+	found := func(feature string) { printLine(w, "anywriter: %s", missingfeature.Warning(feature)) }
+	friend.Of(sim).LogMissingFeatures(sim, &missingfeature.Log{Known: known, Found: found})
 }
 
 // plainURL returns a URL with one host that takes writes: the cluster endpoint, or node 1.
