@@ -57,23 +57,23 @@ func compareCoverage(baseline, present *report.Report, hide func(string) string)
 }
 
 // withPresentNames returns a copy of a baseline in which a route that only older versions have hidden has its
-// present name.
-func withPresentNames(baseline, present *report.Report, hideAsBefore func(string) string) *report.Report {
-	if baseline.RulesVersion >= dedup.VersionOfCookieWords {
+// present name. Routes that had the same hidden name can't be told apart, so any of them may stand for it.
+func withPresentNames(baseline, present *report.Report, presentNames func(version int, name string) []string) *report.Report {
+	if baseline.RulesVersion >= dedup.VersionOfCookiePaths {
 		return baseline
 	}
 	renamed := *baseline
 	renamed.Routes = slices.Clone(baseline.Routes)
 	for i, earlier := range baseline.Routes {
-		var names []string
-		for _, route := range present.Routes {
-			if hideAsBefore(route.Route) == earlier.Route {
-				names = append(names, route.Route)
-			}
+		names := presentNames(baseline.RulesVersion, earlier.Route)
+		candidates := slices.DeleteFunc(slices.Clone(present.Routes), func(route report.Route) bool { return !slices.Contains(names, route.Route) })
+		if len(candidates) == 0 {
+			continue
 		}
-		if len(names) == 1 { // routes that had the same hidden name can't be told apart
-			renamed.Routes[i].Route = names[0]
-		}
+		covered := slices.IndexFunc(candidates, func(route report.Route) bool {
+			return !losesCoverage(earlier, route, baseline.HasOlderIDs()) && failedReset(route) == ""
+		})
+		renamed.Routes[i].Route = candidates[max(covered, 0)].Route
 	}
 	return &renamed
 }

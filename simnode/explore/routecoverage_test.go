@@ -36,3 +36,22 @@ func TestOnlyANewFailureOfTheResetIsLostCoverage(t *testing.T) {
 	require.Equal(t, []string{"POST /a: " + reason}, newFailedResets(failingAt(), failingAt(0, 2), strings.Clone))
 	require.Empty(t, newFailedResets(failingAt(1), failingAt(0, 1), strings.Clone))
 }
+
+func TestAnOlderBaselineGuardsTheCoverageOfItsHiddenRoutes(t *testing.T) {
+	explored := func(name string) report.Route { return report.Route{Route: name, Explored: 1} }
+	baseline := &report.Report{IDVersion: report.IDVersion, RulesVersion: 6, Routes: []report.Route{explored("POST (hidden)"), explored("POST (hidden)")}}
+	names := func(int, string) []string { return []string{"POST /cart", "POST /checkout"} }
+	for _, test := range []struct {
+		routes []report.Route
+		isLost bool
+	}{
+		{[]report.Route{explored("POST /cart"), explored("POST /checkout")}, false},
+		{[]report.Route{{Route: "POST /cart"}, explored("POST /checkout")}, false},
+		{[]report.Route{{Route: "POST /cart"}, {Route: "POST /checkout"}, explored("POST /other")}, true},
+	} {
+		present := &report.Report{Routes: test.routes}
+		lost, uncalled := compareCoverage(withPresentNames(baseline, present, names), present, strings.Clone)
+		require.Equal(t, test.isLost, lost != nil, test.routes)
+		require.Empty(t, uncalled)
+	}
+}

@@ -19,9 +19,10 @@ import (
 type secrets struct {
 	// values has all of them, and passwords a part. They are for record.Run.
 	values, passwords []string
-	// cookieWords is for dedup.Recording.
-	cookieWords []string
-	hider       *explain.Hider
+	// cookieWords and hideWithPaths are for dedup.Recording.
+	cookieWords   []string
+	hideWithPaths func(string) string
+	hider         *explain.Hider
 	// hidden has each text that hide has seen, with its result. A search takes a step for each secret, and a
 	// sweep hides the same few texts for each request.
 	hidden *sync.Map
@@ -47,10 +48,18 @@ func (c Config) collectSecrets(exchanges []*traffic.Exchange) secrets {
 	}
 	s := secrets{values: slices.AppendSeq([]string{}, maps.Keys(known)), hidden: new(sync.Map)}
 	s.passwords = slices.DeleteFunc(slices.Clone(s.values), func(value string) bool { return known[value] != secret.PasswordName })
+	var paths []string
 	for _, x := range exchanges {
 		s.cookieWords = appendNew(s.cookieWords, x.CookieWords()...)
+		paths = append(paths, x.CookiePaths()...)
 	}
-	s.hider = explain.NewHider(&record.Run{Secrets: s.values, Passwords: s.passwords}, traffic.Operations(exchanges))
+	operations := traffic.Operations(exchanges)
+	s.hider = explain.NewHider(&record.Run{Secrets: s.values, Passwords: s.passwords}, operations)
+	s.hideWithPaths = s.hide
+	if paths != nil {
+		older := secrets{hider: explain.NewHider(&record.Run{Secrets: slices.Concat(s.values, paths), Passwords: s.passwords}, operations), hidden: new(sync.Map)}
+		s.hideWithPaths = older.hide
+	}
 	return s
 }
 

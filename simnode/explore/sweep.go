@@ -81,7 +81,9 @@ func newSweep(cfg Config, rec *recording) *sweep {
 	for route, requests := range experiment.ByRoute(rec.requests) {
 		statements[route] = experiment.StatementsOf(requests)
 	}
-	s.baseline = dedup.NewBaseline(cfg.Baseline, cfg.BaselineReports, dedup.Recording{Hide: rec.hide, Statements: statements, CookieWords: rec.secrets.cookieWords})
+	s.baseline = dedup.NewBaseline(cfg.Baseline, cfg.BaselineReports, dedup.Recording{
+		Hide: rec.hide, HideWithPaths: rec.secrets.hideWithPaths, Statements: statements, CookieWords: rec.secrets.cookieWords,
+	})
 	if cfg.hasBaselineBefore(dedup.VersionOfDamage) {
 		s.addNote("The baseline is from an earlier version, and accepts its findings whatever they damage. Writing it again makes it stricter.")
 	} else if cfg.hasBaselineBefore(dedup.VersionOfFaultDamage) {
@@ -205,6 +207,7 @@ func (s *sweep) conclude() {
 	}
 	s.collect()
 	s.noteRoutesWithoutWrite()
+	r.Notes = append(r.Notes, s.baseline.AmbiguousIDs(effectsOf(s.trials))...)
 	if unused := s.baseline.Unused(effectsOf(s.trials), s.isCompleteFor); len(unused) > 0 {
 		s.addNote("A complete search no longer finds these entries of the baseline. Write it again, so that they can't return: %s.", subjects(unused))
 	}
@@ -266,7 +269,7 @@ func (s *sweep) checkVerdict() error {
 	r, rec := &s.report, s.recording
 	var lost []string
 	for _, baseline := range s.cfg.BaselineReports {
-		baseline = withPresentNames(baseline, r, s.baseline.HideAsBefore)
+		baseline = withPresentNames(baseline, r, s.baseline.PresentNames)
 		lines, uncalled := compareCoverage(baseline, r, rec.hide)
 		if lost = appendNew(lost, lines...); uncalled != nil {
 			s.addNote("The client no longer calls these routes of the baseline: %s.", strings.Join(uncalled, ", "))

@@ -10,22 +10,29 @@ import (
 )
 
 // Before VersionOfCookieWords, each long word of a cookie's sentence was hidden, also in the routes and tables
-// of an ID. Such an ID is compared with names in which the same words are hidden.
+// of an ID. Such an ID is compared with names in which the same words are hidden. Before VersionOfCookiePaths,
+// that also holds for a path in a cookie.
 
 // longWord matches a word of a route that those versions may have hidden.
 var longWord = regexp.MustCompile(`[a-zA-Z][a-z_-]{7,}`)
 
 // hide replaces the secrets in an ID, as the version of that ID has.
-func (b *Baseline) hide(id string) string {
-	if VersionOf([]string{id}, nil) < VersionOfCookieWords {
-		return b.HideAsBefore(id)
+func (b *Baseline) hide(id string) string { return b.hideAs(VersionOf([]string{id}, nil), id) }
+
+// hideAs replaces the secrets in a name as a version has.
+func (b *Baseline) hideAs(version int, name string) string {
+	switch {
+	case version < VersionOfCookieWords:
+		return b.hideAsBefore(name)
+	case version < VersionOfCookiePaths:
+		return b.recording.HideWithPaths(name)
 	}
-	return b.recording.Hide(id)
+	return b.recording.Hide(name)
 }
 
-// HideAsBefore replaces the secrets in a name as the versions before VersionOfCookieWords have.
-func (b *Baseline) HideAsBefore(name string) string {
-	name = b.recording.Hide(name)
+// hideAsBefore replaces the secrets in a name as the versions before VersionOfCookieWords have.
+func (b *Baseline) hideAsBefore(name string) string {
+	name = b.recording.HideWithPaths(name)
 	for _, word := range b.hiddenWords {
 		name = strings.ReplaceAll(name, word, secret.Hidden)
 	}
@@ -45,7 +52,7 @@ func (b *Baseline) findHiddenWords(ids []string, reports []*report.Report) {
 	}
 	explained, words := map[string]bool{}, map[string][]string{}
 	for route := range b.recording.Statements {
-		name := b.HideAsBefore(route)
+		name := b.hideAsBefore(route)
 		explained[name] = true
 		for _, word := range longWord.FindAllString(name, -1) {
 			if hidden := strings.ReplaceAll(name, word, secret.Hidden); !listed[name] {

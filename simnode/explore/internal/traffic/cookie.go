@@ -34,9 +34,11 @@ const (
 	spacedGap   = punctuation + `*[\s\pZ]` + punctuation + `*`
 )
 
+// contextBytes is how much text around a part decides what it is. It covers a few words and a tag with attributes.
+const contextBytes = 200
+
 // cookieParts returns the parts of a cookie's value that may be tokens, and those that are words of a sentence.
 func cookieParts(value string) (tokens, words []string) {
-	const contextBytes = 200 // covers a few words and a tag with attributes
 	for _, at := range tokenPart.FindAllStringIndex(value, -1) {
 		from, to := at[0], at[1]
 		part := value[from:to]
@@ -64,8 +66,8 @@ func withoutMarkup(text string) string {
 	return betweenStrings.ReplaceAllString(textTag.ReplaceAllString(text, " "), "|")
 }
 
-// cookieSecrets returns the forms of a cookie's value, and the parts that may be tokens.
-func cookieSecrets(value string) []string {
+// cookieCandidates returns the forms of a cookie's value, and the parts that are no words of a sentence.
+func cookieCandidates(value string) []string {
 	plain, spaced := unescapeCookie(value)
 	tokens, _ := cookieParts(spaced)
 	for _, part := range tokenPart.FindAllString(plain, -1) {

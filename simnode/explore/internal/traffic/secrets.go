@@ -91,7 +91,8 @@ func (s secretFinder) nameOf(around nameStack, own string) string {
 func (s secretFinder) addCookies(cookies []string) {
 	for _, cookie := range cookies {
 		if value := cookieValue(cookie); len(value) >= minCookieLength {
-			s.known.Add("cookie", cookieSecrets(value)...)
+			secrets, _ := separatePaths(value)
+			s.known.Add("cookie", secrets...)
 		}
 	}
 }

@@ -1,7 +1,10 @@
 package traffic
 
 import (
+	"maps"
 	"net/url"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -152,4 +155,54 @@ func secretsOfCookie(value string) secret.Known {
 	known := secret.Known{}
 	Response{Cookies: []string{"flash=" + value + "; Path=/"}}.AddSecrets(known)
 	return known
+}
+
+func TestAPathOfPlainWordsInACookieIsNoSecret(t *testing.T) {
+	hides := func(cookie, text string) bool {
+		return slices.ContainsFunc(slices.Collect(maps.Keys(secretsOfCookie(cookie))), func(value string) bool { return strings.Contains(text, value) })
+	}
+	for name, escape := range map[string]func(string) string{"plain": strings.Clone, "escaped": url.QueryEscape} {
+		t.Run(name, func(t *testing.T) {
+			for value, path := range map[string]string{
+				"/checkout":                           "/checkout",
+				"/cart":                               "/cart",
+				"/checkout/":                          "/checkout/",
+				"/api/v2/gift-cards/redeem_all":       "/api/v2/gift-cards/redeem_all",
+				"/oauth2/authorize":                   "/oauth2/authorize",
+				"/settings/2fa":                       "/settings/2fa",
+				"/Account/ChangePassword":             "/Account/ChangePassword",
+				"/checkout.php":                       "/checkout.php",
+				"/bestellübersicht":                   "/bestellübersicht",
+				"checkout/payment":                    "/checkout/payment",
+				"/checkout?step=2#top":                "/checkout",
+				"/login?next=/checkout":               "/checkout",
+				"/login?next=%2Fcheckout":             "/checkout",
+				"/checkout?token=abcdefghij":          "/checkout",
+				"https://shop.test/checkout":          "/checkout",
+				`{"sid":"a8f3k2j9x","to":"/payment"}`: "/payment",
+				"/checkout|/preorder":                 "/preorder",
+				"/checkout/a8f3k2j9x":                 "/checkout/",
+			} {
+				assert.False(t, hides(escape(value), "POST "+path), value)
+			}
+			for value, token := range map[string]string{
+				"/reset/a8f3k2j9x":                             "a8f3k2j9x",
+				"/reset/qZxWvKpTm/edit":                        "qZxWvKpTm",
+				"/reset/QZXWVKPTM":                             "QZXWVKPTM",
+				"/reset/kqzmwhtrplxnvbdgsfjcyaeu":              "kqzmwhtrplxnvbdgsfjcyaeu",
+				"/invite/0b9e7c1a-5d2f-4c3b-9a8e-7f6d5c4b3a21": "0b9e7c1a-5d2f-4c3b-9a8e-7f6d5c4b3a21",
+				"/token/abcdefghij":                            "abcdefghij",
+				"/checkout?token=abcdefghij":                   "abcdefghij",
+				"/reset/abcdefghij?token=abcdefghij":           "abcdefghij",
+				"12/27":                                        "12/27",
+				"/verify/482913":                               "/verify/482913",
+				"/s/aB3x":                                      "/s/aB3x",
+				"/k39dLq0Z/abcdefgh":                           "/k39dLq0Z/abcdefgh",
+				"/abcdefgh+Zk39dLq0":                           "/abcdefgh+Zk39dLq0",
+				"token=/abcdefghij":                            "/abcdefghij",
+			} {
+				assert.Contains(t, secretsOfCookie(escape(value)), token, value)
+			}
+		})
+	}
 }

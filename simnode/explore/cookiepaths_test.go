@@ -1,0 +1,112 @@
+package explore_test
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// shop is a webApp whose cookie has the path of the request.
+func shop(careless ...string) webApp { return webApp{returnTo: strings.Clone, careless: careless} }
+
+// notesOfSharedIDs returns the notes about a hidden ID that accepts findings of several routes.
+func notesOfSharedIDs(r *report.Report) []string {
+	return slices.DeleteFunc(slices.Clone(r.Notes), func(note string) bool { return !strings.Contains(note, "accepts findings of") })
+}
+
+func TestAPathInACookieHidesNoNewBug(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	before, _ := sweep(t, shop("/checkout").config("/checkout"))
+	cfg := shop("/checkout", "/preorder").config("/checkout", "/preorder")
+	cfg.BaselineReports = []*report.Report{before}
+	r, _ := sweep(t, cfg)
+	require.Equal(t, []string{"POST /preorder"}, markedRoutes(t, r), r.String())
+	require.NotNil(t, r.Finding)
+	require.NotEmpty(t, r.Accepted)
+	require.Regexp(t, "^v7 .*: POST /checkout", before.Finding.ID)
+	require.NotContains(t, r.String(), "(hidden)")
+	require.Empty(t, notesOfSharedIDs(r))
+}
+
+func TestATokenInACookiesPathHidesOnlyItself(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	const token = "qZxWvKpTm"
+	r, _ := sweep(t, shop("/confirm/"+token).config("/confirm/"+token))
+	require.Contains(t, r.Finding.ID, "POST /confirm/(hidden)")
+	require.NotContains(t, r.String(), token)
+}
+
+// A cookie of one word may be a token, so today's IDs hide it too.
+func TestANoteSaysThatAHiddenIDAcceptsSeveralRoutes(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	app := webApp{returnTo: func(path string) string { return path[1:] }, careless: []string{"/checkout", "/preorder"}}
+	before, _ := sweep(t, app.config("/checkout"))
+	cfg := app.config("/checkout", "/preorder")
+	cfg.Baseline = before.IDs()
+	r, findings := sweep(t, cfg)
+	require.Empty(t, findings)
+	require.Regexp(t, `POST /\(hidden\).* accepts findings of 2 routes`, fmt.Sprint(notesOfSharedIDs(r)))
+	require.NotContains(t, r.String(), "preorder")
+}
+
+// checkoutBaseline returns the report that release c8ebdc04 has written for shop("/checkout") with the paths
+// /checkout and /cart.
+func checkoutBaseline(t *testing.T) *report.Report {
+	text, err := os.ReadFile("testdata/baseline-v6-checkout.json")
+	require.NoError(t, err)
+	old, err := report.Parse(text)
+	require.NoError(t, err)
+	require.Regexp(t, `^v6 .*: POST \(hidden\)`, old.Finding.ID)
+	return old
+}
+
+func TestABaselineOfVersion6AcceptsItsHiddenRoute(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	old := checkoutBaseline(t)
+	for name, test := range map[string]struct {
+		careless []string
+		onlyIDs  bool
+		shared   string
+	}{
+		"a report":                {careless: []string{"/checkout"}},
+		"its IDs":                 {careless: []string{"/checkout"}, onlyIDs: true},
+		"a copied bug":            {careless: []string{"/checkout", "/preorder"}, shared: "2 routes: POST /checkout, POST /preorder"},
+		"a copy in a short route": {careless: []string{"/checkout", "/cart"}, onlyIDs: true, shared: "2 routes: POST /cart, POST /checkout"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cfg := shop(test.careless...).config("/checkout", "/cart", "/preorder")
+			if cfg.BaselineReports = []*report.Report{old}; test.onlyIDs {
+				cfg.Baseline, cfg.BaselineReports = old.IDs(), nil
+			}
+			r, findings := sweep(t, cfg)
+			require.Empty(t, findings, r.String())
+			require.NotEmpty(t, r.Accepted, r.String())
+			require.NotContains(t, fmt.Sprint(r.Notes), "no longer", "no route or finding has gone")
+			if test.shared == "" {
+				require.Empty(t, notesOfSharedIDs(r))
+				return
+			}
+			require.Len(t, notesOfSharedIDs(r), 1, r.String())
+			require.Contains(t, r.String(), test.shared)
+		})
+	}
+	t.Run("its token", func(t *testing.T) {
+		t.Parallel()
+		cfg := shop("/checkout").config("/checkout", "/cart")
+		cfg.Replay = old.Finding.Token
+		r, _ := sweep(t, cfg)
+		require.Equal(t, old.Finding.Kind, r.Finding.Kind)
+	})
+}

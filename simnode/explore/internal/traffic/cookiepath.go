@@ -1,0 +1,95 @@
+package traffic
+
+import (
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/anywriter/anywriter/internal/simsupport/secret"
+)
+
+// A cookie may hold the page to return to, such as "/checkout". To hide that path would give one name to all
+// the routes that set such a cookie.
+var (
+	// pathText matches a run of the characters of paths, and of base64, that has a slash.
+	pathText = regexp.MustCompile(`[\pL\pM\d_.~+-]*/[\pL\pM\d_.~+/-]*`)
+	// pathWord matches a word between the punctuation of a path: "cart", "ChangePassword", "oauth2", "2fa" or "12".
+	pathWord = regexp.MustCompile(`^(?:(?:\p{Lu}?[\p{Ll}\p{Lo}\pM]+|(?:\p{Ll}{2,})?(?:\p{Lu}\p{Ll}{2,})+)\d?|\d\p{Ll}{2}|\d{1,2})$`)
+	// announcesSegment matches a segment that a credential follows.
+	announcesSegment = regexp.MustCompile(`(?i)^(?:token|code|key|secret)$`)
+)
+
+// isPlainSegment reports whether a segment of a path has only words. previous is the segment before it.
+func isPlainSegment(previous, segment string) bool {
+	isAnnounced := len(segment) >= secret.MinPartLength && announcesSegment.MatchString(previous)
+	words := strings.FieldsFunc(segment, func(r rune) bool { return strings.ContainsRune("_.~-", r) })
+	hasToken := slices.ContainsFunc(words, func(word string) bool { return !pathWord.MatchString(word) || overlongWord.MatchString(word) })
+	return !isAnnounced && !hasToken && len(secret.RandomWords(segment)) == 0
+}
+
+// pathTokens returns the segments of a path that may be tokens. ok is false if the text must be hidden as a
+// whole: it doesn't begin with a word, or has a token that is too short to be recognized by itself.
+func pathTokens(text string) (tokens []string, ok bool) {
+	hasWord, previous := false, ""
+	for segment := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '/' }) {
+		switch {
+		case isPlainSegment(previous, segment):
+			hasWord = hasWord || strings.ContainsFunc(segment, unicode.IsLetter)
+		case hasWord && text[0] == '/' && len(segment) >= secret.MinPartLength:
+			tokens = append(tokens, segment)
+		default:
+			return nil, false
+		}
+		previous = segment
+	}
+	return tokens, hasWord
+}
+
+// cookiePaths returns the paths of words in a cookie's value, the tokens that stand in them, and the value
+// without the paths. A path with a token counts only at the beginning of the value. Elsewhere all of it may be
+// the credential.
+func cookiePaths(value string) (paths, tokens []string, rest string) {
+	plain, _ := unescapeCookie(value)
+	var others []string
+	from := 0
+	for _, at := range pathText.FindAllStringIndex(plain, -1) {
+		before, path := plain[max(at[0]-contextBytes, 0):at[0]], plain[at[0]:at[1]]
+		own, ok := pathTokens(path)
+		mayBeCredential := announcesToken.MatchString(before) || own != nil && before != ""
+		if ok && !mayBeCredential {
+			paths, tokens = append(paths, path), append(tokens, own...)
+			others, from = append(others, plain[from:at[0]]), at[1]
+		}
+	}
+	return paths, tokens, strings.Join(append(others, plain[from:]), " ")
+}
+
+// separatePaths returns the secrets of a cookie's value, and the results of cookieCandidates that only name a path.
+func separatePaths(value string) (secrets, harmless []string) {
+	paths, tokens, rest := cookiePaths(value)
+	for _, candidate := range cookieCandidates(value) {
+		plain, err := url.PathUnescape(strings.Trim(candidate, `"`))
+		isPart := func(path string) bool { return strings.Contains(path, plain) }
+		isOnlyInPaths := slices.ContainsFunc(paths, isPart) && !strings.Contains(rest, plain)
+		if err == nil && isOnlyInPaths {
+			harmless = append(harmless, candidate)
+		} else {
+			secrets = append(secrets, candidate)
+		}
+	}
+	return append(secrets, tokens...), harmless
+}
+
+// CookiePaths returns the paths in an exchange's cookies that counted as secrets before version 7 of the
+// rules, in each form that was hidden. The IDs of older baselines lack them.
+func (x *Exchange) CookiePaths() (all []string) {
+	for _, cookie := range append(x.Request.cookies(), x.Response.Cookies...) {
+		if value := cookieValue(cookie); len(value) >= minCookieLength {
+			_, paths := separatePaths(value)
+			all = append(all, paths...)
+		}
+	}
+	return all
+}
