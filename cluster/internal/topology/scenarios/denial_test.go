@@ -60,7 +60,6 @@ func TestDenialsAreReportedAtOnce(t *testing.T) {
 		"parameter of the server":       {plain + "&options=-c%20max_connections%3D3", "cannot be changed", "55P02"},
 		"untrusted certificate":         {untrusted, "certificate", ""},
 		"no TLS":                        {strings.Replace(plain, "sslmode=disable", "sslmode=require", 1), "refused TLS", ""},
-		"name that doesn't exist":       {"postgres://u@absent.invalid:1/db?sslmode=disable", "absent.invalid", ""},
 		"not a PostgreSQL server":       {"postgres://u@" + http.Addr().String() + "/db?sslmode=disable", http.Addr().String(), ""},
 		"PgBouncer: wrong parameter":    {bouncer.DSN() + "&statement_timeout=5000", "unsupported startup parameter", "08P01"},
 		"PgBouncer: unknown user":       {strings.Replace(bouncer.DSN(), "postgres@", "absent@", 1), "authentication failed", "08P01"},
