@@ -121,6 +121,9 @@ func workloadStatement(sql string) *fakeStatement {
 	}
 	statement.run = func(s *fakeSession, args []int64) ([]any, string) {
 		s.env.servedBy[args[0]], s.env.ranOn[args[0]] = s.source(), s.sessionFacts
+		if code := s.server.workloadError; code != "" {
+			return nil, code
+		}
 		return run(s, args)
 	}
 	return statement
@@ -278,12 +281,12 @@ func (s *fakeServer) identity() []any {
 	return []any{s.system, fmt.Sprintf("%d/5432/%s", s.system, s.startTime()), "plpgsql"}
 }
 
-// progress describes a server without lag and without logical replication.
+// progress describes a server without logical replication.
 func (s *fakeServer) progress(columns int) []any {
-	const position = "0/1000000"
+	position := cmp.Or(s.position, "0/1000000")
 	row := []any{s.startTime(), position, nil, nil, s.uptime(), "", ""}
 	if s.standby {
-		row[2], row[3], row[4] = position, "f", nil
+		row[2], row[3], row[4] = cmp.Or(s.received, position), "f", nil
 	}
 	for len(row) < columns-1 {
 		row = append(row, "f")

@@ -49,3 +49,54 @@ func TestFirstWriteWaitsForTheRoleOfADistantServer(t *testing.T) {
 		})
 	}
 }
+
+// readsByServer makes a read every 10 ms, and counts them for each of three servers.
+func readsByServer(t *testing.T, env *environment, p *cluster.Pool, sql string, reads int) (counts [3]int) {
+	for id := range int64(reads) {
+		_ = p.QueryRow(t.Context(), sql, id).Scan(new(int64)) // a server may be meant to fail
+		counts[env.sessionOf(id).serverNumber]++
+		virtualtime.Sleep(10 * time.Millisecond)
+	}
+	return counts
+}
+
+func TestStandbyBeyondThePromotionLags(t *testing.T) {
+	const atPromotion, later = "0/1000101", "0/1000901"
+	for name, c := range map[string]struct {
+		replayed, received string
+		lags               bool
+	}{
+		"it has replayed more":      {replayed: later, received: later, lags: true},
+		"it has only received more": {replayed: atPromotion, received: later},
+		"the database is quiet":     {replayed: atPromotion, received: atPromotion},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				env := newEnvironment(t, setup{servers: 3, targets: []target{0, 1, 2}, front: noPooler})
+				p := openListed(t, env, "read_from=prefer_replicas max_lag=1s")
+				require.NoError(t, p.Ping(t.Context()))
+				env.apply(func(e *environment) {
+					e.servers[0].position, e.servers[1].position = later, atPromotion
+					e.servers[2].position, e.servers[2].received = c.replayed, c.received
+					e.servers[0].stop(true)
+					promoteSecond(e)
+				})
+				virtualtime.Sleep(time.Second)
+				if !c.lags {
+					require.Equal(t, [3]int{0, 0, 100}, readsByServer(t, env, p, slowReadSQL, 100))
+					return
+				}
+				require.Equal(t, [3]int{0, 100, 0}, readsByServer(t, env, p, slowReadSQL, 100))
+				require.Contains(t, p.Stats().Nodes[2].Note, "has replayed changes that the promoted primary lacks")
+
+				env.apply(func(e *environment) { // it is rewound
+					e.servers[2].stop(false)
+					e.servers[2].position, e.servers[2].received = atPromotion, atPromotion
+					e.start(e.servers[2])
+				})
+				virtualtime.Sleep(2 * time.Second)
+				require.Equal(t, [3]int{0, 0, 100}, readsByServer(t, env, p, slowReadSQL, 100))
+			})
+		})
+	}
+}

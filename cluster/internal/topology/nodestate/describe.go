@@ -24,6 +24,8 @@ func (s *State) WhyLagging(maxLag time.Duration) string {
 	switch {
 	case !s.Lagging:
 		return ""
+	case s.Lag.Diverged:
+		return "has replayed changes that the promoted primary lacks, and counts as lagging; rewind or rebuild it"
 	case s.Lag.Uncertain && s.Lag.Age <= maxLag:
 		return fmt.Sprintf("was already lagging at the first probe; max_lag is %v", maxLag)
 	default:
