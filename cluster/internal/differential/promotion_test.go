@@ -100,3 +100,19 @@ func TestStandbyBeyondThePromotionLags(t *testing.T) {
 		})
 	}
 }
+
+func TestDamagedStandbyAttractsNoReads(t *testing.T) {
+	const reads = 200
+	for code, avoided := range map[string]bool{"58P01": true, "58030": true, "XX001": true, "XX002": true, "XX000": false, divisionByZero: false} {
+		t.Run(code, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				env := newEnvironment(t, setup{servers: 3, targets: []target{0, 1, 2}, front: noPooler})
+				env.apply(func(e *environment) { e.servers[2].workloadError = code })
+				p := openListed(t, env, "read_from=prefer_replicas")
+				counts := readsByServer(t, env, p, slowReadSQL, reads)
+				require.Zero(t, counts[0])
+				require.Equal(t, avoided, counts[2] < reads/20, "reads by server: %v", counts)
+			})
+		})
+	}
+}
