@@ -2,6 +2,7 @@ package differential_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -115,4 +116,17 @@ func TestDamagedStandbyAttractsNoReads(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestErrorNamesAStrayStandbyFirst(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		env := newEnvironment(t, setup{servers: 2, targets: []target{0, 1}, front: noPooler})
+		env.apply(func(e *environment) { e.servers[1].timeline = 2 })
+		_, err := openListed(t, env, "").Exec(within(t, time.Second), insertSQL, 1)
+		require.Equal(t, cluster.NotSent, cluster.OutcomeOf(err))
+		t.Log(err)
+		advice, _, found := strings.Cut(err.Error(), "it is an old primary")
+		require.True(t, found)
+		require.Contains(t, advice, "standby db1:5432 is on timeline 2")
+	})
 }
