@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -128,5 +129,20 @@ func TestErrorNamesAStrayStandbyFirst(t *testing.T) {
 		advice, _, found := strings.Cut(err.Error(), "it is an old primary")
 		require.True(t, found)
 		require.Contains(t, advice, "standby db1:5432 is on timeline 2")
+	})
+}
+
+func TestErrorOfOnlyStandbysNamesBothKeys(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		env := newEnvironment(t, setup{servers: 2, targets: []target{1}, front: noPooler})
+		err := openListed(t, env, "").QueryRow(t.Context(), slowReadSQL, 1).Scan(new(int64))
+		assert.ErrorContains(t, err, "target_session_attrs=standby")
+		assert.ErrorContains(t, err, "read_from=any")
+
+		p := openListed(t, env, "read_from=any")
+		require.NoError(t, p.QueryRow(t.Context(), slowReadSQL, 1).Scan(new(int64)))
+		_, err = p.Exec(t.Context(), insertSQL, 2)
+		require.Error(t, err)
+		require.NotContains(t, err.Error(), "read_from=any", "it is set already")
 	})
 }
