@@ -45,6 +45,32 @@ func TestCloneFollowsTheAddress(t *testing.T) {
 	}
 }
 
+func TestMovedFallbackBypassesNoVerification(t *testing.T) {
+	inEmptyHome(t)
+	verifying := func() *tls.Config { return &tls.Config{ServerName: "b"} }
+	ownCheck := &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(tls.ConnectionState) error { return nil }}
+	for name, c := range map[string]struct {
+		keys     string
+		change   func(*pgx.ConnConfig)
+		attempts int
+	}{
+		"another host":            {"", func(c *pgx.ConnConfig) { c.Host, c.TLSConfig = "b", verifying() }, 1},
+		"another port":            {"", func(c *pgx.ConnConfig) { c.Port, c.TLSConfig = 2, verifying() }, 1},
+		"TLS is changed in place": {"", func(c *pgx.ConnConfig) { c.Port, c.TLSConfig.InsecureSkipVerify = 2, false }, 1},
+		"the program's own check": {"", func(c *pgx.ConnConfig) { c.Port, c.TLSConfig = 2, ownCheck }, 1},
+		"unverified TLS":          {"sslmode=allow", func(c *pgx.ConnConfig) { c.Port, c.TLSConfig = 2, verifying() }, 1},
+		"both attempts verify":    {"", func(c *pgx.ConnConfig) { c.Port, c.TLSConfig, c.Fallbacks[0].TLSConfig = 2, verifying(), verifying() }, 2},
+		"nothing verifies":        {"", func(c *pgx.ConnConfig) { c.Port = 2 }, 2},
+		"the same address":        {"", func(c *pgx.ConnConfig) { c.TLSConfig = verifying() }, 2},
+		"the program moves both":  {"", func(c *pgx.ConnConfig) { c.Port, c.Fallbacks[0].Port, c.TLSConfig = 2, 2, verifying() }, 2},
+	} {
+		n := one(t, "host=a port=1 "+c.keys)
+		c.change(n.Conn)
+		assert.Len(t, attemptsOf(cloned(n)), c.attempts, name)
+		assert.Len(t, n.Conn.Fallbacks, 1, "the program's configuration stays")
+	}
+}
+
 func TestCloneKeepsTheHostsOfAConfigOfPgx(t *testing.T) {
 	inEmptyHome(t)
 	for _, name := range []string{"host=a,b", "host=a,b sslmode=require", "host=a,b sslmode=disable", "host=/run,b sslmode=require"} {

@@ -2,11 +2,15 @@ package scenarios_test
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"database/sql"
+	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
@@ -101,4 +105,24 @@ func waitActive(t *testing.T, control *sql.DB, pid int) {
 			"select coalesce(wait_event = 'PgSleep', false) from pg_stat_activity where pid = $1", pid).Scan(&active)
 		return err == nil && active
 	}, 20*time.Second, time.Millisecond)
+}
+
+// The server accepts logins with and without TLS, and its certificate isn't trusted.
+func TestMovedNodeWithAWrongCertificateIsRefused(t *testing.T) {
+	eachWorld(t, map[string]func(*pgx.ConnConfig){
+		"host": func(c *pgx.ConnConfig) { c.Host = "b" },
+		"port": func(c *pgx.ConnConfig) { c.Port++ },
+	}, func(w *world, _ string, move func(*pgx.ConnConfig)) {
+		gate := &gatehouse{sim: w.sim, tls: selfSigned(w.T)}
+		config := drivertest.Config(w.T, "host=a user=postgres dbname=postgres")
+		config.DialFunc = func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return gate.Dial(ctx, network, w.sim.Node(1).Addr())
+		}
+		move(config.Nodes[0].Conn)
+		config.Nodes[0].Conn.TLSConfig = &tls.Config{ServerName: "b", RootCAs: x509.NewCertPool()}
+		db := sql.OpenDB(driver.NewConnector(config))
+		defer func() { require.NoError(w, db.Close()) }()
+		require.ErrorContains(w, db.Ping(), "certificate")
+		require.Zero(w, gate.logins.Load())
+	})
 }
