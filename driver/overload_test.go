@@ -14,8 +14,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
@@ -47,6 +50,51 @@ func TestOverloadBesidePgx(t *testing.T) {
 			require.GreaterOrEqual(t, float64(ours.succeeded)/float64(pgx.succeeded), c.minShare)
 		})
 	}
+}
+
+// Each instance fetches a token once. Its first login must not become the measure of an unloaded server.
+func TestOverloadAfterASlowFirstLogin(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	const minShare = 0.8 // runs differ by a few percent
+	succeeded := func(firstCall time.Duration) (n int64) {
+		virtualtime.Test(t, func(t *testing.T) {
+			sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true})
+			m := &slowMachine{sim: sim, costs: usualCosts}
+			defer m.connections.Wait()
+			f := &fleet{conns: overloadConns, network: m.dial}
+			defer f.close()
+			for range overloadInstances {
+				cachedAt := time.Now().Add(firstCall)
+				db := f.addInstanceWithHook(t, sim.DSN(), func() { longtest.Elapse(t, max(time.Until(cachedAt), 0)) })
+				require.NoError(t, db.Ping())
+			}
+			virtualtime.Sleep(time.Second)
+			n = f.overload(t, compute, machineCores/usualCosts.computation.Seconds()).succeeded
+		})
+		return n
+	}
+	usual := succeeded(0)
+	for _, firstCall := range []time.Duration{300 * time.Millisecond, 800 * time.Millisecond} {
+		got := succeeded(firstCall)
+		t.Logf("%d calls have succeeded after a first call of %v, and %d without it", got, firstCall, usual)
+		assert.GreaterOrEqual(t, float64(got)/float64(usual), minShare)
+	}
+}
+
+// addInstanceWithHook adds an instance of the driver whose BeforeConnect calls hook.
+func (f *fleet) addInstanceWithHook(t *testing.T, dsn string, hook func()) *sql.DB {
+	config := drivertest.Config(t, dsn)
+	config.DialFunc = f.dial
+	config.BeforeConnect = func(context.Context, *pgx.ConnConfig) error {
+		hook()
+		return nil
+	}
+	db := sql.OpenDB(driver.NewConnector(config))
+	db.SetMaxOpenConns(f.conns)
+	db.SetMaxIdleConns(f.conns)
+	f.instances = append(f.instances, db)
+	return db
 }
 
 // A distant server's logins consist mostly of round trips, so an overload doesn't double their time. They must
@@ -159,6 +207,8 @@ func TestSteadyRequestsRecoverFromAReset(t *testing.T) {
 	for name, c := range map[string]steadyRequests{
 		"logins outlast the deadline":      {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns},
 		"a pool of fixed size":             {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns, fixedPool: true},
+		"every token is slow":              {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns, fixedPool: true, slowTokens: "s"},
+		"some tokens are cached":           {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns, fixedPool: true, slowTokens: "sssc"},
 		"no limit":                         {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms},
 		"logins leave too little time":     {login: 80 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns},
 		"logins take four deadlines":       {login: 400 * ms, statement: 30 * ms, timeout: 100 * ms},
@@ -192,10 +242,37 @@ type steadyRequests struct {
 	maxOpenConns              int
 	// fixedPool sets max_conns_per_node, so that the pool doesn't follow the handles.
 	fixedPool bool
+	// slowTokens, if set, moves a login's time into BeforeConnect. It is the repeated pattern of the hook's
+	// calls: s for a slow one, and c for one that uses the cache.
+	slowTokens string
 }
 
 // gap is the time between two requests.
 func (s steadyRequests) gap() time.Duration { return s.statement / steadyBusyConns }
+
+// open returns the program's one instance.
+func (s steadyRequests) open(t *testing.T, sim *simnode.Sim, dsn string) *fleet {
+	if s.slowTokens == "" {
+		f := openFleet(t, "anywriter", dsn, 1, steadyConns)
+		f.network = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			longtest.Elapse(t, s.login)
+			return sim.Dial(ctx, network, addr)
+		}
+		return f
+	}
+	const dialTime = time.Millisecond
+	f := &fleet{conns: steadyConns, network: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		longtest.Elapse(t, dialTime)
+		return sim.Dial(ctx, network, addr)
+	}}
+	var tokens atomic.Int64
+	f.addInstanceWithHook(t, dsn, func() {
+		if call := int(tokens.Add(1) - 1); s.slowTokens[call%len(s.slowTokens)] == 's' {
+			longtest.Elapse(t, s.login-dialTime)
+		}
+	})
+	return f
+}
 
 // run counts the failed requests, and those among the last third.
 func (s steadyRequests) run(t *testing.T) (failed, failedLate int64) {
@@ -205,13 +282,9 @@ func (s steadyRequests) run(t *testing.T) (failed, failedLate int64) {
 		if s.fixedPool {
 			dsn = drivertest.WithParams(dsn, fmt.Sprint("max_conns_per_node=", steadyConns))
 		}
-		f := openFleet(t, "anywriter", dsn, 1, steadyConns)
+		f := s.open(t, sim, dsn)
 		defer virtualtime.Sleep(s.login) // the last dials end
 		defer f.close()
-		f.network = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			longtest.Elapse(t, s.login)
-			return sim.Dial(ctx, network, addr)
-		}
 		sleepFor := func(d time.Duration) fleetCall {
 			return func(ctx context.Context, db *sql.DB, _ int) error {
 				_, err := db.ExecContext(ctx, fmt.Sprintf("select pg_sleep(%v)", d.Seconds()))
