@@ -335,3 +335,62 @@ func TestPgxpoolTLS(t *testing.T) {
 		})
 	}
 }
+
+func TestPgxpoolIdleTimeOfZeroKeepsConnectionsBetweenCalls(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1})
+		var logins atomic.Int64
+		pool := openWithPoolConfig(t, sim.DSN(), func(c *pgxpool.Config) {
+			dialInMemory(c, sim)
+			c.MaxConnIdleTime = 0
+			c.BeforeConnect = func(context.Context, *pgx.ConnConfig) error {
+				logins.Add(1)
+				return nil
+			}
+		})
+		for range 20 {
+			_, err := pool.Exec(t.Context(), "select 1")
+			require.NoError(t, err)
+			virtualtime.Sleep(200 * time.Millisecond)
+		}
+		require.EqualValues(t, 1, logins.Load())
+	})
+}
+
+func TestPgxpoolMinimumKeepsALockUntilTheLifetime(t *testing.T) {
+	const idleTime = 2 * time.Second
+	for name, c := range map[string]struct {
+		minConns int32
+		lifetime time.Duration
+		// heldFor is how long the unused pool keeps the lock.
+		heldFor time.Duration
+	}{
+		"no minimum":           {0, time.Hour, idleTime},
+		"a lifetime":           {2, time.Minute, time.Minute},
+		"the default lifetime": {2, time.Hour, time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if c.heldFor == time.Hour {
+				longtest.SkipBelow(t, longtest.Full)
+			}
+			virtualtime.Test(t, func(t *testing.T) {
+				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1})
+				open := func() *pgxpool.Pool {
+					return openWithPoolConfig(t, drivertest.WithParams(sim.DSN(), "probe_interval=5s"), func(config *pgxpool.Config) {
+						dialInMemory(config, sim)
+						config.MinConns, config.MaxConnIdleTime, config.MaxConnLifetime = c.minConns, idleTime, c.lifetime
+					})
+				}
+				getsLock := func() (got bool) {
+					require.NoError(t, open().QueryRow(t.Context(), "select pg_try_advisory_lock(7)").Scan(&got))
+					return got
+				}
+				require.True(t, getsLock())
+				virtualtime.Sleep(c.heldFor - time.Second)
+				require.False(t, getsLock())
+				virtualtime.Sleep(10 * time.Second)
+				require.True(t, getsLock())
+			})
+		})
+	}
+}

@@ -83,6 +83,11 @@ func TestFieldMeansItsKey(t *testing.T) {
 		{"", func(c *Config) { c.MaxConnLifetime = 0 }, "pool_max_conn_lifetime=0"},
 		{"", func(c *Config) { c.MaxConnLifetimeJitter = 0 }, "pool_max_conn_lifetime_jitter=0"},
 		{"", func(c *Config) { c.MaxConnIdleTime = 1500 * time.Microsecond }, "pool_max_conn_idle_time=1.5ms"},
+		{"", func(c *Config) { c.MaxConnIdleTime = time.Millisecond }, "pool_max_conn_idle_time=1ms"},
+		{"", func(c *Config) { c.MaxConnIdleTime = 0 }, "pool_max_conn_idle_time=1m"},
+		{"", func(c *Config) { c.MaxConnIdleTime = 300 }, "pool_max_conn_idle_time=1m"},
+		{"pool_max_conn_idle_time=5s", func(c *Config) { c.MaxConnIdleTime = -1 }, "pool_max_conn_idle_time=1m"},
+		{"pool_max_conn_idle_time=0", func(*Config) {}, "pool_max_conn_idle_time=0"},
 	} {
 		want, err := cluster.ParseConfig("host=a " + c.after)
 		require.NoError(t, err)
@@ -447,6 +452,23 @@ func TestEmptyNameNeedsAChange(t *testing.T) {
 	got := changed(t, "", func(c *Config) { c.ConnConfig.Database = "d" })
 	require.Equal(t, want.Settings, got.Settings)
 	require.Equal(t, describeTLS(want), describeTLS(got))
+}
+
+func TestConnStringFollowsAReplacedConnConfig(t *testing.T) {
+	for _, name := range []string{"host=a dbname=old", "host=a,b dbname=old read_from=any", "host=a;host=b", ""} {
+		config := parse(t, name)
+		config.ConnConfig.Database = "changed"
+		require.Equal(t, name, config.Copy().ConnString())
+
+		const other = "host=a dbname=new"
+		var err error
+		config.ConnConfig, err = pgx.ParseConfig(other)
+		require.NoError(t, err)
+		require.Equal(t, other, config.Copy().ConnString())
+
+		config.ConnConfig = nil
+		require.Equal(t, name, config.ConnString())
+	}
 }
 
 func TestConfigPrintsNoPassword(t *testing.T) {

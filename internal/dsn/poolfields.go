@@ -22,6 +22,11 @@ const (
 	defaultHealthCheckPeriod = time.Minute
 )
 
+// minIdleTimeField is the least value of the field MaxConnIdleTime that is taken literally. A lower one is
+// usually an option that the program has left unset, or a number without its unit. It does no harm with
+// pgx, which applies the idle time only in its health check, so it counts as that check's period.
+const minIdleTimeField = time.Millisecond
+
 // DefaultJitter returns the jitter that applies to a lifetime while its key is unset.
 func DefaultJitter(lifetime time.Duration) time.Duration { return lifetime / 5 }
 
@@ -59,6 +64,9 @@ func parseCount(value string) int32 {
 // c.PoolFields. Such a field overrides the driver's own key too.
 func (c *Config) SettingsWith(f PoolFields) (Settings, error) {
 	parsed, b := c.PoolFields(), builder{given: maps.Clone(c.given)}
+	if f.MaxConnIdleTime != parsed.MaxConnIdleTime && f.MaxConnIdleTime < minIdleTimeField {
+		f.MaxConnIdleTime = defaultHealthCheckPeriod
+	}
 	minimumChanged := f.MinConns != parsed.MinConns || f.MinIdleConns != parsed.MinIdleConns
 	fields := map[string]struct {
 		name, overrides string
