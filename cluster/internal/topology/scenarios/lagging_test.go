@@ -191,3 +191,25 @@ func TestSubscriberOfAStandbyLags(t *testing.T) {
 		execAll(t, c.server, c.resume, "select pg_reload_conf()")
 	}
 }
+
+// One standby is promoted, and the other replays more of the old primary's log before that stops.
+func TestStandbyBeyondAPromotionLagsOnPostgres(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	old, promoted := pair(t, "create role plain login")
+	ahead := old.Standby(t)
+	require.NoError(t, promoted.Promote())
+	drivertest.Control(t, old, "create table discarded as select generate_series(1, 10000)")
+	control := drivertest.OpenDSN(t, drivertest.WithParams(ahead.DSN(), "read_from=any"))
+	eventually(t, func(t *assert.CollectT) {
+		assert.NoError(t, control.QueryRow("select count(*) from discarded").Scan(new(int)))
+	})
+	require.NoError(t, old.Stop())
+
+	db := drivertest.OpenDSN(t, drivertest.Listed([]*pgtest.Server{promoted, ahead}, "user=plain", "read_from=prefer_replicas", "max_lag=1s"))
+	c := drivertest.ClusterOf(t, db)
+	eventually(t, func(t *assert.CollectT) {
+		assert.Contains(t, c.Stats().Nodes[1].Note, "has replayed changes that the promoted primary lacks")
+	})
+	require.Equal(t, []int{promoted.Port()}, readPorts(t, db))
+}
