@@ -412,7 +412,8 @@ type NodeConfig struct {
 	//
 	// Conn must come from ParseConfig or pgx.ParseConfig. If the program changes Host or Port, the
 	// driver applies that change to the Fallbacks. As in pgx, TLSConfig.ServerName stays the same,
-	// so the new address may be a tunnel to the original server.
+	// so the new address may be a tunnel to the original server. If TLSConfig verifies the server, a
+	// fallback that doesn't is dropped instead of being moved.
 	Conn *pgx.ConnConfig
 
 	// parsed holds the parser's other results for the host. Its Name and Conn are empty.

@@ -16,7 +16,8 @@ var errNilPool = errors.New("anywriter: OpenDBFromPool was given a nil pool")
 // The DB shares the pool's connections and their limit, and holds a connection only during a
 // statement, a transaction or the use of a sql.Conn. Closing the DB leaves the pool open.
 // SetMaxIdleConns, SetConnMaxIdleTime and SetConnMaxLifetime have no effect on the pool's
-// connections. Once the pool is closed, calls on the DB return [ErrClosed].
+// connections. Once the pool is closed, calls on the DB return [ErrClosed]. So does a transaction
+// of the DB that had sent nothing when the pool's Close began: end the DB's work first.
 //
 // A session-level advisory lock that is taken through the DB occupies a connection of the pool, and
 // stays locked after the DB is closed. Release the lock before you close the DB.

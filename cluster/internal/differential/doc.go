@@ -32,6 +32,9 @@
 // new connections. quiet_test.go generates them, quietrun_test.go runs them on the fake servers, and
 // fakesettings_test.go has what the settings of their login hooks do there.
 //
+// TestVanishingNames, in names_test.go, plays a schedule of faults with lasting host names, and again with
+// names that vanish and addresses that change. It compares the driver's two runs.
+//
 // excuses_test.go has the table of what these tests excuse, and the ceilings on its use.
 //
 // The other tests each cover one situation, most of them on real servers.
