@@ -24,6 +24,8 @@ type Config struct {
 	IsTooManyConns func(error) bool
 	// IsUnreachable reports whether an error means that the server is gone. It may be nil.
 	IsUnreachable func(error) bool
+	// IsFailedLookup reports whether an error means that the host name gave no address. It may be nil.
+	IsFailedLookup func(error) bool
 	// Breaker is the node's circuit breaker. Only AllowRequest and ReportFailure need it.
 	Breaker *health.Breaker
 	// Now is the clock of the logins.State. Only the methods that record a login or ask about one
@@ -175,7 +177,9 @@ func (l *Limiter) BackoffErr(now int64, opening int) error {
 // RecordConnect records whether a pool has got a connection, and reports whether the server was full.
 func (l *Limiter) RecordConnect(now int64, err error) (full bool) {
 	matches := func(is func(error) bool) bool { return err != nil && is != nil && is(err) }
-	event := logins.ConnectEnded{Err: err, Full: matches(l.config.IsTooManyConns), Gone: matches(l.config.IsUnreachable)}
+	event := logins.ConnectEnded{
+		Err: err, Full: matches(l.config.IsTooManyConns), Gone: matches(l.config.IsUnreachable), LookupFailed: matches(l.config.IsFailedLookup),
+	}
 	l.recordAt(event, now)
 	return event.Full
 }

@@ -1,6 +1,7 @@
 package logins
 
 import (
+	"errors"
 	"io"
 	"testing"
 	"time"
@@ -78,4 +79,17 @@ func TestLoginDurations(t *testing.T) {
 			require.Equal(t, c.expected, s.ExpectedDuration())
 		})
 	}
+}
+
+// A server that was found full loses its earned slots for a minute, which one lost lookup doesn't justify.
+func TestFailedLookupPausesDialsButShowsNoFullServer(t *testing.T) {
+	const now = 1
+	err := errors.New("server misbehaving")
+	s := Step(State{}, ConnectEnded{Err: err, Full: true, LookupFailed: true}, now)
+	_, verdict := NextDial(s, Request{Caller: Pool}, now)
+	require.Equal(t, err, verdict.Err)
+	require.Zero(t, s.FoundFullAt())
+
+	s = Step(s, ConnectEnded{Err: err, Full: true}, now)
+	require.EqualValues(t, now, s.FoundFullAt())
 }
