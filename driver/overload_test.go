@@ -9,6 +9,7 @@ import (
 	"math"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -208,7 +209,7 @@ func TestSteadyRequestsRecoverFromAReset(t *testing.T) {
 		"logins outlast the deadline":      {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns},
 		"a pool of fixed size":             {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns, fixedPool: true},
 		"every token is slow":              {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns, fixedPool: true, slowTokens: "s"},
-		"some tokens are cached":           {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns, fixedPool: true, slowTokens: "sssc"},
+		"some tokens are cached":           {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns, fixedPool: true, slowTokens: strings.Repeat("s", 19) + "c"},
 		"no limit":                         {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms},
 		"logins leave too little time":     {login: 80 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns},
 		"logins take four deadlines":       {login: 400 * ms, statement: 30 * ms, timeout: 100 * ms},
