@@ -47,8 +47,8 @@ package cluster
 //   - setup.go: how a wrapper's SET follows its handle
 //   - attempt.go (guard): why a hedge or a repeated read is read-only
 //   - effects.go, commitcounter.go, raw.go: how Retry learns of commits in goroutines and on raw connections
-//   - errors.go: the error types; classify.go: OutcomeOf and IsRetryable
-//   - failure.go: how the error of a failed attempt gets its outcome and its explanatory note
-//   - errors.go (isOrdinary), publicerror.go (callerError): which errors have pgx's text, or come unwrapped
+//   - errors.go: the error types; errorclassify.go: OutcomeOf and IsRetryable
+//   - errorfailure.go: how the error of a failed attempt gets its outcome and its explanatory note
+//   - errors.go (isOrdinary), errorpublic.go (callerError): which errors have pgx's text, or come unwrapped
 //   - listener.go: when a listener moves, reconnects or gives up
 //   - stats.go, events.go: where metrics and spans come from
