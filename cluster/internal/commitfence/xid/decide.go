@@ -116,21 +116,37 @@ func (r *Receipt) Decide(resp Response, sameNode bool) (outcome.Outcome, error) 
 	sameRun := samePostmaster && resp.run == r.run
 	// One address may lead to several copies of a server. A copy that started before the
 	// receipt was issued isn't a restart.
-	restarted := related && sameNode && now.timeline == was.timeline && resp.run.startedMicros > r.atMicros
+	startedAfterReceipt := resp.run.startedMicros > r.atMicros
+	restarted := related && sameNode && now.timeline == was.timeline && startedAfterReceipt
 	promoted := related && now.timeline > was.timeline
-	idNotReused := sameRun || restarted && r.restartedCleanly(resp) || promoted && r.replayedByStandby(resp)
+	knowsTheID := samePostmaster || restarted || promoted
+	cleanRestart := restarted && r.restartedCleanly(resp)
+	replayed := promoted && r.replayedByStandby(resp)
+	idNotReused := sameRun || cleanRestart || replayed
 	switch {
-	case !samePostmaster && !restarted && !promoted:
+	// The response is from a server that is neither the transaction's nor its successor, such as a copy
+	// behind the same address. Its IDs stand for other transactions.
+	case !knowsTheID:
 		return outcome.CommitSent, errUnrelatedServer
+
+	// The server has rolled the ID back, or a crash or failover has lost it. Even if this is another
+	// transaction's status, the log has no commit with the ID.
 	case resp.status == statusAborted, resp.status == statusUnused && !sameRun:
-		// Even if this is another transaction's status, the log has no commit with the ID.
 		return outcome.DefinitelyAborted, nil
+
+	// The transaction is so old that the server has discarded its status.
 	case resp.status == statusForgotten:
 		return outcome.CommitSent, errForgotten
+
+	// The transaction's session is still there, and its COMMIT may yet arrive.
 	case resp.status == statusRunning && sameRun:
 		return outcome.CommitSent, ErrRunning
+
+	// The usual success: the ID is committed, and no other transaction can have had it.
 	case resp.status == statusCommitted && idNotReused:
 		return outcome.Committed, nil
+
+	// A crash or failover may have lost the ID, and the server may have given it to another transaction.
 	default:
 		return outcome.CommitSent, errReused
 	}
