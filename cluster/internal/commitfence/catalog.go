@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/enginetrait"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/fence"
@@ -122,7 +123,9 @@ func readColumns(ctx context.Context, conn *pgconn.PgConn, r *fence.Relation, oi
 }
 
 // isPostgres reports whether the node has PostgreSQL's subscriptions and foreign tables.
-func isPostgres(n *topology.Node) bool { return hasStandbys(n) || n.Profile().Name == "aurora" }
+func isPostgres(n *topology.Node) bool {
+	return hasStandbys(n) || enginetrait.HidesReplicaPositions(n.Profile())
+}
 
 // checkUnsubscribed returns an error if logical replication writes to the table. Another
 // server then accepts keys independently, even if the driver has never connected to that

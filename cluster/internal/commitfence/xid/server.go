@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/enginetrait"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
@@ -54,9 +55,9 @@ type Server struct {
 // Supports returns an error unless IDs decide outcomes on an engine.
 func Supports(p *engine.Profile) error {
 	switch {
-	case p.Name == "postgres", p.Name == "citus", p.Name == "simnode":
+	case enginetrait.HasClusterWideTxStatus(p):
 		return nil
-	case p.Name == "aurora":
+	case enginetrait.HidesReplicaPositions(p):
 		return errors.New("it has no functions of the write-ahead log; use commit_fence=table")
 	case p.Fence.Valid:
 		return errors.New("it has no pg_xact_status that holds for all nodes; use commit_fence=table")
@@ -119,7 +120,7 @@ func executable(role, name string) string {
 // simulated returns the cluster's identity if the simulator's own engine runs the session.
 func simulated(conn *pgconn.PgConn) (system string, ok bool) {
 	p := engine.Detect(conn.ParameterStatus, "")
-	return conn.ParameterStatus(p.ClusterParameter), p.Name == "simnode" && !p.Processes
+	return conn.ParameterStatus(p.ClusterParameter), enginetrait.HasSimulatedLog(&p) && !p.Processes
 }
 
 func readHistory(ctx context.Context, conn *pgconn.PgConn) (history, error) {

@@ -1,0 +1,41 @@
+package enginetrait
+
+import "github.com/anywriter/anywriter/cluster/engine"
+
+// IsPlainPostgres reports whether the engine is PostgreSQL without an extension or a service that has a profile.
+// Only there do recovery and the default access mode alone decide whether a server takes writes.
+func IsPlainPostgres(p *engine.Profile) bool { return p.Name == "postgres" }
+
+// HasWALPositions reports whether PostgreSQL's functions of the write-ahead log tell what a server has.
+func HasWALPositions(p *engine.Profile) bool { return p.Name == "postgres" || p.Name == "citus" }
+
+// HidesReplicaPositions reports whether the engine has PostgreSQL's catalog, but shared storage in place of its
+// write-ahead log. No function tells what a replica has.
+func HidesReplicaPositions(p *engine.Profile) bool { return p.Name == "aurora" }
+
+// HasSimulatedLog reports whether positions and transaction IDs come from the simulator's own log.
+func HasSimulatedLog(p *engine.Profile) bool { return p.Name == "simnode" }
+
+// HasClusterWideTxStatus reports whether pg_xact_status tells a transaction's outcome for all nodes, and the log's
+// positions show whether its ID may have been reused.
+func HasClusterWideTxStatus(p *engine.Profile) bool {
+	return p.Name == "postgres" || p.Name == "citus" || p.Name == "simnode"
+}
+
+// WorksBehindPgpool reports whether Pgpool-II can use the engine's standbys.
+func WorksBehindPgpool(p *engine.Profile) bool {
+	return p.Name == "postgres" || p.Name == "citus" || p.Name == "aurora"
+}
+
+// HidesAdvisoryLocks reports whether pg_locks refuses ordinary roles, and omits young locks for the others.
+func HidesAdvisoryLocks(p *engine.Profile) bool { return p.Name == "yugabyte" }
+
+// CommitsAtRelease reports whether the RELEASE of a certain savepoint commits the transaction; see
+// stmtclass.Info.CommitsEarly.
+func CommitsAtRelease(p *engine.Profile) bool { return p.Name == "cockroachdb" }
+
+// HasNoPooler reports whether each connection has a session of its own, without a process ID that shows it.
+func HasNoPooler(p *engine.Profile) bool { return p.Name == "dsql" }
+
+// IsFoundByQuery reports whether a login may pass for PostgreSQL's, so that only a query tells the engine.
+func IsFoundByQuery(p *engine.Profile) bool { return p.Name == "dsql" }
