@@ -159,24 +159,23 @@ func execShapes(name string, text func() string, args ...any) []shape {
 	}
 }
 
-func batchShape(statements int) shape {
-	return shape{fmt.Sprint("batch of ", statements), 1, 1, func(ctx context.Context, c client) error {
+// batchShape is a batch that repeats one text. args returns the arguments of each statement.
+func batchShape(name, text string, statements int, args func(i int) []any) shape {
+	return shape{fmt.Sprint("batch of ", statements, " ", name), 1, 1, func(ctx context.Context, c client) error {
 		var batch pgx.Batch
 		for i := range statements {
-			batch.Queue(insertOneRow, i, "row")
+			batch.Queue(text, args(i)...)
 		}
 		return c.pool.SendBatch(ctx, &batch).Close()
 	}}
 }
 
-func readBatchShape(statements int) shape {
-	return shape{fmt.Sprint("batch of ", statements, " reads"), 1, 1, func(ctx context.Context, c client) error {
-		var batch pgx.Batch
-		for range statements {
-			batch.Queue(readOneRow, 3)
-		}
-		return c.pool.SendBatch(ctx, &batch).Close()
-	}}
+func largeBatchShapes() []shape {
+	const statements = 100_000
+	return []shape{
+		batchShape("writes", insertOneRow, statements, func(i int) []any { return []any{i, "row"} }),
+		batchShape("reads", readOneRow, statements, func(int) []any { return []any{3} }),
+	}
 }
 
 // processorShapes take as many round trips as with pgx, except for a new literal text.
@@ -204,7 +203,7 @@ func processorShapes() (shapes []shape) {
 		texts++ // each text is new, as an ORM's are
 		return fmt.Sprintf("insert into shaped values (%d, 'first'), %s", texts, rows)
 	})...)
-	return append(shapes, batchShape(100_000), readBatchShape(100_000))
+	return append(shapes, largeBatchShapes()...)
 }
 
 // benchShapes measures the shapes against PostgreSQL, whose own processor time isn't counted:
@@ -347,7 +346,7 @@ func TestLargeBatchAllocatesAtMostTwiceAsMuchAsPgx(t *testing.T) {
 		ours, theirs := openClients(t, drivertest.SharedDSN(t), 1)
 		_, err := ours.db.Exec(createShaped)
 		require.NoError(t, err)
-		s := batchShape(20_000)
+		s := batchShape("writes", insertOneRow, 20_000, func(i int) []any { return []any{i, "row"} })
 		require.LessOrEqual(t, s.on(ours).measure(t, 1).bytes, 2*s.on(theirs).measure(t, 1).bytes)
 	})
 }

@@ -45,8 +45,8 @@ var probes = [...]struct {
 // HousekeepingSuffix ends a command of the driver that an application might send too.
 const HousekeepingSuffix = " /* anywriter */"
 
-// standbyPrefix precedes the driver's queries on a standby; see package isolation.
-const standbyPrefix = "set transaction isolation level read committed" + HousekeepingSuffix + "; "
+// SetReadCommitted precedes the driver's simple queries on a standby; see package isolation.
+const SetReadCommitted = "set transaction isolation level read committed" + HousekeepingSuffix
 
 // surroundsProbe reports whether a command of the driver belongs to the transaction in which it runs a probe.
 func surroundsProbe(command string) bool {
@@ -56,7 +56,7 @@ func surroundsProbe(command string) bool {
 // ProbeOf recognizes a statement of the driver by its exact beginning or end. A ping has no text,
 // and Classify reports it as Empty.
 func ProbeOf(sql string) Probe {
-	sql = strings.TrimPrefix(sql, standbyPrefix)
+	sql = strings.TrimPrefix(sql, SetReadCommitted+"; ")
 	if command, marked := strings.CutSuffix(sql, HousekeepingSuffix); marked {
 		if surroundsProbe(command) {
 			return NodeProbe

@@ -46,11 +46,6 @@ func (s *Scope) inLoop() bool {
 	return false
 }
 
-// IsRecord reports whether a variable has fields whose types only a value tells.
-func (v *Variable) IsRecord() bool {
-	return v.Type.SQL == "" && v.Type.Column == nil && v.Type.Row == nil && v.Type.Like == nil
-}
-
 func quoteList(names []string) string { return strings.Join(names, ".") }
 
 // Parameters is the scope of a function whose statements see nothing but its parameters, by
