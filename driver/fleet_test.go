@@ -72,7 +72,10 @@ func measureOccupancy(t testing.TB, s fleetServers, f *fleet) (o occupancy) {
 //
 // A pattern such as Fleet/overload selects one input. Benchtime is the number of rounds, each of which
 // gets a line. The goals are pgx's sessions on the primary, 1.5 dials for each instance and node at a
-// common start, and 0.8 of pgx's successes under overload.
+// common start, and more successes than pgx's during an overload with the recipe. Overloads vary widely, so
+// their figures need seven rounds:
+//
+//	go test ./driver -run '^$' -bench 'Fleet/(overload|recipe)' -benchtime 7x -v
 func BenchmarkFleet(b *testing.B) {
 	lines := []string{"| input | pgx | anywriter |", "|---|---|---|"}
 	for _, in := range []struct {
@@ -84,7 +87,8 @@ func BenchmarkFleet(b *testing.B) {
 		{"idle", "30 instances do nothing", idleFleet()},
 		{"max_lag", "30 instances do nothing, with `max_lag`", idleFleet("max_lag=10s")},
 		{"start", "40 instances start together", startingFleet},
-		{"overload", "12 instances with 6 connections each offer 150 % of the server's capacity, and then 60 %", overloadingFleet},
+		{"overload", "12 instances with 6 connections each offer 150 % of the server's capacity, and then 60 %", overloadingFleet("")},
+		{"recipe", "the same, and anywriter has `" + overloadRecipe + "` in place of `SetMaxOpenConns`", overloadingFleet(overloadRecipe)},
 		{"outage", "12 instances write while the primary is down for 5 s", fleetInOutage},
 		{"nine_writers", "6 busy instances with 10 connections each, on 9 simulated writers", fleetOnNineWriters},
 	} {
@@ -164,32 +168,43 @@ func startingFleet(b *testing.B) fleetMeasurement {
 	}
 }
 
-// overloadingFleet also logs the median and the range of the driver's successes, as shares of pgx's in the same round.
-func overloadingFleet(b *testing.B) fleetMeasurement {
-	s := startFleetServers(b)
-	capacity := computationsPerSecond(b, s)
-	var ofPgx int64
-	var shares []float64
-	b.Cleanup(func() {
-		if slices.Sort(shares); len(shares) > 0 {
-			b.Logf("%.0f calls a second; shares of pgx's successes: median %.2f, all %.2f", capacity, shares[len(shares)/2], shares)
+// overloadingFleet also logs the driver's successes during the overload, as shares of pgx's in the same round.
+// keys, if not empty, replace the driver's SetMaxOpenConns.
+func overloadingFleet(keys string) func(*testing.B) fleetMeasurement {
+	return func(b *testing.B) fleetMeasurement {
+		s := startFleetServers(b)
+		capacity := computationsPerSecond(b, s)
+		var ofPgx int64
+		var shares []float64
+		b.Cleanup(func() {
+			if slices.Sort(shares); len(shares) > 0 {
+				b.Logf("%.0f calls a second; shares of pgx's successes: median %.2f, all %.2f", capacity, shares[len(shares)/2], shares)
+			}
+		})
+		return func(driverName string) string {
+			s.awaitEmpty(b)
+			dsn, maxOpenConns := s.dsn(), overloadConns
+			if driverName != "pgx" && keys != "" {
+				dsn, maxOpenConns = drivertest.WithParams(dsn, keys), 0
+			}
+			f := openFleet(b, driverName, dsn, overloadInstances, overloadConns)
+			defer f.close()
+			for _, db := range f.instances {
+				db.SetMaxOpenConns(maxOpenConns)
+			}
+			f.startInTurn()
+			longtest.Elapse(b, time.Second)
+			dials, logins := f.dials.Load(), fleetLogins(s.servers...)
+			r := f.overload(b, fleetComputation, capacity)
+			if driverName == "pgx" {
+				ofPgx = r.succeededDuring()
+			} else {
+				shares = append(shares, float64(r.succeededDuring())/float64(ofPgx))
+			}
+			return fmt.Sprintf("at 150 %%, %d calls succeed and %d fail; at 60 %%, %d and %d; %d dials, %d logins",
+				r.succeededDuring(), r.failed-r.failedAfterwards, r.succeededAfterwards, r.failedAfterwards,
+				f.dials.Load()-dials, fleetLogins(s.servers...)-logins)
 		}
-	})
-	return func(driverName string) string {
-		s.awaitEmpty(b)
-		f := openFleet(b, driverName, s.dsn(), overloadInstances, overloadConns)
-		defer f.close()
-		f.startInTurn()
-		longtest.Elapse(b, time.Second)
-		dials, logins := f.dials.Load(), fleetLogins(s.servers...)
-		r := f.overload(b, fleetComputation, capacity)
-		if driverName == "pgx" {
-			ofPgx = r.succeeded
-		} else {
-			shares = append(shares, float64(r.succeeded)/float64(ofPgx))
-		}
-		return fmt.Sprintf("%d calls succeed, %d fail, %d of them at 60 %%; %d dials, %d logins",
-			r.succeeded, r.failed, r.failedAfterwards, f.dials.Load()-dials, fleetLogins(s.servers...)-logins)
 	}
 }
 

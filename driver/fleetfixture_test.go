@@ -248,24 +248,29 @@ const overloadInstances, overloadConns = 12, 6
 // overloadResult counts the calls of fleet.overload.
 type overloadResult struct {
 	succeeded, failed int64
-	// failedAfterwards counts the failed calls that began after the overload.
-	failedAfterwards int64
+	// succeededAfterwards and failedAfterwards count those of them that began after the overload.
+	succeededAfterwards, failedAfterwards int64
 }
+
+// succeededDuring counts the successes without those of the recovery, which would hide a loss.
+func (r overloadResult) succeededDuring() int64 { return r.succeeded - r.succeededAfterwards }
 
 // overload offers 150 % of a server's capacity for 8 s, and then 60 % for 4 s. capacity is in calls a second.
 func (f *fleet) overload(t testing.TB, call fleetCall, capacity float64) overloadResult {
 	succeeded, failed := f.succeeded.Load(), f.failed.Load()
-	var failedAfterwards atomic.Int64
+	var succeededAfterwards, failedAfterwards atomic.Int64
 	calls := f.begin(t, call, 1.5*capacity, 8*time.Second)
 	f.offer(t, func(ctx context.Context, db *sql.DB, row int) error {
 		err := call(ctx, db, row)
 		if err != nil {
 			failedAfterwards.Add(1)
+		} else {
+			succeededAfterwards.Add(1)
 		}
 		return err
 	}, 0.6*capacity, 4*time.Second)
 	calls.Wait()
-	return overloadResult{f.succeeded.Load() - succeeded, f.failed.Load() - failed, failedAfterwards.Load()}
+	return overloadResult{f.succeeded.Load() - succeeded, f.failed.Load() - failed, succeededAfterwards.Load(), failedAfterwards.Load()}
 }
 
 const (

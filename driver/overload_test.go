@@ -350,10 +350,10 @@ type processorCosts struct {
 
 var usualCosts = processorCosts{handshake: 5 * time.Millisecond, session: 10 * time.Millisecond, computation: 14 * time.Millisecond, roundTrip: 200 * time.Microsecond}
 
-const computationMark = "a long computation"
+const computeSQL, computationMark = "select $1::text", "a long computation"
 
 func compute(ctx context.Context, db *sql.DB, _ int) error {
-	return db.QueryRowContext(ctx, "select $1::text", computationMark).Scan(new(string))
+	return db.QueryRowContext(ctx, computeSQL, computationMark).Scan(new(string))
 }
 
 // slowMachine stands in front of a simulated cluster, and makes each request wait for its processor time.
