@@ -207,10 +207,16 @@ func TestUnrepeatableWorkGathersTheWrites(t *testing.T) {
 	const logNodeSQL = "insert into log (v) values (" + nodeSQL + "::int)"
 	exec := func(query string) func(writers) { return func(w writers) { execOK(w.t, w.db, query) } }
 	for name, work := range map[string]func(writers){
-		"BeginTx":                 func(w writers) { w.plain(w.t.Context(), logNodeSQL+" returning v")() },
-		"BEGIN as SQL":            exec("begin; " + logNodeSQL + "; commit"),
-		"DO":                      exec("do $$ begin " + logNodeSQL + "; end $$"),
-		"CALL":                    exec("call log_node()"),
+		"BeginTx":      func(w writers) { w.plain(w.t.Context(), logNodeSQL+" returning v")() },
+		"BEGIN as SQL": exec("begin; " + logNodeSQL + "; commit"),
+		"DO":           exec("do $$ begin " + logNodeSQL + "; end $$"),
+		"CALL":         exec("call log_node()"),
+		"CALL in a batch": func(w writers) {
+			var batch pgx.Batch
+			batch.Queue("call log_node()")
+			batch.Queue("select 1")
+			require.NoError(w.t, drivertest.ClusterOf(w.t, w.db).SendBatch(w.t.Context(), &batch).Close())
+		},
 		"a Query of two commands": func(w writers) { w.node(w.t.Context(), w.db, logNodeSQL+"; select 1") },
 		"COPY": func(w writers) {
 			_, err := drivertest.ClusterOf(w.t, w.db).CopyFrom(w.t.Context(), pgx.Identifier{"log"}, []string{"id"}, pgx.CopyFromRows([][]any{{-1}}))

@@ -20,6 +20,7 @@ func (i *Info) AddToBatch(next *Info) {
 	i.EndsTx = i.EndsTx || next.EndsTx
 	i.CommitsEarly = i.CommitsEarly || next.CommitsEarly
 	i.Releases = i.Releases || next.Releases
+	i.Procedural = i.Procedural || next.Procedural
 	i.SetsReadOnly = i.SetsReadOnly || next.SetsReadOnly
 	i.Serializable = i.Serializable || next.Serializable
 	i.Configures = i.Configures || next.Configures

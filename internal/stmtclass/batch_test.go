@@ -22,7 +22,6 @@ var omittedFromBatch = map[string]string{
 	"wordStart":         explainsClass,
 	"wordEnd":           explainsClass,
 	"Control":           "it names a text that is one command; ControlsTx, EndsTx and Commits cover a batch",
-	"Procedural":        "the exchange asks the statements that have run",
 	"InSteps":           "the exchange asks the statements that have run; the server refuses such a command after another",
 	"Declares":          "it makes a text count as a write, which the batch is anyway",
 	"Streams":           onlyForOneText,
@@ -44,7 +43,7 @@ func omittedFromRepresentative() map[string]string {
 		"Schema":   "the only such DML is SELECT INTO, which leaves session state",
 	}
 	for _, name := range []string{
-		"ControlsTx", "EndsTx", "Commits", "CommitsEarly", "Releases", "Utility", "Truncates", "AltersSystem", "Copy", "CopyIn",
+		"ControlsTx", "EndsTx", "Commits", "CommitsEarly", "Releases", "Procedural", "Utility", "Truncates", "AltersSystem", "Copy", "CopyIn",
 	} {
 		omitted[name] = "no DML has it"
 	}

@@ -171,7 +171,7 @@ type Info struct {
 	CommitsEarly bool
 	// Releases is true if any of the commands is RELEASE.
 	Releases bool
-	// Procedural is true if the last command is CALL or DO: outside a transaction
+	// Procedural is true if the last command, or any statement of a batch, is CALL or DO: outside a transaction
 	// its body may commit, and fail afterwards.
 	Procedural bool
 	// InSteps is true if the last command is one that the server carries out in
