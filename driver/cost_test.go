@@ -21,6 +21,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
@@ -279,7 +280,7 @@ func benchLoopback(b *testing.B) {
 }
 
 // costTables makes the tables of costOps.
-func costTables(b *testing.B, db *sql.DB) {
+func costTables(b testing.TB, db *sql.DB) {
 	b.Helper()
 	_, err := db.Exec("drop table if exists known, written; create table written (v bigint); " +
 		"create table known (id bigint primary key, v bigint); insert into known values (3, 7)")
@@ -471,4 +472,24 @@ func TestPoolAllocations(t *testing.T) {
 			require.LessOrEqual(t, math.Floor(got), math.Floor(want), op.name)
 		}
 	})
+}
+
+// sessionTimes returns the processor time of a server's sessions, by their process IDs. sessions is a
+// condition on pg_stat_activity. Without Linux the result is empty.
+func sessionTimes(b *testing.B, server *pgtest.Server, sessions string) map[string]time.Duration {
+	times := map[string]time.Duration{}
+	for pid := range strings.FieldsSeq(drivertest.Control(b, server, "select pid from pg_stat_activity where "+sessions)) {
+		if used, err := processCPUTime(pid); err == nil { // the session may have ended
+			times[pid] = used
+		}
+	}
+	return times
+}
+
+// timeSince returns the processor time that the open sessions have used since a call of sessionTimes.
+func timeSince(b *testing.B, server *pgtest.Server, sessions string, before map[string]time.Duration) (sum time.Duration) {
+	for pid, used := range sessionTimes(b, server, sessions) {
+		sum += used - before[pid]
+	}
+	return sum
 }

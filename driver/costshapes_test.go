@@ -54,20 +54,24 @@ func acquireBy[C interface {
 	}
 }
 
+// These conditions on pg_stat_activity select the sessions of each client.
+const ourSessions, theirSessions = "application_name like 'ours%'", "application_name = 'theirs'"
+
 // openClients opens both clients with pools of the same size.
 func openClients(t testing.TB, dsn string, conns int) (ours, theirs client) {
+	ourDSN, theirDSN := drivertest.WithParams(dsn, "application_name=ours"), drivertest.WithParams(dsn, "application_name=theirs")
 	// drivertest.OpenDSN would set acquire_timeout, which costs each waiting caller a timer.
 	var err error
-	ours.db, err = sql.Open("anywriter", drivertest.WithParams(dsn, fmt.Sprint("max_conns_per_node=", conns), "probe_interval=1m"))
+	ours.db, err = sql.Open("anywriter", drivertest.WithParams(ourDSN, fmt.Sprint("max_conns_per_node=", conns), "probe_interval=1m"))
 	require.NoError(t, err)
 	ourPool := drivertest.ClusterOf(t, ours.db)
 	ours.pool, ours.acquire = ourPool, acquireBy(ourPool.Acquire)
 
-	theirPool, err := pgxpool.New(t.Context(), drivertest.WithParams(dsn, fmt.Sprint("pool_max_conns=", conns)))
+	theirPool, err := pgxpool.New(t.Context(), drivertest.WithParams(theirDSN, fmt.Sprint("pool_max_conns=", conns)))
 	require.NoError(t, err)
 	t.Cleanup(theirPool.Close)
 	theirs.pool, theirs.acquire = theirPool, acquireBy(theirPool.Acquire)
-	theirs.db, err = sql.Open("pgx", dsn)
+	theirs.db, err = sql.Open("pgx", theirDSN)
 	require.NoError(t, err)
 	for _, db := range []*sql.DB{ours.db, theirs.db} {
 		t.Cleanup(func() { require.NoError(t, db.Close()) })
@@ -206,12 +210,13 @@ func processorShapes() (shapes []shape) {
 	return append(shapes, largeBatchShapes()...)
 }
 
-// benchShapes measures the shapes against PostgreSQL, whose own processor time isn't counted:
+// benchShapes measures the shapes against PostgreSQL. Only server-ratio counts the processor time of its sessions:
 //
 //	go test ./driver -run '^$' -bench 'Cost$/shapes/(Conn|Raw|Prepare|callers|1000_)' -benchtime 60x
 //	go test ./driver -run '^$' -bench 'Cost$/shapes/(batch_of|large)' -benchtime 1x
 func benchShapes(b *testing.B) {
-	dsn, addr := drivertest.SharedDSN(b), drivertest.Shared(b).Addr()
+	server := drivertest.Shared(b)
+	dsn, addr := server.DSN(), server.Addr()
 	ours, theirs := openClients(b, dsn, costGoroutines)
 	costTables(b, theirs.db)
 	measure := func(b *testing.B, s shape) {
@@ -232,7 +237,14 @@ func benchShapes(b *testing.B) {
 		})
 	}
 	for _, s := range processorShapes() {
-		b.Run(s.name, func(b *testing.B) { measure(b, s) })
+		b.Run(s.name, func(b *testing.B) {
+			oursBefore, theirsBefore := sessionTimes(b, server, ourSessions), sessionTimes(b, server, theirSessions)
+			measure(b, s)
+			onServer := timeSince(b, server, ourSessions, oursBefore).Seconds()
+			if ofPgx := timeSince(b, server, theirSessions, theirsBefore).Seconds(); ofPgx > 0 { // only Linux tells
+				b.ReportMetric(onServer/ofPgx, "server-ratio")
+			}
+		})
 	}
 	for _, s := range largeShapes(32 << 20) {
 		b.Run(s.name, func(b *testing.B) {
@@ -337,16 +349,19 @@ func TestIdleConnectionKeepsNothingLarge(t *testing.T) {
 	})
 }
 
-func TestLargeBatchAllocatesAtMostTwiceAsMuchAsPgx(t *testing.T) {
+func TestLargeBatchAllocatesLittleMoreThanPgx(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	if longtest.Race {
 		t.Skip("the race detector allocates")
 	}
 	drivertest.WithShared(t, func(t *testing.T) {
 		ours, theirs := openClients(t, drivertest.SharedDSN(t), 1)
+		costTables(t, theirs.db)
 		_, err := ours.db.Exec(createShaped)
 		require.NoError(t, err)
-		s := batchShape("writes", insertOneRow, 20_000, func(i int) []any { return []any{i, "row"} })
-		require.LessOrEqual(t, s.on(ours).measure(t, 1).bytes, 2*s.on(theirs).measure(t, 1).bytes)
+		const maxRatio = 1.5
+		for _, s := range largeBatchShapes() {
+			assert.LessOrEqual(t, s.on(ours).measure(t, 1).bytes/s.on(theirs).measure(t, 1).bytes, maxRatio, s.name)
+		}
 	})
 }

@@ -162,8 +162,8 @@ func distantInputs() []distantInput {
 	}
 }
 
-// loopbackInputs are loads that further connections don't help. The driver has no limit, and pgx
-// has the one that a careful program would set.
+// loopbackInputs are loads that further connections don't help. pgx has the limit that a careful program
+// would set, and the driver usually none.
 func loopbackInputs() []distantInput {
 	countRows := func(_ *testing.B, db *sql.DB, _ int) error {
 		var n int
@@ -173,6 +173,11 @@ func loopbackInputs() []distantInput {
 		{
 			name: "500_readers", text: "500 callers of a short read on the loopback; pgx has 16 connections",
 			roundTrips: []time.Duration{0}, callers: 500, pgxMaxOpen: costGoroutines, call: readOwnRow,
+			rampUp: slotsRampUp, window: distantWindow,
+		},
+		{
+			name: "500_readers_limited", text: "the same with `SetMaxOpenConns(16)` for both",
+			roundTrips: []time.Duration{0}, callers: 500, maxOpen: costGoroutines, call: readOwnRow,
 			rampUp: slotsRampUp, window: distantWindow,
 		},
 		{
@@ -380,9 +385,9 @@ func (in distantInput) compare(b *testing.B, c distantCluster) distantRound {
 	b.ReportMetric(median.ratio, "ratio")
 	for prefix, r := range map[string]distantResult{"pgx-": median.theirs, "": median.ours} {
 		b.ReportMetric(float64(r.peakConns), prefix+"conns")
+		b.ReportMetric(r.p99.Seconds()*1e3, prefix+"p99-ms")
 		if in.comparesTime {
 			b.ReportMetric(r.mean.Seconds()*1e3, prefix+"mean-ms")
-			b.ReportMetric(r.p99.Seconds()*1e3, prefix+"p99-ms")
 		} else {
 			b.ReportMetric(r.perSecond, prefix+"calls/s")
 		}

@@ -1,5 +1,3 @@
-//go:build linux
-
 package driver_test
 
 import (
@@ -17,7 +15,7 @@ import (
 
 // BenchmarkPoolerStatements compares both values of pooler_statements with pgx's stdlib behind PgBouncer.
 // The clients take turns with 200 calls each, on one connection. The server's cost is the processor time of
-// a client's sessions. PgBouncer runs in transaction mode if it keeps prepared statements there, and else
+// a client's sessions, which needs Linux. PgBouncer runs in transaction mode if it keeps prepared statements there, and else
 // in session mode.
 //
 //	ANYWRITER_PGBOUNCER=… go test ./driver -run '^$' -bench PoolerStatements -benchtime 50x -count 3
@@ -56,14 +54,13 @@ func BenchmarkPoolerStatements(b *testing.B) {
 			elapsed, onServer := map[string]time.Duration{}, map[string]time.Duration{}
 			turn := func(role string) {
 				require.NoError(b, dbs[role].QueryRow(c.sql, 1).Scan(new(int)))
-				before, began := sessionTimes(b, server, role), time.Now()
+				sessions := "usename = '" + role + "'"
+				before, began := sessionTimes(b, server, sessions), time.Now()
 				for i := range callsPerTurn {
 					require.NoError(b, dbs[role].QueryRow(c.sql, 1+i*rows/callsPerTurn).Scan(new(int)))
 				}
 				elapsed[role] += time.Since(began)
-				for pid, used := range sessionTimes(b, server, role) {
-					onServer[role] += used - before[pid]
-				}
+				onServer[role] += timeSince(b, server, sessions, before)
 			}
 			for b.Loop() {
 				for _, role := range roles {
@@ -79,15 +76,4 @@ func BenchmarkPoolerStatements(b *testing.B) {
 			}
 		})
 	}
-}
-
-// sessionTimes returns the processor time of each server session of a role, by its process ID.
-func sessionTimes(b *testing.B, server *pgtest.Server, role string) map[string]time.Duration {
-	times := map[string]time.Duration{}
-	for pid := range strings.FieldsSeq(drivertest.Control(b, server, "select pid from pg_stat_activity where usename = '"+role+"'")) {
-		if used, err := processCPUTime(pid); err == nil { // the session may have ended
-			times[pid] = used
-		}
-	}
-	return times
 }
