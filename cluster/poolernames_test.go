@@ -211,6 +211,29 @@ func TestOtherClientsSettingsChangeNoValueBehindBouncer(t *testing.T) {
 	})
 }
 
+// The server reports the new zone only after the batch. A shared statement would keep it for all clients.
+func TestSettingInABatchEndsItsUseOfNames(t *testing.T) {
+	const readTime = "select extract(hour from '2024-03-01 09:00'::timestamptz at time zone 'UTC')::int + $1"
+	whereNamesLast(t, func(t *testing.T, b *namingBouncer) {
+		pool := drivertest.ClusterOf(t, b.open(t, oneQuietConn))
+		require.Equal(t, 9, scanned[int](t, pool, readTime, 0))
+		var batch pgx.Batch
+		var hour int
+		batch.Queue("select set_config('timezone', $1, true)", "America/Lima")
+		batch.Queue(readTime, 0).QueryRow(func(row pgx.Row) error { return row.Scan(&hour) })
+		require.NoError(t, pool.SendBatch(t.Context(), &batch).Close())
+		require.Equal(t, 14, hour)
+	})
+}
+
+func TestProgramsOwnMissingStatementIsNoLostName(t *testing.T) {
+	whereNamesLast(t, func(t *testing.T, b *namingBouncer) {
+		batch := batchOf("select $1::int", 1)
+		batch.Queue("deallocate never_prepared")
+		requireSQLState(t, drivertest.ClusterOf(t, b.open(t, oneQuietConn)).SendBatch(t.Context(), batch).Close(), "26000")
+	})
+}
+
 func TestPoolerThatLosesNames(t *testing.T) {
 	settings := map[string]string{"pool_mode": "transaction", "server_reset_query": "DISCARD ALL", "server_reset_query_always": "1"}
 	if pgtest.BouncerTracksStatements(t) {

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -500,6 +501,24 @@ func TestWrapperSettingsHoldBehindBouncer(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Without a wrapper, the reset after a use of the *pgx.Conn would leave the pooler's settings alone.
+func TestRawUseResetsAWrappersSettingsBehindBouncer(t *testing.T) {
+	bouncer := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "1"}})
+	drivertest.WithShared(t, func(t *testing.T) {
+		connector, _ := newConnector(t, bouncer.DSN())
+		db := openWithSetup(t, connector, byExec("set search_path = app"))
+		require.NoError(t, db.Ping()) // the setting is from an earlier checkout
+		conn, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, driver.WithPgx(t.Context(), conn, func(*pgx.Conn) error { return nil }))
+		require.NoError(t, conn.Close())
+		synctest.Wait()
+		var path string
+		require.NoError(t, drivertest.OpenDSN(t, bouncer.DSN()).QueryRow("show search_path").Scan(&path))
+		require.Equal(t, `"$user", public`, path)
+	})
 }
 
 func TestUnsentStatementFreesThePoolersSession(t *testing.T) {

@@ -76,6 +76,26 @@ func TestDeferredKeyInAnExecWithoutArguments(t *testing.T) {
 	}
 }
 
+// After a write, Pgpool-II prepares the transaction's reads again on the primary, with their present columns.
+func TestChangedColumnOfAStatementFromTheStandby(t *testing.T) {
+	parallel(t)
+	r := startRig(t, streaming)
+	const read = "select n from t where id = $1"
+	queryValue(t, r.first.Addr(), "alter table t alter n type bigint; insert into t values (1, 7)")
+	drivertest.Replicated(t, r.second, "select n from t", "7")
+	db := open(t, r.Addr(), "max_conns_per_node=1")
+	var n float64
+	require.NoError(t, db.QueryRow(read, 1).Scan(&n))
+	queryValue(t, r.first.Addr(), "alter table t alter n type float8")
+	tx, err := db.Begin()
+	require.NoError(t, err)
+	defer tx.Rollback()
+	_, err = tx.Exec("insert into t values ($1)", 2)
+	require.NoError(t, err)
+	require.NoError(t, tx.QueryRow(read, 1).Scan(&n))
+	require.EqualValues(t, 7, n)
+}
+
 // Pgpool-II passes a login's parameters on to its servers, so the full reset loses nothing.
 func TestRawUseGetsTheFullReset(t *testing.T) {
 	parallel(t)

@@ -9,8 +9,8 @@ import (
 // probably uses most of them only once.
 const maxTexts = 1 << 15
 
-// Texts is a set of statement texts. It keeps only their hashes: if two texts have the
-// same hash, mistakes in the second are reported by its first execution. It is safe for
+// Texts is a set of statement texts or names. It keeps only their hashes, so it suits facts
+// whose rare confusion does no harm, such as that a server has accepted a text. It is safe for
 // concurrent use. Create it with NewTexts.
 type Texts struct {
 	seed maphash.Seed
@@ -24,7 +24,7 @@ func NewTexts() *Texts {
 	return &Texts{seed: maphash.MakeSeed(), hashes: make(map[uint64]struct{})}
 }
 
-// Has reports whether a server has accepted the text.
+// Has reports whether the text is in the set.
 func (t *Texts) Has(sql string) bool {
 	h := maphash.String(t.seed, sql)
 	t.mu.RLock()
@@ -33,7 +33,7 @@ func (t *Texts) Has(sql string) bool {
 	return ok
 }
 
-// Add records that a server has accepted the text. A full set is emptied first.
+// Add puts the text into the set. A full set is emptied first.
 func (t *Texts) Add(sql string) {
 	h := maphash.String(t.seed, sql)
 	t.mu.Lock()
@@ -44,7 +44,7 @@ func (t *Texts) Add(sql string) {
 	t.hashes[h] = struct{}{}
 }
 
-// Drop forgets the text, because a server has refused it since.
+// Drop removes the text.
 func (t *Texts) Drop(sql string) {
 	if !t.Has(sql) {
 		return // most texts that fail were never prepared
