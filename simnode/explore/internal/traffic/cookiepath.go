@@ -49,15 +49,16 @@ func pathTokens(text string) (tokens []string, ok bool) {
 
 // cookiePaths returns the paths of words in a cookie's value, the tokens that stand in them, and the value
 // without the paths. A path with a token counts only at the beginning of the value. Elsewhere all of it may be
-// the credential.
-func cookiePaths(value string) (paths, tokens []string, rest string) {
+// the credential. So may words that don't begin with a slash, if the cookie is named like a secret.
+func cookiePaths(name, value string) (paths, tokens []string, rest string) {
 	plain, _ := unescapeCookie(value)
 	var others []string
 	from := 0
 	for _, at := range pathText.FindAllStringIndex(plain, -1) {
 		before, path := plain[max(at[0]-contextBytes, 0):at[0]], plain[at[0]:at[1]]
 		own, ok := pathTokens(path)
-		mayBeCredential := announcesToken.MatchString(before) || own != nil && before != ""
+		isAnnounced := announcesToken.MatchString(before) || path[0] != '/' && secret.IsParameter(name)
+		mayBeCredential := isAnnounced || own != nil && before != ""
 		if ok && !mayBeCredential {
 			paths, tokens = append(paths, path), append(tokens, own...)
 			others, from = append(others, plain[from:at[0]]), at[1]
@@ -66,15 +67,21 @@ func cookiePaths(value string) (paths, tokens []string, rest string) {
 	return paths, tokens, strings.Join(append(others, plain[from:]), " ")
 }
 
-// separatePaths returns the secrets of a cookie's value, and the results of cookieCandidates that only name a path.
-func separatePaths(value string) (secrets, harmless []string) {
-	paths, tokens, rest := cookiePaths(value)
+// separatePaths returns the secrets of a cookie, and the results of cookieCandidates that only name a path.
+func separatePaths(cookie string) (secrets, harmless []string) {
+	name, _, _ := strings.Cut(cookie, "=")
+	value := cookieValue(cookie)
+	if len(value) < minCookieLength {
+		return nil, nil
+	}
+	paths, tokens, rest := cookiePaths(name, value)
 	for _, candidate := range cookieCandidates(value) {
 		plain, err := url.PathUnescape(strings.Trim(candidate, `"`))
 		isPart := func(path string) bool { return strings.Contains(path, plain) }
 		isOnlyInPaths := slices.ContainsFunc(paths, isPart) && !strings.Contains(rest, plain)
 		if err == nil && isOnlyInPaths {
 			harmless = append(harmless, candidate)
+			secrets = append(secrets, formsOfTokens(candidate, tokens)...)
 		} else {
 			secrets = append(secrets, candidate)
 		}
@@ -82,14 +89,22 @@ func separatePaths(value string) (secrets, harmless []string) {
 	return append(secrets, tokens...), harmless
 }
 
+// formsOfTokens returns the segments of a text that are a token with its escapes, or a part of one. A service may
+// look up one part of a signed token.
+func formsOfTokens(text string, tokens []string) []string {
+	return slices.DeleteFunc(strings.Split(strings.Trim(text, `"`), "/"), func(segment string) bool {
+		plain, _ := url.PathUnescape(segment) // the caller has unescaped the whole text
+		isInToken := slices.ContainsFunc(tokens, func(token string) bool { return strings.Contains(token, plain) })
+		return len(plain) < secret.MinPartLength || !isInToken
+	})
+}
+
 // CookiePaths returns the paths in an exchange's cookies that counted as secrets before version 7 of the
 // rules, in each form that was hidden. The IDs of older baselines lack them.
 func (x *Exchange) CookiePaths() (all []string) {
 	for _, cookie := range append(x.Request.cookies(), x.Response.Cookies...) {
-		if value := cookieValue(cookie); len(value) >= minCookieLength {
-			_, paths := separatePaths(value)
-			all = append(all, paths...)
-		}
+		_, paths := separatePaths(cookie)
+		all = append(all, paths...)
 	}
 	return all
 }

@@ -90,10 +90,8 @@ func (s secretFinder) nameOf(around nameStack, own string) string {
 
 func (s secretFinder) addCookies(cookies []string) {
 	for _, cookie := range cookies {
-		if value := cookieValue(cookie); len(value) >= minCookieLength {
-			secrets, _ := separatePaths(value)
-			s.known.Add("cookie", secrets...)
-		}
+		secrets, _ := separatePaths(cookie)
+		s.known.Add("cookie", secrets...)
 	}
 }
 

@@ -206,3 +206,31 @@ func TestAPathOfPlainWordsInACookieIsNoSecret(t *testing.T) {
 		})
 	}
 }
+
+func TestEachFormOfATokenInACookiesPathIsASecret(t *testing.T) {
+	for value, forms := range map[string][]string{
+		"/reset/a8f3k2j9x.qZxWvKpTm.abcdefghij": {"a8f3k2j9x", "qZxWvKpTm", "abcdefghij"}, // a service looks up one part of a signed token
+		"/reset/a8f3%2bk2j9x/edit":              {"a8f3+k2j9x", "a8f3%2bk2j9x"},
+	} {
+		secrets := secretsOfCookie(value)
+		for _, form := range forms {
+			assert.Contains(t, secrets, form, value)
+		}
+		assert.NotContains(t, secrets, value)
+	}
+}
+
+func TestWordsWithASlashInACookieThatIsNamedLikeASecret(t *testing.T) {
+	for cookie, isSecret := range map[string]bool{
+		"api_token=alice/opensesame":               true,
+		"session=admin/Remember":                   true,
+		"page=checkout/payment":                    false,
+		"session_return_to=/checkout":              false,
+		"auth.callback=https://shop.test/checkout": false,
+	} {
+		x := &Exchange{Request: Request{Header: map[string][]string{"Cookie": {"lang=en; " + cookie}}}}
+		hasPath := func(value string) bool { return strings.Contains(value, "/") && !strings.Contains(value, ":") }
+		assert.Equal(t, isSecret, slices.ContainsFunc(x.Request.Secrets(), hasPath), cookie)
+		assert.Equal(t, isSecret, x.CookiePaths() == nil, cookie)
+	}
+}
