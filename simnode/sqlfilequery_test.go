@@ -17,9 +17,10 @@ import (
 const (
 	queryFixture = `create type e as enum ('a'); create table parent (id int primary key);
 		create table child (id int references parent deferrable initially deferred)`
-	addsValue = "alter type e add value 'b';\n"
-	usesValue = "insert into log (v) values ('b'::e);\n"
-	locksLog  = "lock table log;\ninsert into log (v) values ('locked');\n"
+	addsValue  = "alter type e add value 'b';\n"
+	usesValue  = "insert into log (v) values ('b'::e);\n"
+	logsLastID = "insert into log (v) select max(n) from log"
+	locksLog   = "lock table log;\ninsert into log (v) values ('locked');\n"
 )
 
 // loadOver loads files over queryFixture, and returns the summary and the values of the table log.
@@ -117,7 +118,7 @@ var queryCases = map[string]queryCase{
 	"a lock before a level":   {"lock table log;\nset transaction isolation level serializable;\n" + logs("a"), "a", ""},
 	"a lock before BEGIN":     {locksLog + "begin;\n" + logs("a") + ";\ncommit;\n" + locksLog, "locked,a,locked", ""},
 	"a lock and an enum":      {locksLog + addsValue + usesValue + locksLog, "locked,b,locked", ":5 "},
-	"no gap in a sequence":    {logs("a") + ";\n" + addsValue + usesValue + "insert into log (v) select max(n) from log", "a,b,2", ":4 "},
+	"no gap in a sequence":    {logs("a") + ";\n" + addsValue + usesValue + logsLastID, "a,b,2", ":4 "},
 	"an enum value in DO":     {"do $$ begin " + addsValue + " end $$;\n" + usesValue, "b", ":4 "},
 	"an enum value in BEGIN":  {addsValue + "begin;\n" + usesValue + "commit;", "b", ":4 "},
 	"pending triggers":        {"insert into parent values (1);\ninsert into child values (1);\nalter table child add v int;\n" + logs("a"), "a", ":4 "},
@@ -125,10 +126,40 @@ var queryCases = map[string]queryCase{
 	"a block that commits":    {logs("a") + ";\ndo $$ begin commit; end $$;\n" + logs("b"), "a,b", ":3 "},
 	"a concurrent index":      {locksLog + "create index concurrently on log (v);\n" + logs("a"), "locked,a", ":4 "},
 	"a read-only transaction": {"set transaction read only;\n" + logs("a"), "a", ":3 "},
+	"no gap after a block that commits": {
+		logs("a") + ";\ndo $$ begin " + logs("b") + "; commit; end $$;\n" + logsLastID, "a,b,2", ":3 ",
+	},
+	"no gap after an enum value in a block": {
+		addsValue + "do $$ begin " + logs("a") + ";" + usesValue + "end $$;\n" + logsLastID, "a,b,2", ":3 ",
+	},
+	"no gap after an enum value in a row": {
+		addsValue + "insert into log (v) select x::e from unnest('{a,b}'::text[]) x;\n" + logsLastID, "a,b,2", ":3 ",
+	},
+	"no gap in a new sequence": {
+		"create schema \"S 1\"; create sequence \"S 1\".s; alter sequence \"S 1\".s restart 7;\n" +
+			"do $$ begin insert into log (v) values (nextval('\"S 1\".s')); commit; end $$;\ndrop schema \"S 1\" cascade", "7", ":3 ",
+	},
+	"a key from a sequence": {
+		"create table k (id serial primary key); create table l (id int references k);\n" +
+			"do $$ begin insert into k default values; commit; end $$;\ninsert into l values (1)", "", ":3 ",
+	},
+	"a temporary sequence": {
+		"create temp sequence s; commit;\ndo $$ begin insert into log (v) values (nextval('s')); commit; end $$;\nselect 1", "1", ":3 ",
+	},
+	"SET LOCAL before a refusal": {
+		"set local search_path = pg_temp, public;\ncreate table k (n int);\ncreate index concurrently on public.k (n);\n" + logs("a"), "a", ":4 ",
+	},
+	"set_config before a refusal": {
+		"select set_config('search_path', 'pg_temp, public', true);\ncreate table k (v e);\n" + addsValue + "insert into public.k values ('b')", "", ":5 ",
+	},
+	"prepared statements": {
+		"prepare p as " + logs("a") + "; commit;\nexecute p; deallocate p; prepare p as " + logs("c") + "; prepare q as select 1;\n" +
+			addsValue + usesValue + "execute p; execute q; deallocate p; deallocate q", "a,b,c", ":5 ",
+	},
 	"a commit that fails": {
 		"create function f() returns trigger language plpgsql as $$ begin assert (select count(*) from parent) = 1; return null; end $$;\n" +
 			"create constraint trigger c after insert on parent initially deferred for each row when (new.id = 1) execute function f();\n" +
-			"insert into parent values (1);\ninsert into parent values (2);", "", ":5 ",
+			logs("a") + ";\ninsert into parent values (1);\ninsert into parent values (2);\n" + logsLastID, "a,1", ":7 ",
 	},
 }
 
@@ -160,6 +191,7 @@ func TestTheWarningAboutAQueryAgreesWithPostgreSQL(t *testing.T) {
 			queryURL(t, url, empty+queryFixture)
 			err := conn.Exec(t.Context(), c.sql).Close()
 			require.NoError(t, conn.Exec(t.Context(), "rollback").Close())
+			require.NoError(t, conn.Exec(t.Context(), "discard all").Close())
 			require.Equal(t, c.refusedAt != "", err != nil, "%v", err)
 			queryURL(t, url, empty)
 			c.check(t, url)
@@ -182,6 +214,14 @@ func TestAMistakeInAQueryIsReportedAtItsLine(t *testing.T) {
 		require.Error(t, err, sql)
 		require.Regexp(t, want, err.Error(), sql)
 	}
+}
+
+func TestAQueryLoadsForARoleThatMayNotReadTheSequences(t *testing.T) {
+	_, values, err := loadOver(t, startWithLog(t), inDbmate(`create role r; create schema closed; create sequence closed.s;
+		grant all on closed.s to r; grant all on log to r; grant usage on log_n_seq to r; set role r; commit;
+		`+logs("a")+"; do $$ begin commit; end $$"))
+	require.NoError(t, err)
+	require.Equal(t, "a", values)
 }
 
 // These tools have a transaction around the file, so the loader refuses what they refuse.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // Plan is the steps that build a schema, in order.
@@ -78,8 +80,10 @@ func (st Statement) BeginsTransaction() bool { return beginsTransaction.MatchStr
 // ControlsTransaction reports whether the statement begins or ends a transaction, or concerns a savepoint.
 func (st Statement) ControlsTransaction() bool { return controlsTransaction.MatchString(st.SQL) }
 
-// TakesNoSnapshot reports whether the statement only concerns settings or locks, so that SET TRANSACTION may follow it.
-func (st Statement) TakesNoSnapshot() bool { return takesNoSnapshot.MatchString(st.SQL) }
+// SetsLocal reports whether the statement changes a setting until the end of its transaction.
+func (st Statement) SetsLocal() bool {
+	return runsAtOnce.MatchString(st.SQL) && setsLocal.MatchString(stmtclass.Tidy(st.SQL))
+}
 
 // Clone returns a copy of the plan whose warnings can be added to.
 func (p *Plan) Clone() *Plan {

@@ -12,7 +12,6 @@ var (
 	beginsTransaction   = re(`(?i)^(begin|start)\b`)
 	endsTransaction     = re(`(?i)^(commit|end|abort|rollback)(\s+(work|transaction))?\s*;?\s*$`)
 	controlsTransaction = re(`(?i)^(begin|start|commit|end|abort|rollback|savepoint|release|prepare\s+transaction)\b`)
-	takesNoSnapshot     = re(`(?i)^(set|reset|show|lock)\b`)
 	// mayBeNonTransactional matches the first word of each statement that nonTransactional matches.
 	mayBeNonTransactional = re(`(?i)^(alter|cluster|create|discard|drop|reindex|vacuum)\b`)
 	// nonTransactional matches the tidy statements that PostgreSQL rejects inside a transaction.
@@ -25,8 +24,10 @@ var (
 	// runsAtOnce matches the statements that may have a part that transactionScoped matches, and run
 	// it at once. The body of a function runs later, in its caller's transaction.
 	runsAtOnce = re(`(?i)^(set|lock|select|do|create\s+((global|local)\s+)?temp(orary)?)\b`)
+	// setsLocal matches SET LOCAL, and the call of set_config that equals it.
+	setsLocal = re(`(?is)\bset local\b|\bset_config ?\(.*, ?true ?\)`)
 	// transactionScoped matches SQL whose effect ends with the transaction.
-	transactionScoped = re(`(?is)^lock\b|\b(set (local|constraints)|lock table|on commit (drop|delete))\b|\bset_config ?\(.*, ?true ?\)`)
+	transactionScoped = re(`(?is)^lock\b|\b(set constraints|lock table|on commit (drop|delete))\b|` + setsLocal.String())
 	addsEnumValue     = re(`(?is)^(alter\s+type|do)\b.*\badd\s+value\b`)
 	// newEnumLabel matches a tidy ADD VALUE. Group 1 is the label in its quotes.
 	newEnumLabel = re(`(?is)^alter type\b.*?\badd value (?:if not exists )?('(?:[^']|'')*')`)

@@ -15,21 +15,14 @@ import (
 // PostgreSQL runs the statements of one query in an implicit transaction. The loader sends each statement by
 // itself, so that an error has a line, and therefore opens that transaction with BEGIN.
 //
-// A statement that fails only in that transaction, as the use of a new enum value does, gets a second attempt
-// after the statements before it are committed. The file then loads, with a warning. A savepoint keeps the
-// earlier statements from running twice, which would leave gaps in their sequences.
-
-const savepoint = "anywriter_statement"
+// A statement may fail only in that transaction, as the use of a new enum value does. The loader then rolls back,
+// commits the earlier statements without it, and runs it in autocommit. The file loads, with a warning. A
+// checkpoint undoes what the rollback leaves, so that a statement that runs twice takes effect once.
 
 // implicitTransaction runs statements that a tool sends in one query, outside any transaction block.
 type implicitTransaction struct {
 	*session
 	step migration.Step
-	// uncommitted has the statements that have run since BEGIN. It is empty unless the transaction is open.
-	uncommitted []migration.Statement
-	// hasSavepoint is set from the first statement on that takes a snapshot. SET TRANSACTION fails after a
-	// savepoint, and the statements that may precede it can run twice.
-	hasSavepoint bool
 }
 
 // implicitRun returns the leading statements that share an implicit transaction, or none. The transaction ends
@@ -44,41 +37,61 @@ func implicitRun(statements []migration.Statement) []migration.Statement {
 
 // run runs and commits the statements.
 func (t *implicitTransaction) run(ctx context.Context, statements []migration.Statement) error {
-	for _, st := range statements {
-		if err := runCommands(ctx, t.conn, st, t.commandsBefore(st)); err != nil {
+	for len(statements) > 0 {
+		n, refused, err := t.attempt(ctx, statements)
+		switch {
+		case err != nil:
+			return errorAt(t.step, statements[min(n, len(statements)-1)], err)
+		case refused == nil:
+			return nil
+		case n == len(statements):
+			return t.retryEach(ctx, statements, refused)
+		}
+		if err := t.retryAlone(ctx, statements[:n], statements[n], refused); err != nil {
 			return err
 		}
-		if err := t.runStatement(ctx, st); err == nil {
-			t.uncommitted = append(t.uncommitted, st)
-		} else if err := t.retryAlone(ctx, st, err); err != nil {
-			return err
+		statements = statements[n+1:]
+	}
+	return nil
+}
+
+// attempt runs the statements in one transaction, and returns how many have succeeded. If the server refuses
+// the next one or the commit, attempt undoes them and returns that refusal.
+func (t *implicitTransaction) attempt(ctx context.Context, statements []migration.Statement) (n int, refused *pgconn.PgError, err error) {
+	before, err := takeCheckpoint(ctx, t.conn)
+	if err != nil {
+		return 0, nil, err
+	}
+	n, err = t.runInBlock(ctx, statements)
+	if !errors.As(err, &refused) || t.conn.IsClosed() {
+		return n, nil, err
+	}
+	return n, refused, before.rollBack(ctx, t.conn)
+}
+
+// runInBlock runs the statements between BEGIN and COMMIT, and returns how many have succeeded.
+func (t *implicitTransaction) runInBlock(ctx context.Context, statements []migration.Statement) (int, error) {
+	if err := t.conn.Exec(ctx, "begin").Close(); err != nil {
+		return 0, err
+	}
+	for i, st := range statements {
+		if err := t.runStatement(ctx, st); err != nil {
+			return i, err
 		}
 	}
-	return t.commit(ctx)
+	return len(statements), t.conn.Exec(ctx, "commit").Close()
 }
 
-// commandsBefore returns the commands that open the transaction, and that let a statement fail by itself.
-func (t *implicitTransaction) commandsBefore(st migration.Statement) (commands []string) {
-	if len(t.uncommitted) == 0 {
-		commands = append(commands, "begin")
+// retryAlone commits the statements before one that was refused, and runs that one in autocommit.
+func (t *implicitTransaction) retryAlone(ctx context.Context, earlier []migration.Statement, st migration.Statement, refused *pgconn.PgError) error {
+	runEarlier := t.run
+	if slices.ContainsFunc(earlier, migration.Statement.SetsLocal) {
+		// The setting can't reach st. It must then hold for no statement, or a table may be created in one
+		// schema and searched in another.
+		runEarlier = t.autocommitEach
 	}
-	if t.hasSavepoint {
-		commands = append(commands, "release "+savepoint)
-	}
-	if t.hasSavepoint = t.hasSavepoint || !st.TakesNoSnapshot(); t.hasSavepoint {
-		commands = append(commands, "savepoint "+savepoint)
-	}
-	return commands
-}
-
-// retryAlone commits the statements before one that has failed, and runs that one in autocommit.
-func (t *implicitTransaction) retryAlone(ctx context.Context, st migration.Statement, failure error) error {
-	var refused *pgconn.PgError
-	if !errors.As(failure, &refused) || t.conn.IsClosed() {
-		return errorAt(t.step, st, failure)
-	}
-	if err := t.keepEarlier(ctx, st); err != nil {
-		return errorAt(t.step, st, failure)
+	if err := runEarlier(ctx, earlier); err != nil {
+		return errorAt(t.step, st, refused)
 	}
 	switch err := t.runStatement(ctx, st); {
 	case err == nil:
@@ -87,45 +100,16 @@ func (t *implicitTransaction) retryAlone(ctx context.Context, st migration.State
 	case slices.Contains(needsOwnTransaction, refused.Code):
 		return errorAt(t.step, st, err)
 	}
-	return errorAt(t.step, st, failure) // the second attempt may only lack what has ended with the transaction
+	return errorAt(t.step, st, refused) // the second attempt may only lack what has ended with the transaction
 }
 
 // needsOwnTransaction has the SQLSTATEs of statements that can't share a transaction: active_sql_transaction,
 // invalid_transaction_termination, object_in_use and unsafe_new_enum_value_usage.
 var needsOwnTransaction = []string{"25001", "2D000", "55006", "55P04"}
 
-// keepEarlier undoes a failed statement, and commits those before it.
-func (t *implicitTransaction) keepEarlier(ctx context.Context, failed migration.Statement) error {
-	if t.hasSavepoint {
-		if err := runCommands(ctx, t.conn, failed, []string{"rollback to " + savepoint}); err != nil {
-			return err
-		}
-		if len(t.uncommitted) > 0 {
-			return t.commit(ctx)
-		}
-	}
-	if err := runCommands(ctx, t.conn, failed, []string{"rollback"}); err != nil {
-		return err
-	}
-	return t.autocommitEach(ctx, t.end())
-}
-
-// commit ends the transaction if it is open. If a deferred trigger refuses that, each statement runs again
-// in autocommit.
-func (t *implicitTransaction) commit(ctx context.Context) error {
-	statements := t.end()
-	if len(statements) == 0 {
-		return nil
-	}
-	failure := t.conn.Exec(ctx, "commit").Close()
-	if failure == nil {
-		return nil
-	}
+// retryEach runs each statement in autocommit, after a deferred trigger has refused their commit.
+func (t *implicitTransaction) retryEach(ctx context.Context, statements []migration.Statement, refused *pgconn.PgError) error {
 	last := statements[len(statements)-1]
-	var refused *pgconn.PgError
-	if !errors.As(failure, &refused) {
-		return errorAt(t.step, last, failure)
-	}
 	var again *pgconn.PgError
 	switch err := t.autocommitEach(ctx, statements); {
 	case err == nil:
@@ -134,15 +118,7 @@ func (t *implicitTransaction) commit(ctx context.Context) error {
 	case errors.As(err, &again) && again.Code == refused.Code:
 		return err // it has the line of the statement at fault
 	}
-	return errorAt(t.step, last, failure)
-}
-
-// end notes that the transaction is over, and returns its statements.
-func (t *implicitTransaction) end() []migration.Statement {
-	statements := t.uncommitted
-	t.uncommitted = nil
-	t.hasSavepoint = false
-	return statements
+	return errorAt(t.step, last, refused)
 }
 
 func (t *implicitTransaction) autocommitEach(ctx context.Context, statements []migration.Statement) error {
