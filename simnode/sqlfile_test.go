@@ -171,3 +171,10 @@ func TestTheSummaryNamesAMissingFeatureThatAHandlerHasCaught(t *testing.T) {
 	require.Equal(t, "none,none,none,none,none,none", values)
 	require.Regexp(t, `^plain SQL, 2 files applied, 0 skipped; a.sql:3: an exception handler has caught [^;]*function xpath\([^;]*$`, summary)
 }
+
+func TestAMistakeNamesAMissingFeatureThatMayHaveCausedIt(t *testing.T) {
+	_, _, err := loadOver(t, startWithLog(t), files{"a.sql": `create function id() returns int language plpgsql as
+		$$ begin return xpath('/a', '<a/>'); exception when others then return null; end $$;
+		insert into parent values (id())`})
+	require.Regexp(t, `(?s)^a.sql:3: .*23502.*an exception handler has caught the error for function xpath\(`, err)
+}

@@ -58,7 +58,8 @@ func (e *Error) Unwrap() error { return e.Err }
 // migration tool would commit it.
 //
 // Run adds to the plan's warnings: a file that fails in the queries that its tool would send, and a feature
-// that the simulator lacks and whose error an exception handler has caught.
+// that the simulator lacks and whose error an exception handler has caught. The error for a mistake names
+// those features too.
 //
 // On the simulator's DSQL mode Run goes on after a mistake, and returns all of them as *Errors.
 //
@@ -71,7 +72,7 @@ func Run(ctx context.Context, url string, plan *migration.Plan) error {
 			n++
 		}
 		if err := l.runSession(ctx, url, steps[:n]); err != nil {
-			return err
+			return l.withMissingFeatures(err)
 		}
 		steps = steps[n:]
 	}
@@ -100,6 +101,15 @@ type loader struct {
 	missing []string
 	// check is nil unless the server stands in for DSQL.
 	check *dsqlCheck
+}
+
+// withMissingFeatures adds a warning for each missing feature to an error. A handler's result may have caused the
+// error, and a plan that fails has no summary.
+func (l *loader) withMissingFeatures(err error) error {
+	for _, feature := range l.missing {
+		err = fmt.Errorf("%w\n\twarning: %s", err, missingfeature.Warning(feature))
+	}
+	return err
 }
 
 // runSession runs steps on one new connection.
