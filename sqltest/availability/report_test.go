@@ -117,9 +117,6 @@ const headLost = `
 For 10 s no node can commit. The last line of a cell is the time from the majority's return to the first successful write. Where anywriter fails fewer writes than pgx, that is only because each waits for longer.
 `
 
-// headKept begins the end of the page, which is measured with a driver that this module doesn't import.
-const headKept = "\n## Failover of a single writer\n"
-
 // pgxVersion returns the version of the peer, or "" if go.mod can't be read.
 func pgxVersion() string {
 	mod, _ := os.ReadFile("../../go.mod")
@@ -141,10 +138,6 @@ func writeReport() error {
 	b.WriteString(onServers.section(fmt.Sprintf(headServers, phasesOf(&target{}, fault{}).hurt.Seconds(), slowTime.Seconds())))
 	b.WriteString(inVirtualTime.section(headVirtual))
 	b.WriteString(withoutMajority.section(headLost))
-	old, _ := os.ReadFile(path) // a page that is missing has nothing to keep
-	if _, section, ok := strings.Cut(string(old), headKept); ok {
-		b.WriteString(headKept + section)
-	}
 	return os.WriteFile(cmp.Or(*reportPath, path), []byte(b.String()), 0o644)
 }
 
