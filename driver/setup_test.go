@@ -509,12 +509,13 @@ func TestRawUseResetsAWrappersSettingsBehindBouncer(t *testing.T) {
 	drivertest.WithShared(t, func(t *testing.T) {
 		connector, _ := newConnector(t, bouncer.DSN())
 		db := openWithSetup(t, connector, byExec("set search_path = app"))
-		require.NoError(t, db.Ping()) // the setting is from an earlier checkout
-		conn, err := db.Conn(t.Context())
-		require.NoError(t, err)
-		require.NoError(t, driver.WithPgx(t.Context(), conn, func(*pgx.Conn) error { return nil }))
-		require.NoError(t, conn.Close())
-		synctest.Wait()
+		for range 2 { // the second time, the driver has made the setting again by itself
+			conn, err := db.Conn(t.Context())
+			require.NoError(t, err)
+			require.NoError(t, driver.WithPgx(t.Context(), conn, func(*pgx.Conn) error { return nil }))
+			require.NoError(t, conn.Close())
+			synctest.Wait()
+		}
 		var path string
 		require.NoError(t, drivertest.OpenDSN(t, bouncer.DSN()).QueryRow("show search_path").Scan(&path))
 		require.Equal(t, `"$user", public`, path)
