@@ -49,6 +49,21 @@ func TestNoRebuildIsAdvisedWithLogicalReplication(t *testing.T) {
 	require.NotContains(t, text, "make them its standbys")
 }
 
+// A standby on a higher timeline may have been promoted by mistake. The listed primary is then the only one.
+func TestStrayStandbyIsSuspectedBeforeTheOnlyPrimary(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	primary := pgtest.Start(t, pgtest.Options{})
+	promoted := primary.Standby(t)
+	require.NoError(t, promoted.Promote())
+	stray := promoted.Standby(t)
+	require.NoError(t, promoted.Stop())
+	text := strings.Join(strings.Fields(diagnoseServers(t, primary.DSN()+patient, stray.DSN())), " ")
+	require.Contains(t, text, "keep this server, and rebuild that standby")
+	require.NotContains(t, text, "stop any old primary")
+	require.NotContains(t, text, "pg_rewind")
+}
+
 func TestNoRemovalIsAdvisedForOtherIdentifiers(t *testing.T) {
 	f, _ := explain(new(cluster.IdentityError))
 	require.NotContains(t, f.Remedy, "Remove")

@@ -27,6 +27,8 @@ type examination struct {
 	config   cluster.Config
 	observer *status.Observer
 	physical func() bool // see onlyPhysical
+	// hasWriter is set if a listed node is a writer.
+	hasWriter bool
 
 	mu       sync.Mutex
 	warnings []string // the driver's
@@ -47,6 +49,7 @@ func Examine(ctx context.Context, config cluster.Config, limit time.Duration) Di
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	e.physical = sync.OnceValue(func() bool { return e.onlyPhysical(ctx, report) })
+	e.hasWriter = slices.ContainsFunc(report.Nodes, func(n status.Node) bool { return n.Role == cluster.RoleWriter })
 	d := make(Diagnosis, len(report.Nodes))
 	var all sync.WaitGroup
 	for i, n := range report.Nodes {
@@ -136,6 +139,10 @@ func (e *examination) rivals(ctx context.Context, r status.Report) []Finding {
 // commits that the others haven't received.
 const meshRemedy = "Don't rebuild any of these servers: they may use logical replication. If they replicate to each other, set engine=mesh. " +
 	"Otherwise list only the primary and its standbys, and stop any old primary: other programs may still write to it."
+
+// strayStandbyRemedy is for an old primary whose successor isn't in sight. It may be the only primary.
+const strayStandbyRemedy = "First find out whether a new primary exists. If a standby was only promoted by mistake and put back, " +
+	"keep this server, and rebuild that standby. Otherwise list the new primary, and run doctor again."
 
 // logicalLinks counts the subscriptions and logical slots of a server's database.
 const logicalLinks = `select (select count(*) from pg_catalog.pg_replication_slots where database = current_database())
@@ -238,6 +245,8 @@ func (e *examination) node(ctx context.Context, n status.Node) []Finding {
 	switch {
 	case n.Stats.SameAs != "":
 		return append(out, e.alias(ctx, n.Stats))
+	case n.Role == cluster.RoleSuperseded && !e.hasWriter:
+		return append(out, problem("It "+n.Note+".", strayStandbyRemedy))
 	case n.Role == cluster.RoleSuperseded && !e.physical():
 		return append(out, problem("It "+n.Note+".", meshRemedy))
 	case n.Role == cluster.RoleSuperseded:
