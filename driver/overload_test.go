@@ -2,6 +2,7 @@ package driver_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -53,19 +54,26 @@ func TestOverloadBesidePgx(t *testing.T) {
 	}
 }
 
-// Each instance fetches a token once. Its first login must not become the measure of an unloaded server.
+// Each instance fetches a token once, in its hook or its dial function. Its first login must not become the
+// measure of an unloaded server.
 func TestOverloadAfterASlowFirstLogin(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	const minShare = 0.8 // runs differ by a few percent
-	succeeded := func(firstCall time.Duration) (n int64) {
+	succeeded := func(firstCall, firstDial time.Duration) (n int64) {
 		virtualtime.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true})
 			m := &slowMachine{sim: sim, costs: usualCosts}
 			defer m.connections.Wait()
-			f := &fleet{conns: overloadConns, network: m.dial}
+			f := &fleet{conns: overloadConns}
 			defer f.close()
+			var quickDialsAt atomic.Int64
+			f.network = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				longtest.Elapse(t, max(time.Until(time.Unix(0, quickDialsAt.Load())), 0))
+				return m.dial(ctx, network, addr)
+			}
 			for range overloadInstances {
+				quickDialsAt.Store(time.Now().Add(firstDial).UnixNano())
 				cachedAt := time.Now().Add(firstCall)
 				db := f.addInstanceWithHook(t, sim.DSN(), func() { longtest.Elapse(t, max(time.Until(cachedAt), 0)) })
 				require.NoError(t, db.Ping())
@@ -75,10 +83,12 @@ func TestOverloadAfterASlowFirstLogin(t *testing.T) {
 		})
 		return n
 	}
-	usual := succeeded(0)
-	for _, firstCall := range []time.Duration{300 * time.Millisecond, 800 * time.Millisecond} {
-		got := succeeded(firstCall)
-		t.Logf("%d calls have succeeded after a first call of %v, and %d without it", got, firstCall, usual)
+	usual := succeeded(0, 0)
+	for _, first := range []struct{ call, dial time.Duration }{
+		{call: 300 * time.Millisecond}, {call: 800 * time.Millisecond}, {dial: 800 * time.Millisecond},
+	} {
+		got := succeeded(first.call, first.dial)
+		t.Logf("%d calls have succeeded after a first login with %+v, and %d without it", got, first, usual)
 		assert.GreaterOrEqual(t, float64(got)/float64(usual), minShare)
 	}
 }
@@ -210,6 +220,7 @@ func TestSteadyRequestsRecoverFromAReset(t *testing.T) {
 		"a pool of fixed size":             {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns, fixedPool: true},
 		"every token is slow":              {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns, fixedPool: true, slowTokens: "s"},
 		"some tokens are cached":           {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns, fixedPool: true, slowTokens: strings.Repeat("s", 19) + "c"},
+		"some dials are quick":             {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns, fixedPool: true, slowDials: strings.Repeat("s", 19) + "c"},
 		"no limit":                         {login: 150 * ms, statement: 30 * ms, timeout: 100 * ms},
 		"logins leave too little time":     {login: 80 * ms, statement: 30 * ms, timeout: 100 * ms, maxOpenConns: steadyConns},
 		"logins take four deadlines":       {login: 400 * ms, statement: 30 * ms, timeout: 100 * ms},
@@ -246,6 +257,8 @@ type steadyRequests struct {
 	// slowTokens, if set, moves a login's time into BeforeConnect. It is the repeated pattern of the hook's
 	// calls: s for a slow one, and c for one that uses the cache.
 	slowTokens string
+	// slowDials is such a pattern for the dial function, whose lookup or certificate may be cached.
+	slowDials string
 }
 
 // gap is the time between two requests.
@@ -253,25 +266,30 @@ func (s steadyRequests) gap() time.Duration { return s.statement / steadyBusyCon
 
 // open returns the program's one instance.
 func (s steadyRequests) open(t *testing.T, sim *simnode.Sim, dsn string) *fleet {
-	if s.slowTokens == "" {
-		f := openFleet(t, "anywriter", dsn, 1, steadyConns)
-		f.network = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			longtest.Elapse(t, s.login)
+	const quickDial = time.Millisecond
+	// delayBy returns a function that takes the rest of a login's time, except in its calls that use the cache.
+	delayBy := func(pattern string) func() {
+		var calls atomic.Int64
+		return func() {
+			if call := int(calls.Add(1) - 1); pattern[call%len(pattern)] == 's' {
+				longtest.Elapse(t, s.login-quickDial)
+			}
+		}
+	}
+	dialAfter := func(delay func()) func(context.Context, string, string) (net.Conn, error) {
+		return func(ctx context.Context, network, addr string) (net.Conn, error) {
+			delay()
+			longtest.Elapse(t, quickDial)
 			return sim.Dial(ctx, network, addr)
 		}
+	}
+	if s.slowTokens == "" {
+		f := openFleet(t, "anywriter", dsn, 1, steadyConns)
+		f.network = dialAfter(delayBy(cmp.Or(s.slowDials, "s")))
 		return f
 	}
-	const dialTime = time.Millisecond
-	f := &fleet{conns: steadyConns, network: func(ctx context.Context, network, addr string) (net.Conn, error) {
-		longtest.Elapse(t, dialTime)
-		return sim.Dial(ctx, network, addr)
-	}}
-	var tokens atomic.Int64
-	f.addInstanceWithHook(t, dsn, func() {
-		if call := int(tokens.Add(1) - 1); s.slowTokens[call%len(s.slowTokens)] == 's' {
-			longtest.Elapse(t, s.login-dialTime)
-		}
-	})
+	f := &fleet{conns: steadyConns, network: dialAfter(func() {})}
+	f.addInstanceWithHook(t, dsn, delayBy(s.slowTokens))
 	return f
 }
 
