@@ -326,6 +326,25 @@ func TestTransactionOutlastsFailingDials(t *testing.T) {
 	}
 }
 
+// A program shuts down while its only session is busy, and no new connection is possible.
+func TestCloseWaitsForATransactionWhileLookupsFail(t *testing.T) {
+	for name, closeAfter := range map[string]time.Duration{"soon": 3 * time.Second, "after dial_timeout": 20 * time.Second} {
+		for _, servers := range []int{1, 2} {
+			t.Run(fmt.Sprintf("%s, %d servers", name, servers), func(t *testing.T) {
+				eachFailedLookup(t, func(t *testing.T, failure lookupResult) {
+					c := openContainers(t, setup{servers: servers}, "", nil)
+					c.outage.Store(&failure)
+					time.AfterFunc(closeAfter, c.pool.Close)
+					require.NoError(t, pgx.BeginFunc(t.Context(), c.pool, func(tx pgx.Tx) error {
+						_, err := tx.Exec(t.Context(), insertSQL, c.lastID.Add(1))
+						return errors.Join(err, c.readFor(t.Context(), tx, 25*time.Second))
+					}))
+				})
+			})
+		}
+	}
+}
+
 // namesScenario is a schedule of faults, during which a program begins a call every callGap.
 type namesScenario struct {
 	servers int
