@@ -235,14 +235,20 @@ func TestStatementsOnAVanishedServerAreCut(t *testing.T) {
 		servers, victim int
 		keys            string
 		ending          func(*environment)
+		// needsName is set if a missing name isn't enough, because the resolver may be at fault.
+		needsName bool
 	}{
 		"the only server restarts":         {servers: 1, ending: restart(0)},
 		"a primary restarts":               {servers: 2, ending: restart(0)},
 		"a standby is promoted":            {servers: 2, ending: func(e *environment) { e.promote(true) }},
-		"a standby may take the reads":     {servers: 2, keys: "read_from=any", ending: func(*environment) {}},
+		"a standby may take the reads":     {servers: 2, keys: "read_from=any", ending: func(*environment) {}, needsName: true},
+		"a reading standby is promoted":    {servers: 2, keys: "read_from=any", ending: func(e *environment) { e.promote(true) }},
 		"the only wanted standby restarts": {servers: 2, victim: 1, keys: "target_session_attrs=standby", ending: restart(1)},
 	} {
 		for how, absence := range map[string]*lookupResult{"no route": nil, "no name": &noSuchHost} {
+			if c.needsName && absence != nil {
+				continue
+			}
 			t.Run(name+", "+how, func(t *testing.T) {
 				virtualtime.Test(t, func(t *testing.T) {
 					p := openContainers(t, setup{servers: c.servers}, fmt.Sprintf("max_conns_per_node=%d %s", conns, c.keys), absence)
@@ -324,6 +330,19 @@ func TestTransactionOutlastsFailingDials(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A standby could take the read that has the primary's only session. But no lookup could replace that session.
+func TestWritesOutlastALongReadWhileLookupsFail(t *testing.T) {
+	eachFailedLookup(t, func(t *testing.T, failure lookupResult) {
+		c := openContainers(t, setup{servers: 2}, "read_from=any", nil)
+		require.NoError(t, errors.Join(c.write(t.Context()), c.read(t.Context()), c.read(t.Context())))
+		c.outage.Store(&failure)
+		for range 10 {
+			require.NoError(t, c.readFor(t.Context(), c.pool, 3*time.Second))
+			require.NoError(t, c.write(within(t, time.Second)))
+		}
+	})
 }
 
 // A program shuts down while its only session is busy, and no new connection is possible.
