@@ -132,6 +132,9 @@ func TestPriceOfTheOverloadRecipe(t *testing.T) {
 	const deadline = 4 * recipeWait
 	sleep := func(ctx context.Context, db *sql.DB, _ int) error {
 		_, err := db.ExecContext(ctx, "select pg_sleep(0.1)")
+		if err != nil {
+			assert.ErrorIs(t, err, driver.ErrNoNode)
+		}
 		return err
 	}
 	for name, run := range map[string]func(*testing.T, *simnode.Sim, *fleet){
