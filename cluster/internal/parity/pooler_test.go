@@ -65,6 +65,9 @@ func startTransactionBouncer(t *testing.T, server *pgtest.Server) *pooler {
 }
 
 func startBouncer(t *testing.T, server *pgtest.Server, options pgtest.BouncerOptions) *pooler {
+	if pgtest.BouncerTracksStatements(t) {
+		options.Settings["max_prepared_statements"] = "0" // otherwise an excuse can't make pgx prepare a text afresh
+	}
 	bouncer := server.Bouncer(t, options)
 	return &pooler{dsn: bouncer.DSN(), closeSessions: func(t *testing.T) {
 		for _, command := range []string{"reconnect", "wait_close"} {
