@@ -156,6 +156,23 @@ var queryCases = map[string]queryCase{
 		"prepare p as " + logs("a") + "; commit;\nexecute p; deallocate p; prepare p as " + logs("c") + "; prepare q as select 1;\n" +
 			addsValue + usesValue + "execute p; execute q; deallocate p; deallocate q", "a,b,c", ":5 ",
 	},
+	"SET LOCAL that causes the refusal": {
+		"set local search_path = pg_temp, public;\ncreate table k (n int);\ninsert into public.k values (1)", "", ":4 ",
+	},
+	"read-only after a write": {logs("a") + ";\nset transaction read only;\n" + logs("b"), "a,b", ":4 "},
+	"SET LOCAL before BEGIN": {
+		"set local my.v = 'a';\nbegin;\ninsert into log (v) values (current_setting('my.v'));\ncommit", "a", "",
+	},
+	"SET LOCAL before BEGIN causes the refusal": {
+		"set local search_path = pg_temp, public;\ncreate table k (n int);\nbegin;\ninsert into public.k values (1);\ncommit", "", ":5 ",
+	},
+	"a table until the block's COMMIT": {
+		"create temp table x on commit drop as select 'a' v;\nbegin;\nsavepoint s; delete from x; rollback to s;\ninsert into log (v) table x;\nend", "a", "",
+	},
+	"a deferred key before BEGIN": {"insert into child values (1);\nbegin;\ninsert into parent values (1);\ncommit", "", ""},
+	"a text like an enum value":   {addsValue + "begin;\n" + logs("b") + ";\ncommit", "b", ""},
+	"a late level in BEGIN":       {logs("a") + ";\nbegin isolation level serializable;\n" + logsLastID + ";\ncommit", "a,1", ":3 "},
+	"a chained block":             {logs("a") + ";\n" + addsValue + "begin;\ncommit and chain;\n" + usesValue + "commit", "a,b", ""},
 	"a commit that fails": {
 		"create function f() returns trigger language plpgsql as $$ begin assert (select count(*) from parent) = 1; return null; end $$;\n" +
 			"create constraint trigger c after insert on parent initially deferred for each row when (new.id = 1) execute function f();\n" +
@@ -202,18 +219,42 @@ func TestTheWarningAboutAQueryAgreesWithPostgreSQL(t *testing.T) {
 func TestAMistakeInAQueryIsReportedAtItsLine(t *testing.T) {
 	for sql, want := range map[string]string{
 		locksLog + "table absent": `^1_a.sql:4: .*42P01`,
-		"create temp table x (n int) on commit drop;\ninsert into x values ('a')": `^1_a.sql:3: .*22P02`,
-		addsValue + "insert into log (n, v) values (null, 'b'::e)":                `^1_a.sql:3: .*23502`,
-		"insert into child values (1);\nselect 1":                                 `^1_a.sql:2: .*23503`,
-		"lock table log;\ninsert into child values (1)":                           `^1_a.sql:3: .*23503`,
-		"select 1;\nbegin;\nselect 1":                                             `^1_a.sql:3: .*never committed`,
-		"begin;\n" + addsValue + usesValue + "commit":                             `^1_a.sql:4: .*55P04`,
-		"set lock_timeout = 'soon';\nselect 1":                                    `^1_a.sql:2: .*22023`,
+		"create temp table x (n int) on commit drop;\ninsert into x values ('a')":                  `^1_a.sql:3: .*22P02`,
+		addsValue + "insert into log (n, v) values (null, 'b'::e)":                                 `^1_a.sql:3: .*23502`,
+		"insert into child values (1);\nselect 1":                                                  `^1_a.sql:2: .*23503`,
+		"lock table log;\ninsert into child values (1)":                                            `^1_a.sql:3: .*23503`,
+		"select 1;\nbegin;\nselect 1":                                                              `^1_a.sql:3: .*never committed`,
+		"begin;\n" + addsValue + usesValue + "commit":                                              `^1_a.sql:4: .*55P04`,
+		"lock table log;\nbegin;\ntable absent;\ncommit":                                           `^1_a.sql:4: .*42P01`,
+		"create temp table x (n int) on commit drop;\n" + addsValue + "select 'b'::e, (table x)":   `^1_a.sql:4: .*55P04`,
+		"create temp table x (n int) on commit drop;\nbegin;\ninsert into x values ('a');\ncommit": `^1_a.sql:4: .*22P02`,
+		"set lock_timeout = 'soon';\nselect 1":                                                     `^1_a.sql:2: .*22023`,
 	} {
 		_, _, err := loadOver(t, startWithLog(t), inDbmate(sql))
 		require.Error(t, err, sql)
 		require.Regexp(t, want, err.Error(), sql)
 	}
+}
+
+func TestAWarningSaysThatARollbackWouldUndoTheStatementsBeforeIt(t *testing.T) {
+	for sql, want := range map[string]string{
+		logs("a") + ";\nbegin;\n" + logs("b") + ";\nrollback":         `1_a.sql:5 would also roll back the statements from line 2 with dbmate`,
+		logs("a") + ";\nabort":                                        `1_a.sql:3 would also roll back the statements from line 2 with dbmate`,
+		logs("a") + ";\ncommit; begin;\n" + logs("b") + ";\nrollback": "",
+	} {
+		summary, values, err := loadOver(t, startWithLog(t), inDbmate(sql))
+		require.NoError(t, err, sql)
+		require.Equal(t, "a", values, sql)
+		require.Contains(t, summary, want, sql)
+		require.Equal(t, want != "", strings.Contains(summary, "roll back"), summary)
+	}
+}
+
+func TestABlockThatTheToolCommitsIncludesTheStatementsBeforeIt(t *testing.T) {
+	summary, values, err := loadOver(t, startWithLog(t), oneQuery["dbmate after COMMIT"](addsValue+"begin;\n"+usesValue))
+	require.NoError(t, err)
+	require.Equal(t, "b", values)
+	require.Regexp(t, `:5 .*55P04.*would refuse`, summary)
 }
 
 func TestAQueryLoadsForARoleThatMayNotReadTheSequences(t *testing.T) {

@@ -80,6 +80,17 @@ func (st Statement) BeginsTransaction() bool { return beginsTransaction.MatchStr
 // ControlsTransaction reports whether the statement begins or ends a transaction, or concerns a savepoint.
 func (st Statement) ControlsTransaction() bool { return controlsTransaction.MatchString(st.SQL) }
 
+// EndsTransaction reports whether the statement commits, prepares or rolls back a whole transaction.
+func (st Statement) EndsTransaction() bool {
+	return finishesTransaction.MatchString(st.SQL) && !rollsBackToSavepoint.MatchString(stmtclass.Tidy(st.SQL))
+}
+
+// RollsBack reports whether the statement rolls back a whole transaction.
+func (st Statement) RollsBack() bool { return rollsBack.MatchString(st.SQL) && st.EndsTransaction() }
+
+// IsTransactionScoped reports whether the effect of the statement ends with its transaction.
+func (st Statement) IsTransactionScoped() bool { return endsWithTransaction(st) }
+
 // SetsLocal reports whether the statement changes a setting until the end of its transaction.
 func (st Statement) SetsLocal() bool {
 	return runsAtOnce.MatchString(st.SQL) && setsLocal.MatchString(stmtclass.Tidy(st.SQL))

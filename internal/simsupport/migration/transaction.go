@@ -12,6 +12,10 @@ var (
 	beginsTransaction   = re(`(?i)^(begin|start)\b`)
 	endsTransaction     = re(`(?i)^(commit|end|abort|rollback)(\s+(work|transaction))?\s*;?\s*$`)
 	controlsTransaction = re(`(?i)^(begin|start|commit|end|abort|rollback|savepoint|release|prepare\s+transaction)\b`)
+	// finishesTransaction also matches the forms of endsTransaction with AND CHAIN, and ROLLBACK TO.
+	finishesTransaction  = re(`(?i)^(commit|end|abort|rollback|prepare\s+transaction)\b`)
+	rollsBack            = re(`(?i)^(abort|rollback)\b`)
+	rollsBackToSavepoint = re(`(?i)^rollback( work| transaction)? to\b`)
 	// mayBeNonTransactional matches the first word of each statement that nonTransactional matches.
 	mayBeNonTransactional = re(`(?i)^(alter|cluster|create|discard|drop|reindex|vacuum)\b`)
 	// nonTransactional matches the tidy statements that PostgreSQL rejects inside a transaction.
@@ -29,10 +33,6 @@ var (
 	// transactionScoped matches SQL whose effect ends with the transaction.
 	transactionScoped = re(`(?is)^lock\b|\b(set constraints|lock table|on commit (drop|delete))\b|` + setsLocal.String())
 	addsEnumValue     = re(`(?is)^(alter\s+type|do)\b.*\badd\s+value\b`)
-	// newEnumLabel matches a tidy ADD VALUE. Group 1 is the label in its quotes.
-	newEnumLabel = re(`(?is)^alter type\b.*?\badd value (?:if not exists )?('(?:[^']|'')*')`)
-	// evaluatesLiterals matches the statements that use an enum value as soon as they name it.
-	evaluatesLiterals = re(`(?i)^(insert|update|delete|merge|select|with|alter\s+table)\b`)
 )
 
 // fitsTransaction reports whether statements need a transaction around them and can run in one. A
@@ -71,41 +71,11 @@ func (t *tool) refusal(statements []Statement, optedOut bool) string {
 	if st := firstNonTransactional(statements); st != nil && t.wraps == wrapsAll && !optedOut {
 		return fmt.Sprintf("%s:%d can't run in a transaction, so %s would refuse the file: %s", st.File, st.Line, t.name, t.optOutAdvice)
 	}
-	if st := usesEnumValueAfterBegin(statements); st != nil {
-		return queryRefusal(*st, "it uses a new enum value, and BEGIN doesn't commit that, SQLSTATE 55P04", t.name, t.sharedQueryAdvice())
-	}
 	return ""
 }
 
 func queryRefusal(st Statement, reason, toolName, advice string) string {
 	return fmt.Sprintf("%s:%d fails in one query with the statements before it (%s), so %s would refuse the file: %s", st.File, st.Line, reason, toolName, advice)
-}
-
-// usesEnumValueAfterBegin returns the first statement of a transaction block that names an enum value which its
-// query has added before BEGIN, or nil. PostgreSQL makes the earlier statements of a query part of the block. The
-// loader commits them, so running the file doesn't show that failure.
-func usesEnumValueAfterBegin(statements []Statement) *Statement {
-	var labels []string
-	inBlock := false
-	for i, st := range statements {
-		if !st.ContinuesQuery && !inBlock {
-			labels = nil
-		}
-		namesLabel := func(label string) bool { return strings.Contains(st.SQL, label) }
-		switch {
-		case st.BeginsTransaction():
-			inBlock = true
-		case endsTransaction.MatchString(st.SQL):
-			labels, inBlock = nil, false
-		case inBlock && evaluatesLiterals.MatchString(st.SQL) && slices.ContainsFunc(labels, namesLabel):
-			return &statements[i]
-		case !inBlock && st.SharesQuery && addsEnumValue.MatchString(st.SQL):
-			if added := newEnumLabel.FindStringSubmatch(stmtclass.Tidy(st.SQL)); added != nil {
-				labels = append(labels, added[1])
-			}
-		}
-	}
-	return nil
 }
 
 // sharedQueryAdvice says how a statement gets a query of its own, outside any transaction.

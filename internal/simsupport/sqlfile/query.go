@@ -18,6 +18,8 @@ import (
 // A statement may fail only in that transaction, as the use of a new enum value does. The loader then rolls back,
 // commits the earlier statements without it, and runs it in autocommit. The file loads, with a warning. A
 // checkpoint undoes what the rollback leaves, so that a statement that runs twice takes effect once.
+//
+// The file's own BEGIN turns the implicit transaction into a block, which includes the earlier statements.
 
 // implicitTransaction runs statements that a tool sends in one query, outside any transaction block.
 type implicitTransaction struct {
@@ -25,7 +27,7 @@ type implicitTransaction struct {
 	step migration.Step
 }
 
-// implicitRun returns the leading statements that share an implicit transaction, or none. The transaction ends
+// implicitRun returns the leading statements that share an implicit transaction, or none. They end
 // with the query, or before the file's own BEGIN, COMMIT or ROLLBACK.
 func implicitRun(statements []migration.Statement) []migration.Statement {
 	n := 0
@@ -33,6 +35,45 @@ func implicitRun(statements []migration.Statement) []migration.Statement {
 		n++
 	}
 	return statements[:n]
+}
+
+// continuation returns the leading statements of rest that continue the implicit transaction before them: a block
+// of the file with its end, or a ROLLBACK. A block that is never committed doesn't count.
+func (t *implicitTransaction) continuation(rest []migration.Statement) []migration.Statement {
+	if len(rest) == 0 || !rest[0].ContinuesQuery || !rest[0].BeginsTransaction() && !rest[0].RollsBack() {
+		return nil
+	}
+	if end := slices.IndexFunc(rest, migration.Statement.EndsTransaction); end >= 0 {
+		return rest[:end+1]
+	}
+	if t.step.Transaction { // the tool commits it
+		return rest
+	}
+	return nil
+}
+
+// runWithBlock runs the result of implicitRun, and the block in rest that continues its transaction. It returns
+// the number of statements that have run.
+func (t *implicitTransaction) runWithBlock(ctx context.Context, shared, rest []migration.Statement) (int, error) {
+	block := t.continuation(rest)
+	if len(block) == 0 {
+		return len(shared), t.run(ctx, shared)
+	}
+	if end := block[len(block)-1]; end.RollsBack() {
+		// Later statements and files may need what the tool would undo, and they must go on loading.
+		t.warnOfRollback(shared[0], end)
+		return len(shared), t.run(ctx, shared)
+	}
+	all := slices.Concat(shared, block)
+	n, refused, err := t.attempt(ctx, all)
+	failed := all[min(n, len(all)-1)]
+	switch {
+	case err != nil:
+		return 0, errorAt(t.step, failed, err)
+	case refused == nil:
+		return len(all), nil
+	}
+	return len(all), t.retryApart(ctx, shared, block, failed, refused)
 }
 
 // run runs and commits the statements.
@@ -69,7 +110,8 @@ func (t *implicitTransaction) attempt(ctx context.Context, statements []migratio
 	return n, refused, before.rollBack(ctx, t.conn)
 }
 
-// runInBlock runs the statements between BEGIN and COMMIT, and returns how many have succeeded.
+// runInBlock runs the statements between BEGIN and COMMIT, and returns how many have succeeded. The last one may
+// be that COMMIT.
 func (t *implicitTransaction) runInBlock(ctx context.Context, statements []migration.Statement) (int, error) {
 	if err := t.conn.Exec(ctx, "begin").Close(); err != nil {
 		return 0, err
@@ -79,28 +121,58 @@ func (t *implicitTransaction) runInBlock(ctx context.Context, statements []migra
 			return i, err
 		}
 	}
+	if statements[len(statements)-1].EndsTransaction() {
+		return len(statements), nil
+	}
 	return len(statements), t.conn.Exec(ctx, "commit").Close()
 }
 
 // retryAlone commits the statements before one that was refused, and runs that one in autocommit.
 func (t *implicitTransaction) retryAlone(ctx context.Context, earlier []migration.Statement, st migration.Statement, refused *pgconn.PgError) error {
-	runEarlier := t.run
-	if slices.ContainsFunc(earlier, migration.Statement.SetsLocal) {
-		// The setting can't reach st. It must then hold for no statement, or a table may be created in one
-		// schema and searched in another.
-		runEarlier = t.autocommitEach
-	}
-	if err := runEarlier(ctx, earlier); err != nil {
+	if err := t.commitEarlier(ctx, earlier); err != nil {
 		return errorAt(t.step, st, refused)
 	}
 	switch err := t.runStatement(ctx, st); {
 	case err == nil:
 		t.warnOfRefusal(st, refused)
 		return nil
-	case slices.Contains(needsOwnTransaction, refused.Code):
+	case retryShowsMistake(earlier, refused):
 		return errorAt(t.step, st, err)
 	}
-	return errorAt(t.step, st, refused) // the second attempt may only lack what has ended with the transaction
+	return errorAt(t.step, st, refused)
+}
+
+// retryApart commits the statements before the file's BEGIN, and then runs its block. failed is the statement
+// that was refused when they shared a transaction.
+func (t *implicitTransaction) retryApart(ctx context.Context, earlier, block []migration.Statement, failed migration.Statement, refused *pgconn.PgError) error {
+	err := t.commitEarlier(ctx, earlier)
+	if err == nil {
+		err = t.runEach(ctx, block)
+	}
+	switch {
+	case err == nil:
+		t.warnOfRefusal(failed, refused)
+		return nil
+	case retryShowsMistake(earlier, refused):
+		return err
+	}
+	return errorAt(t.step, failed, refused)
+}
+
+// commitEarlier runs and commits the statements before those that get a second attempt.
+func (t *implicitTransaction) commitEarlier(ctx context.Context, earlier []migration.Statement) error {
+	if slices.ContainsFunc(earlier, migration.Statement.SetsLocal) {
+		// The setting can't reach the later statements. It must then hold for no statement, or a table may be
+		// created in one schema and searched in another.
+		return t.runEach(ctx, earlier)
+	}
+	return t.run(ctx, earlier)
+}
+
+// retryShowsMistake reports whether the error of a second attempt says more than the first refusal. It doesn't if
+// the second attempt may only lack what has ended with the transaction of the earlier statements.
+func retryShowsMistake(earlier []migration.Statement, refused *pgconn.PgError) bool {
+	return slices.Contains(needsOwnTransaction, refused.Code) && !slices.ContainsFunc(earlier, migration.Statement.IsTransactionScoped)
 }
 
 // needsOwnTransaction has the SQLSTATEs of statements that can't share a transaction: active_sql_transaction,
@@ -111,7 +183,7 @@ var needsOwnTransaction = []string{"25001", "2D000", "55006", "55P04"}
 func (t *implicitTransaction) retryEach(ctx context.Context, statements []migration.Statement, refused *pgconn.PgError) error {
 	last := statements[len(statements)-1]
 	var again *pgconn.PgError
-	switch err := t.autocommitEach(ctx, statements); {
+	switch err := t.runEach(ctx, statements); {
 	case err == nil:
 		t.warnOfRefusal(last, refused)
 		return nil
@@ -121,7 +193,8 @@ func (t *implicitTransaction) retryEach(ctx context.Context, statements []migrat
 	return errorAt(t.step, last, refused)
 }
 
-func (t *implicitTransaction) autocommitEach(ctx context.Context, statements []migration.Statement) error {
+// runEach runs the statements without a transaction of the loader.
+func (t *implicitTransaction) runEach(ctx context.Context, statements []migration.Statement) error {
 	for _, st := range statements {
 		if err := t.runStatement(ctx, st); err != nil {
 			return errorAt(t.step, st, err)
@@ -133,6 +206,13 @@ func (t *implicitTransaction) autocommitEach(ctx context.Context, statements []m
 // warnOfRefusal warns that the tool would refuse the file, unless the file has such a warning.
 func (t *implicitTransaction) warnOfRefusal(st migration.Statement, refused *pgconn.PgError) {
 	t.plan.AddRefusal(t.step, st, fmt.Sprintf("%s, SQLSTATE %s", firstLine(refused.Message), refused.Code))
+}
+
+// warnOfRollback warns that the loader commits statements, from first on, that the tool would roll back.
+func (t *implicitTransaction) warnOfRollback(first, rollback migration.Statement) {
+	t.plan.Warnings = append(t.plan.Warnings, fmt.Sprintf(
+		"%s:%d would also roll back the statements from line %d with %s, but the loader has committed them: add COMMIT after them, or remove them",
+		rollback.File, rollback.Line, first.Line, t.step.Tool))
 }
 
 var (

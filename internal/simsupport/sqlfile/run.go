@@ -208,7 +208,7 @@ func (s *session) runNext(ctx context.Context, step migration.Step, rest []migra
 	if s.conn.TxStatus() == 'I' && !step.Dump { // a dump's statements about unknown roles may fail
 		if shared := implicitRun(rest); len(shared) > 0 {
 			t := implicitTransaction{session: s, step: step}
-			return len(shared), t.run(ctx, shared)
+			return t.runWithBlock(ctx, shared, rest[len(shared):])
 		}
 	}
 	st := rest[0]
