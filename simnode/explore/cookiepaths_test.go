@@ -110,3 +110,40 @@ func TestABaselineOfVersion6AcceptsItsHiddenRoute(t *testing.T) {
 		require.Equal(t, old.Finding.Kind, r.Finding.Kind)
 	})
 }
+
+func TestAnOddSegmentOfACookiesPathHidesNoNewBug(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	for prefix, shown := range map[string]string{"/en-US": "/en-US", "/QZXWVK": "/(hidden)", "/shop/123": "/shop/123"} {
+		t.Run(prefix[1:], func(t *testing.T) {
+			t.Parallel()
+			checkout, preorder := prefix+"/checkout", prefix+"/preorder"
+			before, _ := sweep(t, shop(checkout).config(checkout))
+			require.Contains(t, before.String(), "POST "+shown+"/checkout")
+			cfg := shop(checkout, preorder).config(checkout, preorder)
+			cfg.BaselineReports = []*report.Report{before}
+			r, _ := sweep(t, cfg)
+			require.NotNil(t, r.Finding, r.String())
+			require.Contains(t, r.Finding.ID, "/preorder")
+			require.NotEmpty(t, r.Accepted)
+			require.NotContains(t, r.String(), "POST (hidden)")
+			require.NotContains(t, r.String(), "QZXWVK")
+		})
+	}
+}
+
+// Version 6 hid the path of the cookie as a whole, and its segments in no other path.
+func TestABaselineOfVersion6AcceptsAnotherRouteWithTheOddSegment(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	for _, prefix := range []string{"/i18n", "/v1alpha1"} {
+		paths := []string{prefix + "/checkout", prefix + "/preorder"}
+		cfg := webApp{returnTo: func(string) string { return paths[0] }, careless: paths}.config(paths...)
+		for _, id := range checkoutBaseline(t).IDs() {
+			cfg.Baseline = append(cfg.Baseline, id, strings.ReplaceAll(id, "(hidden)", paths[1]))
+		}
+		r, findings := sweep(t, cfg)
+		require.Empty(t, findings, r.String())
+		require.NotEmpty(t, r.Accepted)
+	}
+}

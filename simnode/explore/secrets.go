@@ -33,12 +33,7 @@ const minVariableSecret = 8
 
 // collectSecrets returns the secrets of a recording, and passes them to the function of WatchSecrets.
 func (c Config) collectSecrets(exchanges []*traffic.Exchange) secrets {
-	known := secret.Known{}
-	for _, variable := range os.Environ() { // the service inherits them, and may log them
-		if name, value, _ := strings.Cut(variable, "="); secret.IsParameter(name) && len(value) >= minVariableSecret && !filepath.IsAbs(value) {
-			known.Add(name, value)
-		}
-	}
+	known := inheritedSecrets()
 	for _, x := range exchanges {
 		x.Request.AddSecrets(known)
 		x.Response.AddSecrets(known)
@@ -46,20 +41,37 @@ func (c Config) collectSecrets(exchanges []*traffic.Exchange) secrets {
 	if c.sawSecrets != nil {
 		c.sawSecrets(known)
 	}
-	s := secrets{values: slices.AppendSeq([]string{}, maps.Keys(known)), hidden: new(sync.Map)}
-	s.passwords = slices.DeleteFunc(slices.Clone(s.values), func(value string) bool { return known[value] != secret.PasswordName })
-	var paths []string
+	operations := traffic.Operations(exchanges)
+	s := newSecrets(known, operations)
 	for _, x := range exchanges {
 		s.cookieWords = appendNew(s.cookieWords, x.CookieWords()...)
-		paths = append(paths, x.CookiePaths()...)
 	}
-	operations := traffic.Operations(exchanges)
-	s.hider = explain.NewHider(&record.Run{Secrets: s.values, Passwords: s.passwords}, operations)
 	s.hideWithPaths = s.hide
-	if paths != nil {
-		older := secrets{hider: explain.NewHider(&record.Run{Secrets: slices.Concat(s.values, paths), Passwords: s.passwords}, operations), hidden: new(sync.Map)}
-		s.hideWithPaths = older.hide
+	if slices.ContainsFunc(exchanges, func(x *traffic.Exchange) bool { return x.CookiePaths() != nil }) {
+		older := inheritedSecrets()
+		for _, x := range exchanges {
+			x.AddOlderSecrets(older)
+		}
+		s.hideWithPaths = newSecrets(older, operations).hide
 	}
+	return s
+}
+
+// inheritedSecrets returns the secrets in the environment. The service inherits them, and may log them.
+func inheritedSecrets() secret.Known {
+	known := secret.Known{}
+	for _, variable := range os.Environ() {
+		if name, value, _ := strings.Cut(variable, "="); secret.IsParameter(name) && len(value) >= minVariableSecret && !filepath.IsAbs(value) {
+			known.Add(name, value)
+		}
+	}
+	return known
+}
+
+func newSecrets(known secret.Known, operations []string) secrets {
+	s := secrets{values: slices.AppendSeq([]string{}, maps.Keys(known)), hidden: new(sync.Map)}
+	s.passwords = slices.DeleteFunc(slices.Clone(s.values), func(value string) bool { return known[value] != secret.PasswordName })
+	s.hider = explain.NewHider(&record.Run{Secrets: s.values, Passwords: s.passwords}, operations)
 	return s
 }
 

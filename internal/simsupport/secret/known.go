@@ -1,6 +1,7 @@
 package secret
 
 import (
+	"regexp"
 	"strings"
 )
 
@@ -29,6 +30,26 @@ const (
 	MinPartLength = 8
 )
 
+// segmentMark begins the results of AsSegment. No header can have that character.
+const segmentMark = "\x01"
+
+// AsSegment returns the entry for a secret that is recognized only as a whole segment of a path. A short
+// token, such as that of /s/aB3x, can then be hidden without the rest of its path.
+func AsSegment(value string) string { return segmentMark + value }
+
+// IsSegment reports whether an entry is a result of AsSegment.
+func IsSegment(entry string) bool { return strings.HasPrefix(entry, segmentMark) }
+
+var (
+	endsInSlash   = regexp.MustCompile(`(?i)(?:/|%2f)$`)
+	continuesWord = regexp.MustCompile(`^\w`)
+)
+
+// isWholeSegment reports whether a word between two texts is a segment of a path, which may be escaped.
+func isWholeSegment(before, after string) bool {
+	return endsInSlash.MatchString(before[max(len(before)-len("%2f"), 0):]) && !continuesWord.MatchString(after)
+}
+
 // isEverydayWord accepts the two passwords that commands and reports have anyway, as in "npm test". To hide
 // them there would give them away.
 func isEverydayWord(value string) bool { return value == "password" || value == "test" }
@@ -36,21 +57,31 @@ func isEverydayWord(value string) bool { return value == "password" || value == 
 // Find returns the places of the secrets in a command or in free text, in order.
 func (k Known) Find(text string) (spans []Span) {
 	for value, name := range k {
+		if segment, ok := strings.CutPrefix(value, segmentMark); ok && segment != "" {
+			spans = append(spans, occurrences(text, segment, name, isWholeSegment)...)
+			continue
+		}
 		if len(value) < minWordLength || !strings.Contains(text, value) || isEverydayWord(value) || name != PasswordName && IsHarmless(value) {
 			continue
 		}
-		for to := 0; ; {
-			i := strings.Index(text[to:], value)
-			if i < 0 {
-				break
-			}
-			from := to + i
-			if to = from + len(value); len(value) >= MinPartLength || standsAlone(text[:from], text[to:]) {
-				spans = append(spans, Span{from, to, name})
-			}
-		}
+		counts := func(before, after string) bool { return len(value) >= MinPartLength || standsAlone(before, after) }
+		spans = append(spans, occurrences(text, value, name, counts)...)
 	}
 	return joinOverlaps(spans)
+}
+
+// occurrences returns the places of a value in a text that count, given the texts before and after them.
+func occurrences(text, value, name string, counts func(before, after string) bool) (spans []Span) {
+	for to := 0; ; {
+		i := strings.Index(text[to:], value)
+		if i < 0 {
+			return spans
+		}
+		from := to + i
+		if to = from + len(value); counts(text[:from], text[to:]) {
+			spans = append(spans, Span{from, to, name})
+		}
+	}
 }
 
 // standsAlone reports whether a word between two texts is no part of a name, a path or a flag.

@@ -216,7 +216,7 @@ func (s secrets) hide(text string) string { return hide(text, s) }
 // and is replaced only where a report shows it as a value: not as the first of several words in quotes.
 func hide(text string, sets ...secrets) string {
 	var found []string
-	passwords := secret.Known{}
+	inContext := secret.Known{} // has what counts by the text around it
 	for _, s := range sets {
 		if s[text] {
 			return secret.Hidden
@@ -226,7 +226,9 @@ func hide(text string, sets ...secrets) string {
 			switch {
 			case !isSecret:
 			case isPassword:
-				passwords[password] = secret.PasswordName
+				inContext[password] = secret.PasswordName
+			case secret.IsSegment(value):
+				inContext[value] = "segment"
 			case strings.Contains(text, value) || strings.Contains(text, strings.ReplaceAll(value, "'", "''")):
 				found = append(found, value, strings.ReplaceAll(value, "'", "''"))
 			default:
@@ -248,7 +250,7 @@ func hide(text string, sets ...secrets) string {
 			text = asValue.ReplaceAllString(text, "${1}${3}"+secret.Hidden+"${2}${4}")
 		}
 	}
-	return secret.HideFormats(passwords.Hide(text))
+	return secret.HideFormats(inContext.Hide(text))
 }
 
 // minShortenedLength is how much of a secret must be left before an ellipsis to be recognized.

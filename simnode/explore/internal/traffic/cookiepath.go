@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"maps"
 	"net/url"
 	"regexp"
 	"slices"
@@ -17,6 +18,10 @@ var (
 	pathText = regexp.MustCompile(`[\pL\pM\d_.~+-]*/[\pL\pM\d_.~+/-]*`)
 	// pathWord matches a word between the punctuation of a path: "cart", "ChangePassword", "oauth2", "2fa" or "12".
 	pathWord = regexp.MustCompile(`^(?:(?:\p{Lu}?[\p{Ll}\p{Lo}\pM]+|(?:\p{Ll}{2,})?(?:\p{Lu}\p{Ll}{2,})+)\d?|\d\p{Ll}{2}|\d{1,2})$`)
+	// withAbbreviation matches words in lower case that end in an abbreviation: "exportCSV" or "en-US".
+	withAbbreviation = regexp.MustCompile(`^(?:\p{Ll}{2,20}[_-])*(?:\p{Ll}{2,20}[_-]|\p{Ll}{3,20})\p{Lu}{2,4}$`)
+	// anySlash matches a slash, which may be escaped.
+	anySlash = regexp.MustCompile(`(?i)/|%2f`)
 	// announcesSegment matches a segment that a credential follows.
 	announcesSegment = regexp.MustCompile(`(?i)^(?:token|code|key|secret)$`)
 )
@@ -26,18 +31,20 @@ func isPlainSegment(previous, segment string) bool {
 	isAnnounced := len(segment) >= secret.MinPartLength && announcesSegment.MatchString(previous)
 	words := strings.FieldsFunc(segment, func(r rune) bool { return strings.ContainsRune("_.~-", r) })
 	hasToken := slices.ContainsFunc(words, func(word string) bool { return !pathWord.MatchString(word) || overlongWord.MatchString(word) })
-	return !isAnnounced && !hasToken && len(secret.RandomWords(segment)) == 0
+	return !isAnnounced && (!hasToken || withAbbreviation.MatchString(segment)) && len(secret.RandomWords(segment)) == 0
 }
 
 // pathTokens returns the segments of a path that may be tokens. ok is false if the text must be hidden as a
-// whole: it doesn't begin with a word, or has a token that is too short to be recognized by itself.
+// whole: it has no word, or has a token and doesn't begin with a slash.
 func pathTokens(text string) (tokens []string, ok bool) {
 	hasWord, previous := false, ""
 	for segment := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '/' }) {
+		// A segment such as "b2b" or "123" would be no secret as a cookie's whole value either.
+		isTooShort := text[0] == '/' && len(segment) < minCookieLength && !announcesSegment.MatchString(previous)
 		switch {
-		case isPlainSegment(previous, segment):
+		case isTooShort || isPlainSegment(previous, segment):
 			hasWord = hasWord || strings.ContainsFunc(segment, unicode.IsLetter)
-		case hasWord && text[0] == '/' && len(segment) >= secret.MinPartLength:
+		case text[0] == '/':
 			tokens = append(tokens, segment)
 		default:
 			return nil, false
@@ -47,9 +54,12 @@ func pathTokens(text string) (tokens []string, ok bool) {
 	return tokens, hasWord
 }
 
+// isLongToken reports whether a token is recognized wherever it occurs. A shorter one is hidden only in paths.
+func isLongToken(token string) bool { return len(token) >= secret.MinPartLength }
+
 // cookiePaths returns the paths of words in a cookie's value, the tokens that stand in them, and the value
-// without the paths. A path with a token counts only at the beginning of the value. Elsewhere all of it may be
-// the credential. So may words that don't begin with a slash, if the cookie is named like a secret.
+// without the paths. A path with a long token counts only at the beginning of the value. Elsewhere all of it may be
+// the credential. So may a text that begins with such a token or without a slash, if the cookie is named like a secret.
 func cookiePaths(name, value string) (paths, tokens []string, rest string) {
 	plain, _ := unescapeCookie(value)
 	var others []string
@@ -57,8 +67,10 @@ func cookiePaths(name, value string) (paths, tokens []string, rest string) {
 	for _, at := range pathText.FindAllStringIndex(plain, -1) {
 		before, path := plain[max(at[0]-contextBytes, 0):at[0]], plain[at[0]:at[1]]
 		own, ok := pathTokens(path)
-		isAnnounced := announcesToken.MatchString(before) || path[0] != '/' && secret.IsParameter(name)
-		mayBeCredential := isAnnounced || own != nil && before != ""
+		long := slices.IndexFunc(own, isLongToken)
+		beginsLikePath := path[0] == '/' && (long < 0 || !strings.HasPrefix(path[1:], own[long]))
+		isAnnounced := announcesToken.MatchString(before) || !beginsLikePath && secret.IsParameter(name)
+		mayBeCredential := isAnnounced || long >= 0 && before != ""
 		if ok && !mayBeCredential {
 			paths, tokens = append(paths, path), append(tokens, own...)
 			others, from = append(others, plain[from:at[0]]), at[1]
@@ -86,17 +98,38 @@ func separatePaths(cookie string) (secrets, harmless []string) {
 			secrets = append(secrets, candidate)
 		}
 	}
-	return append(secrets, tokens...), harmless
+	return append(secrets, formsOfTokens(strings.Join(tokens, "/"), tokens)...), harmless
 }
 
 // formsOfTokens returns the segments of a text that are a token with its escapes, or a part of one. A service may
 // look up one part of a signed token.
-func formsOfTokens(text string, tokens []string) []string {
-	return slices.DeleteFunc(strings.Split(strings.Trim(text, `"`), "/"), func(segment string) bool {
+func formsOfTokens(text string, tokens []string) (forms []string) {
+	for _, segment := range anySlash.Split(strings.Trim(text, `"`), -1) {
 		plain, _ := url.PathUnescape(segment) // the caller has unescaped the whole text
 		isInToken := slices.ContainsFunc(tokens, func(token string) bool { return strings.Contains(token, plain) })
-		return len(plain) < secret.MinPartLength || !isInToken
-	})
+		switch {
+		case isInToken && isLongToken(plain):
+			forms = append(forms, segment)
+		case slices.Contains(tokens, plain):
+			forms = append(forms, secret.AsSegment(segment))
+		}
+	}
+	return forms
+}
+
+// AddOlderSecrets adds the secrets of an exchange as version 6 of the rules had them: with the paths in its
+// cookies, and without their single segments.
+func (x *Exchange) AddOlderSecrets(to secret.Known) {
+	request, response := x.Request, x.Response
+	request.Header, response.Cookies = maps.Clone(request.Header), nil
+	delete(request.Header, "Cookie")
+	request.AddSecrets(to)
+	response.AddSecrets(to)
+	for _, cookie := range append(x.Request.cookies(), x.Response.Cookies...) {
+		if value := cookieValue(cookie); len(value) >= minCookieLength {
+			to.Add("cookie", cookieCandidates(value)...)
+		}
+	}
 }
 
 // CookiePaths returns the paths in an exchange's cookies that counted as secrets before version 7 of the

@@ -195,9 +195,6 @@ func TestAPathOfPlainWordsInACookieIsNoSecret(t *testing.T) {
 				"/checkout?token=abcdefghij":                   "abcdefghij",
 				"/reset/abcdefghij?token=abcdefghij":           "abcdefghij",
 				"12/27":                                        "12/27",
-				"/verify/482913":                               "/verify/482913",
-				"/s/aB3x":                                      "/s/aB3x",
-				"/k39dLq0Z/abcdefgh":                           "/k39dLq0Z/abcdefgh",
 				"/abcdefgh+Zk39dLq0":                           "/abcdefgh+Zk39dLq0",
 				"token=/abcdefghij":                            "/abcdefghij",
 			} {
@@ -224,6 +221,7 @@ func TestWordsWithASlashInACookieThatIsNamedLikeASecret(t *testing.T) {
 	for cookie, isSecret := range map[string]bool{
 		"api_token=alice/opensesame":               true,
 		"session=admin/Remember":                   true,
+		"session=/k39dLq0Z/abcdefgh":               true,
 		"page=checkout/payment":                    false,
 		"session_return_to=/checkout":              false,
 		"auth.callback=https://shop.test/checkout": false,
@@ -233,4 +231,31 @@ func TestWordsWithASlashInACookieThatIsNamedLikeASecret(t *testing.T) {
 		assert.Equal(t, isSecret, slices.ContainsFunc(x.Request.Secrets(), hasPath), cookie)
 		assert.Equal(t, isSecret, x.CookiePaths() == nil, cookie)
 	}
+}
+
+func TestOnlyTheOddSegmentOfACookiesPathIsHidden(t *testing.T) {
+	for path, want := range map[string]string{
+		"/en-US/checkout":      "/en-US/checkout",
+		"/b2b/checkout":        "/b2b/checkout",
+		"/API/preorder":        "/API/preorder",
+		"/exportCSV":           "/exportCSV",
+		"/shop/123/checkout":   "/shop/123/checkout",
+		"/shop/12345/checkout": "/shop/(hidden)/checkout",
+		"/i18n/settings":       "/(hidden)/settings",
+		"/api/v1beta1/refund":  "/api/(hidden)/refund",
+		"/k39dLq0Z/checkout":   "/(hidden)/checkout",
+		"/verify/482913":       "/verify/(hidden)",
+		"/s/aB3x":              "/s/(hidden)",
+		"/s/aB+x":              "/s/(hidden)",
+		"/join/QZXWVK":         "/join/(hidden)",
+		"/device/WDJB-MJHT":    "/device/(hidden)",
+		"/code/123":            "/code/(hidden)",
+	} {
+		assert.Equal(t, "POST "+want, secretsOfCookie(path).Hide("POST "+path))
+		escaped := url.QueryEscape(path)
+		assert.Equal(t, "POST "+want, secretsOfCookie(escaped).Hide("POST "+path))
+		assert.Equal(t, strings.ReplaceAll(want, "/", "%2F"), secretsOfCookie(escaped).Hide(escaped))
+	}
+	assert.Equal(t, "/(hidden)/settings", secretsOfCookie("/login?next=/i18n/settings").Hide("/i18n/settings"))
+	assert.Equal(t, "/i18next i18n", secretsOfCookie("/i18n/settings").Hide("/i18next i18n"))
 }
