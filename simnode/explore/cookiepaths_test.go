@@ -132,18 +132,17 @@ func TestAnOddSegmentOfACookiesPathHidesNoNewBug(t *testing.T) {
 	}
 }
 
-// Version 6 hid the path of the cookie as a whole, and its segments in no other path.
-func TestABaselineOfVersion6AcceptsAnotherRouteWithTheOddSegment(t *testing.T) {
+// Version 6 hid the path of a cookie as a whole, and its segments in no other path.
+func TestABaselineOfVersion6TellsOddSegmentsApart(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	for _, prefix := range []string{"/i18n", "/v1alpha1"} {
-		paths := []string{prefix + "/checkout", prefix + "/preorder"}
-		cfg := webApp{returnTo: func(string) string { return paths[0] }, careless: paths}.config(paths...)
-		for _, id := range checkoutBaseline(t).IDs() {
-			cfg.Baseline = append(cfg.Baseline, id, strings.ReplaceAll(id, "(hidden)", paths[1]))
-		}
-		r, findings := sweep(t, cfg)
-		require.Empty(t, findings, r.String())
-		require.NotEmpty(t, r.Accepted)
+	const accepted, copied = "/i18n/preorder", "/l10n/preorder"
+	toCheckout := func(path string) string { return strings.Replace(path, "preorder", "checkout", 1) }
+	cfg := webApp{returnTo: toCheckout, careless: []string{accepted, copied}}.config(accepted, copied)
+	for _, id := range checkoutBaseline(t).IDs() {
+		cfg.Baseline = append(cfg.Baseline, strings.ReplaceAll(id, "(hidden)", accepted))
 	}
+	r, _ := sweep(t, cfg)
+	require.NotEmpty(t, r.Accepted, r.String())
+	require.NotNil(t, r.Finding, r.String())
 }
