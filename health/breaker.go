@@ -98,7 +98,7 @@ type Breaker struct {
 type changeLog struct {
 	count atomic.Uint64
 	// ring has change number n at n modulo its length. A breaker changes at most three times a second, so
-	// only a monitor that has stalled misses a change.
+	// only a monitor that has stalled for ten seconds can miss a change, or see one out of order.
 	ring [32]atomic.Pointer[breakerChange]
 }
 

@@ -239,3 +239,18 @@ func TestBreaker(t *testing.T) {
 		wg.Wait()
 	})
 }
+
+func TestStalledMonitorGetsTheLatestChanges(t *testing.T) {
+	const changes = 40
+	b := NewBreaker("n")
+	var all, reported []breakerChange
+	for i := range changes {
+		all = append(all, breakerChange{BreakerState(i % 3), BreakerState((i + 1) % 3)})
+		b.changes.add(all[i])
+	}
+	assert.True(t, b.Changed(), "it takes nothing from the monitor")
+	for range 2 {
+		b.reportChanges(func(from, to BreakerState) { reported = append(reported, breakerChange{from, to}) })
+	}
+	assert.Equal(t, all[changes-len(b.changes.ring):], reported)
+}

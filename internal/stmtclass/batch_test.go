@@ -1,6 +1,7 @@
 package stmtclass
 
 import (
+	"maps"
 	"reflect"
 	"testing"
 
@@ -21,7 +22,7 @@ var omittedFromBatch = map[string]string{
 	"Why":               explainsClass,
 	"wordStart":         explainsClass,
 	"wordEnd":           explainsClass,
-	"Control":           "it names a text that is one command; ControlsTx, EndsTx and Commits cover a batch",
+	"Control":           "it names a text that is one command; ControlsTx covers a batch, and the exchange asks each statement",
 	"InSteps":           "the exchange asks the statements that have run; the server refuses such a command after another",
 	"Declares":          "it makes a text count as a write, which the batch is anyway",
 	"Streams":           onlyForOneText,
@@ -42,13 +43,12 @@ func omittedFromRepresentative() map[string]string {
 		"DML":      "it is the same for all statements",
 		"Schema":   "the only such DML is SELECT INTO, which leaves session state",
 	}
+	maps.Copy(omitted, omittedFromBatch)
 	for _, name := range []string{
+		"Control", "Declares", "InSteps", "Streams",
 		"ControlsTx", "EndsTx", "Commits", "CommitsEarly", "Releases", "Procedural", "Utility", "Truncates", "AltersSystem", "Copy", "CopyIn",
 	} {
 		omitted[name] = "no DML has it"
-	}
-	for name, reason := range omittedFromBatch {
-		omitted[name] = reason
 	}
 	omitted["Class"] = "the representative is a write if there is one"
 	return omitted
@@ -59,6 +59,7 @@ func TestEachFieldIsMergedOrOmittedWithAReason(t *testing.T) {
 		checkMerge(t, omittedFromBatch, func(other Info) Info {
 			all := Info{DML: true}
 			all.AddToBatch(&other)
+			all.AddToBatch(&Info{DML: true}) // a later statement must not take the field back
 			return all
 		})
 	})

@@ -122,16 +122,11 @@ func readColumns(ctx context.Context, conn *pgconn.PgConn, r *fence.Relation, oi
 	return err
 }
 
-// isPostgres reports whether the node has PostgreSQL's subscriptions and foreign tables.
-func isPostgres(n *topology.Node) bool {
-	return hasStandbys(n) || enginetrait.HidesReplicaPositions(n.Profile())
-}
-
 // checkUnsubscribed returns an error if logical replication writes to the table. Another
 // server then accepts keys independently, even if the driver has never connected to that
 // server.
 func checkUnsubscribed(ctx context.Context, n *topology.Node, conn *pgconn.PgConn, t fence.Table) error {
-	if !isPostgres(n) {
+	if !enginetrait.HasPostgresCatalog(n.Profile()) {
 		return nil
 	}
 	rows, err := lookup(ctx, conn, "select true from pg_catalog.pg_subscription_rel where srrelid = $1::pg_catalog.regclass", t.String())

@@ -9,18 +9,21 @@ func IsPlainPostgres(p *engine.Profile) bool { return p.Name == "postgres" }
 // HasWALPositions reports whether PostgreSQL's functions of the write-ahead log tell what a server has.
 func HasWALPositions(p *engine.Profile) bool { return p.Name == "postgres" || p.Name == "citus" }
 
-// HidesReplicaPositions reports whether the engine has PostgreSQL's catalog, but shared storage in place of its
-// write-ahead log. No function tells what a replica has.
+// HidesReplicaPositions reports whether the engine has shared storage in place of PostgreSQL's write-ahead log,
+// so that no function tells what a replica has.
 func HidesReplicaPositions(p *engine.Profile) bool { return p.Name == "aurora" }
 
-// HasSimulatedLog reports whether positions and transaction IDs come from the simulator's own log.
-func HasSimulatedLog(p *engine.Profile) bool { return p.Name == "simnode" }
+// IsSimulator reports whether the engine is the simulator, which may have positions and transaction IDs of its own.
+func IsSimulator(p *engine.Profile) bool { return p.Name == "simnode" }
 
 // HasClusterWideTxStatus reports whether pg_xact_status tells a transaction's outcome for all nodes, and the log's
 // positions show whether its ID may have been reused.
 func HasClusterWideTxStatus(p *engine.Profile) bool {
 	return p.Name == "postgres" || p.Name == "citus" || p.Name == "simnode"
 }
+
+// HasPostgresCatalog reports whether the engine has PostgreSQL's subscriptions and foreign tables.
+func HasPostgresCatalog(p *engine.Profile) bool { return p.Timeline != "" || p.Name == "aurora" }
 
 // WorksBehindPgpool reports whether Pgpool-II can use the engine's standbys.
 func WorksBehindPgpool(p *engine.Profile) bool {
@@ -34,8 +37,8 @@ func HidesAdvisoryLocks(p *engine.Profile) bool { return p.Name == "yugabyte" }
 // stmtclass.Info.CommitsEarly.
 func CommitsAtRelease(p *engine.Profile) bool { return p.Name == "cockroachdb" }
 
-// HasNoPooler reports whether each connection has a session of its own, without a process ID that shows it.
-func HasNoPooler(p *engine.Profile) bool { return p.Name == "dsql" }
+// HasDedicatedSessions reports whether each connection has a session of its own, without a process ID that shows it.
+func HasDedicatedSessions(p *engine.Profile) bool { return p.Name == "dsql" }
 
-// IsFoundByQuery reports whether a login may pass for PostgreSQL's, so that only a query tells the engine.
-func IsFoundByQuery(p *engine.Profile) bool { return p.Name == "dsql" }
+// MayPassForPostgres reports whether a login may pass for PostgreSQL's, so that only a query tells the engine.
+func MayPassForPostgres(p *engine.Profile) bool { return p.Name == "dsql" }

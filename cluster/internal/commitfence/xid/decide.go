@@ -119,14 +119,14 @@ func (r *Receipt) Decide(resp Response, sameNode bool) (outcome.Outcome, error) 
 	startedAfterReceipt := resp.run.startedMicros > r.atMicros
 	restarted := related && sameNode && now.timeline == was.timeline && startedAfterReceipt
 	promoted := related && now.timeline > was.timeline
-	knowsTheID := samePostmaster || restarted || promoted
+	continuesTheLog := samePostmaster || restarted || promoted
 	cleanRestart := restarted && r.restartedCleanly(resp)
 	replayed := promoted && r.replayedByStandby(resp)
 	idNotReused := sameRun || cleanRestart || replayed
 	switch {
 	// The response is from a server that is neither the transaction's nor its successor, such as a copy
 	// behind the same address. Its IDs stand for other transactions.
-	case !knowsTheID:
+	case !continuesTheLog:
 		return outcome.CommitSent, errUnrelatedServer
 
 	// The server has rolled the ID back, or a crash or failover has lost it. Even if this is another

@@ -120,7 +120,7 @@ func executable(role, name string) string {
 // simulated returns the cluster's identity if the simulator's own engine runs the session.
 func simulated(conn *pgconn.PgConn) (system string, ok bool) {
 	p := engine.Detect(conn.ParameterStatus, "")
-	return conn.ParameterStatus(p.ClusterParameter), enginetrait.HasSimulatedLog(&p) && !p.Processes
+	return conn.ParameterStatus(p.ClusterParameter), enginetrait.IsSimulator(&p) && !p.Processes
 }
 
 func readHistory(ctx context.Context, conn *pgconn.PgConn) (history, error) {
