@@ -33,7 +33,7 @@ func (t *Topology) Visit(ctx context.Context, server dsn.Node, redial bool, f fu
 		defer release()
 		return f(conn, ServerInfo{Profile: *n.Profile(), Writer: n.TakesWrites()})
 	}
-	connector := hook.Connector{Reload: server.Reload}
+	connector := hook.Connector{Reload: server.Reload, Restrict: server.DropMovedBypass}
 	var dialer privateDialer
 	config := server.Conn.Copy()
 	timeout, _ := loginTimeouts(config, &t.settings)

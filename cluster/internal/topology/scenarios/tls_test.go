@@ -11,8 +11,11 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cluster/pgxpool"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
@@ -125,4 +128,46 @@ func TestMovedNodeWithAWrongCertificateIsRefused(t *testing.T) {
 		require.ErrorContains(w, db.Ping(), "certificate")
 		require.Zero(w, gate.logins.Load())
 	})
+}
+
+// As above, but BeforeConnect sets the TLSConfig, after the fallback has followed the port.
+func TestMovedNodeIsRefusedByTheHooksTLS(t *testing.T) {
+	type pinger func(w *world, name string, dial pgconn.DialFunc) error
+	verify := func(_ context.Context, c *pgx.ConnConfig) error {
+		c.TLSConfig = &tls.Config{ServerName: "b", RootCAs: x509.NewCertPool()}
+		return nil
+	}
+	pingers := map[string]pinger{
+		"driver": func(w *world, name string, dial pgconn.DialFunc) error {
+			config := drivertest.Config(w.T, name)
+			config.DialFunc, config.BeforeConnect = cluster.DialFunc(dial), verify
+			config.Nodes[0].Conn.Port++
+			db := sql.OpenDB(driver.NewConnector(config))
+			defer func() { require.NoError(w, db.Close()) }()
+			return db.Ping()
+		},
+		"pgxpool": func(w *world, name string, dial pgconn.DialFunc) error {
+			config, err := pgxpool.ParseConfig(name)
+			require.NoError(w, err)
+			config.ConnConfig.DialFunc, config.BeforeConnect = dial, verify
+			config.ConnConfig.LookupFunc = func(context.Context, string) ([]string, error) { return []string{"127.0.0.1"}, nil }
+			config.ConnConfig.Port++
+			pool, err := pgxpool.NewWithConfig(w.Context(), config)
+			require.NoError(w, err)
+			defer pool.Close()
+			return pool.Ping(w.Context())
+		},
+	}
+	for _, mode := range []string{"prefer", "allow"} {
+		t.Run(mode, func(t *testing.T) {
+			eachWorld(t, pingers, func(w *world, _ string, ping pinger) {
+				gate := &gatehouse{sim: w.sim, tls: selfSigned(w.T)}
+				err := ping(w, "host=a user=postgres dbname=postgres sslmode="+mode, func(ctx context.Context, network, _ string) (net.Conn, error) {
+					return gate.Dial(ctx, network, w.sim.Node(1).Addr())
+				})
+				require.ErrorContains(w, err, "certificate")
+				require.Zero(w, gate.logins.Load())
+			})
+		})
+	}
 }
