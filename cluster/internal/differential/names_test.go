@@ -1,6 +1,7 @@
 package differential_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,18 +33,27 @@ type lookupResult struct {
 	name string
 	// err is nil for an empty list.
 	err error
+	// delay is how long the answer takes for a stopped server.
+	delay time.Duration
 }
 
 var (
-	noSuchHost = lookupResult{"no such host", &net.DNSError{Err: "no such host", Name: "db", IsNotFound: true}}
-	servfail   = lookupResult{"SERVFAIL", &net.DNSError{Err: "server misbehaving", Name: "db", IsTemporary: true}}
+	noSuchHost = lookupResult{name: "no such host", err: &net.DNSError{Err: "no such host", Name: "db", IsNotFound: true}}
+	servfail   = lookupResult{name: "SERVFAIL", err: &net.DNSError{Err: "server misbehaving", Name: "db", IsTemporary: true}}
 
 	failedLookups = []lookupResult{
 		noSuchHost, servfail,
-		{"an error of the program's resolver", errors.New("the service has no healthy instance")},
-		{"no address", nil},
+		{name: "an error of the program's resolver", err: errors.New("the service has no healthy instance")},
+		{name: "no address"},
+		timeoutAfter(0),
 	}
 )
+
+// timeoutAfter returns the answer of a resolver that gives up by itself.
+func timeoutAfter(delay time.Duration) lookupResult {
+	err := &net.DNSError{Err: "i/o timeout", Name: "db", IsTimeout: true}
+	return lookupResult{name: fmt.Sprint("a timeout after ", delay), err: err, delay: delay}
+}
 
 // eachFailedLookup runs a test in virtual time for each of failedLookups.
 func eachFailedLookup(t *testing.T, test func(*testing.T, lookupResult)) {
@@ -110,7 +120,7 @@ func (c *containers) lookup(ctx context.Context, server int) ([]string, error) {
 	if ip := c.ipOf(server); ip != "" {
 		return []string{ip}, nil
 	}
-	return nil, c.absence.err
+	return nil, cmp.Or(sleep(ctx, c.absence.delay), c.absence.err)
 }
 
 func (c *containers) dial(ctx context.Context, server int, network, addr string) (net.Conn, error) {
@@ -231,6 +241,11 @@ func (c *containers) vanish(server int) {
 func TestStatementsOnAVanishedServerAreCut(t *testing.T) {
 	const conns, absentFor, statementTime = 2, 5 * time.Second, 3 * time.Second
 	restart := func(server int) func(*environment) { return func(e *environment) { e.start(e.servers[server]) } }
+	absences := map[string]*lookupResult{"no route": nil, "no name": &noSuchHost}
+	for _, delay := range []time.Duration{0, 100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond} {
+		timeout := timeoutAfter(delay)
+		absences[timeout.name] = &timeout
+	}
 	for name, c := range map[string]struct {
 		servers, victim int
 		keys            string
@@ -245,7 +260,7 @@ func TestStatementsOnAVanishedServerAreCut(t *testing.T) {
 		"a reading standby is promoted":    {servers: 2, keys: "read_from=any", ending: func(e *environment) { e.promote(true) }},
 		"the only wanted standby restarts": {servers: 2, victim: 1, keys: "target_session_attrs=standby", ending: restart(1)},
 	} {
-		for how, absence := range map[string]*lookupResult{"no route": nil, "no name": &noSuchHost} {
+		for how, absence := range absences {
 			if c.needsName && absence != nil {
 				continue
 			}

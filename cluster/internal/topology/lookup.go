@@ -6,6 +6,8 @@ import (
 	"net"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/health"
 )
 
 // With Docker or a headless service of Kubernetes, a server's name disappears with the server, and comes
@@ -40,4 +42,9 @@ func isFailedLookup(err error) bool {
 	var dial *transportError
 	failedInDial := errors.As(err, &dial) && errors.As(dial, new(*net.DNSError))
 	return (failedInDial || errors.As(err, new(*lookupError))) && !errors.Is(err, context.Canceled)
+}
+
+// isLookupTimeout reports whether a login has failed because the lookup of the node's name has timed out.
+func isLookupTimeout(err error) bool {
+	return isFailedLookup(err) && health.KindOf(err) == health.EventProbeTimeout
 }
