@@ -64,7 +64,8 @@ func parseCount(value string) int32 {
 // c.PoolFields. Such a field overrides the driver's own key too.
 func (c *Config) SettingsWith(f PoolFields) (Settings, error) {
 	parsed, b := c.PoolFields(), builder{given: maps.Clone(c.given)}
-	if f.MaxConnIdleTime != parsed.MaxConnIdleTime && f.MaxConnIdleTime < minIdleTimeField {
+	idleTimeLooksUnset := f.MaxConnIdleTime != parsed.MaxConnIdleTime && f.MaxConnIdleTime < minIdleTimeField
+	if idleTimeLooksUnset {
 		f.MaxConnIdleTime = defaultHealthCheckPeriod
 	}
 	minimumChanged := f.MinConns != parsed.MinConns || f.MinIdleConns != parsed.MinIdleConns

@@ -41,7 +41,8 @@ func markLookupErrors(lookup pgconn.LookupFunc) pgconn.LookupFunc {
 func isFailedLookup(err error) bool {
 	var dial *transportError
 	failedInDial := errors.As(err, &dial) && errors.As(dial, new(*net.DNSError))
-	return (failedInDial || errors.As(err, new(*lookupError))) && !errors.Is(err, context.Canceled)
+	failedInLookup := errors.As(err, new(*lookupError))
+	return (failedInDial || failedInLookup) && !errors.Is(err, context.Canceled)
 }
 
 // isLookupTimeout reports whether a login has failed because the lookup of the node's name has timed out.
