@@ -47,7 +47,7 @@ func (c *Conn) checkSession(ctx context.Context) error {
 	if c.sessionChecked || !profile.Quorum {
 		return nil
 	}
-	server := serverConnOf(c.PG)
+	server := inspectorOf(c.PG)
 	err := server.ask("settings", func() error {
 		results, err := server.exec(ctx, profile.SessionCheck)
 		if row := onlyRow(results, 0); len(row) == 2 {

@@ -82,7 +82,7 @@ func TestResetDuringLogin(t *testing.T) {
 			l, err := top.Acquire(ctx, &Request{}, nil)
 			require.NoError(t, err)
 			defer l.Release(false)
-			require.Equal(t, n.state().Identity, serverConnOf(l.Conn.PG).identity)
+			require.Equal(t, n.state().Identity, inspectorOf(l.Conn.PG).identity)
 		}
 		synctest.Wait()
 		require.Equal(t, upSince, n.state().Health.Since, "a reset isn't the node's fault")

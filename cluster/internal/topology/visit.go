@@ -49,7 +49,7 @@ func (t *Topology) Visit(ctx context.Context, server dsn.Node, redial bool, f fu
 		return err
 	}
 	defer dialer.close(conn)
-	c := serverConnOf(conn)
+	c := inspectorOf(conn)
 	if err := c.identify(ctx, t.namedEngine, config, nil, false, t.independent()); err != nil {
 		return err
 	}

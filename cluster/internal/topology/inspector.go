@@ -53,7 +53,7 @@ func detectEngine(ctx context.Context, conn *pgconn.PgConn, config *pgx.ConnConf
 		return profile, nil
 	}
 	var found bool
-	err := (&serverConn{pg: conn, independent: independent}).ask("engine", func() (err error) {
+	err := (&inspector{pg: conn, independent: independent}).ask("engine", func() (err error) {
 		found, err = answersAsDSQL(ctx, conn)
 		return err
 	})
@@ -73,8 +73,8 @@ func answersAsDSQL(ctx context.Context, conn *pgconn.PgConn) (bool, error) {
 	return err == nil || pgerr.Code(err) == sqlstate.InsufficientPrivilege, err
 }
 
-// serverConn runs the driver's own queries on one connection, and keeps their results.
-type serverConn struct {
+// inspector runs the driver's own queries on one connection, and keeps their results.
+type inspector struct {
 	pg *pgconn.PgConn
 	// inTx is set if the queries run in a transaction; see nodestate.Facts.SplitsReads.
 	inTx bool
@@ -117,19 +117,19 @@ type serverFindings struct {
 // a session reports their changes with its next response.
 type roleParameters struct{ inHotStandby, readOnlyDefault string }
 
-func (c *serverConn) roleParameters() roleParameters {
+func (c *inspector) roleParameters() roleParameters {
 	return roleParameters{c.pg.ParameterStatus("in_hot_standby"), c.pg.ParameterStatus("default_transaction_read_only")}
 }
 
-// serverConnKey is the key of a connection's serverConn in its custom data.
-const serverConnKey = "anywriter.queries"
+// inspectorKey is the key of a connection's inspector in its custom data.
+const inspectorKey = "anywriter.queries"
 
-// serverConnOf returns the serverConn of a connection, which it creates on first use.
-func serverConnOf(pg *pgconn.PgConn) *serverConn {
-	c, ok := pg.CustomData()[serverConnKey].(*serverConn)
+// inspectorOf returns the inspector of a connection, which it creates on first use.
+func inspectorOf(pg *pgconn.PgConn) *inspector {
+	c, ok := pg.CustomData()[inspectorKey].(*inspector)
 	if !ok {
-		c = &serverConn{pg: pg}
-		pg.CustomData()[serverConnKey] = c
+		c = &inspector{pg: pg}
+		pg.CustomData()[inspectorKey] = c
 	}
 	return c
 }
@@ -145,7 +145,7 @@ var localDefaults = []string{
 }
 
 // sharesSettings reports whether the queries must allow for the program's settings in the session.
-func (c *serverConn) sharesSettings() bool {
+func (c *inspector) sharesSettings() bool {
 	conn, ok := c.pg.CustomData()[connKey].(*Conn)
 	if !ok || !conn.mayHaveSettings() {
 		return false
@@ -155,7 +155,7 @@ func (c *serverConn) sharesSettings() bool {
 }
 
 // behindPooler reports whether the connection is known to lead to a pooler.
-func (c *serverConn) behindPooler() bool {
+func (c *inspector) behindPooler() bool {
 	if conn, ok := c.pg.CustomData()[connKey].(*Conn); ok {
 		return conn.Pooled()
 	}
@@ -163,7 +163,7 @@ func (c *serverConn) behindPooler() bool {
 }
 
 // exec runs queries in one round trip. It returns the results of those before the first error.
-func (c *serverConn) exec(ctx context.Context, queries ...string) ([]*pgconn.Result, error) {
+func (c *inspector) exec(ctx context.Context, queries ...string) ([]*pgconn.Result, error) {
 	results, err := c.execOnce(ctx, queries)
 	if isolation.RecordRefusal(c.pg, err) {
 		return c.execOnce(ctx, queries)
@@ -171,7 +171,7 @@ func (c *serverConn) exec(ctx context.Context, queries ...string) ([]*pgconn.Res
 	return results, err
 }
 
-func (c *serverConn) execOnce(ctx context.Context, queries []string) (results []*pgconn.Result, err error) {
+func (c *inspector) execOnce(ctx context.Context, queries []string) (results []*pgconn.Result, err error) {
 	began, count, oneMessage := time.Now(), len(queries), c.inTx
 	var begin, end []string
 	shares, pooler := c.sharesSettings(), c.behindPooler()
@@ -202,13 +202,13 @@ func (c *serverConn) execOnce(ctx context.Context, queries []string) (results []
 }
 
 // execEmpty sends an empty query, which the server neither plans nor runs in a transaction.
-func (c *serverConn) execEmpty(ctx context.Context) error {
+func (c *inspector) execEmpty(ctx context.Context) error {
 	began := time.Now()
 	return c.endRoundTrip(began, c.pg.Ping(ctx))
 }
 
 // endRoundTrip records the duration of a round trip, and returns the error to report.
-func (c *serverConn) endRoundTrip(began time.Time, err error) error {
+func (c *inspector) endRoundTrip(began time.Time, err error) error {
 	if err == nil {
 		took := max(time.Since(began), time.Nanosecond)
 		c.fastestExec = min(cmp.Or(c.fastestExec, took), took)
@@ -220,11 +220,11 @@ func (c *serverConn) endRoundTrip(began time.Time, err error) error {
 }
 
 // refused reports whether err is a server's error after which the connection is still usable.
-func (c *serverConn) refused(err error) bool { return pgerr.Code(err) != "" && !c.pg.IsClosed() }
+func (c *inspector) refused(err error) bool { return pgerr.Code(err) != "" && !c.pg.IsClosed() }
 
 // ask runs a query for a fact without which the server must get no work. It returns nil if the
 // server has answered, or refuses the query for good.
-func (c *serverConn) ask(fact string, query func() error) error {
+func (c *inspector) ask(fact string, query func() error) error {
 	err, unknown := query(), engine.Unknown()
 	if c.independent && c.refused(err) && pgerr.MayPass(err) {
 		err = query()
@@ -241,7 +241,7 @@ func (c *serverConn) ask(fact string, query func() error) error {
 
 // queryIdentity returns the only row of a query for the server's identity. It returns no row if
 // the server refuses the query for good.
-func (c *serverConn) queryIdentity(ctx context.Context, sql string) (row [][]byte, err error) {
+func (c *inspector) queryIdentity(ctx context.Context, sql string) (row [][]byte, err error) {
 	err = c.ask("identity", func() error {
 		results, err := c.exec(ctx, sql)
 		row = onlyRow(results, 0)
@@ -251,7 +251,7 @@ func (c *serverConn) queryIdentity(ctx context.Context, sql string) (row [][]byt
 }
 
 // unanswered returns the error of an optional query that the server may yet answer, or nil.
-func (c *serverConn) unanswered() error {
+func (c *inspector) unanswered() error {
 	switch {
 	case c.known.history.pending():
 		return &pgerr.UnansweredError{Fact: "timeline", Err: c.known.history.err}
@@ -273,8 +273,8 @@ func onlyRow(results []*pgconn.Result, i int) [][]byte {
 // identify asks the server for its engine and its identity, and forgets all earlier results. What
 // the server refuses for good stays unknown. named is the configured engine, or nil. config and
 // earlier are for detectEngine.
-func (c *serverConn) identify(ctx context.Context, named *engine.Profile, config *pgx.ConnConfig, earlier *engine.Profile, inTx, independent bool) error {
-	*c = serverConn{pg: c.pg, inTx: inTx, independent: independent}
+func (c *inspector) identify(ctx context.Context, named *engine.Profile, config *pgx.ConnConfig, earlier *engine.Profile, inTx, independent bool) error {
+	*c = inspector{pg: c.pg, inTx: inTx, independent: independent}
 	if named != nil {
 		return c.identifyAs(ctx, *named, false)
 	}
@@ -287,7 +287,7 @@ func (c *serverConn) identify(ctx context.Context, named *engine.Profile, config
 
 // identifyAs is identify with the queries of a profile. If detect is set, the answer may show
 // that another profile applies.
-func (c *serverConn) identifyAs(ctx context.Context, profile engine.Profile, detect bool) error {
+func (c *inspector) identifyAs(ctx context.Context, profile engine.Profile, detect bool) error {
 	var id nodestate.Identity
 	var row [][]byte
 	var err error
@@ -335,7 +335,7 @@ var errUnknownAnswer = errors.New("the server's answer to the probe can't be rea
 
 // queryRole runs a profile's probe and returns the server's self-report. The optional queries share the
 // round trip, and the server may refuse them.
-func (c *serverConn) queryRole(ctx context.Context, profile *engine.Profile, optional ...*optionalQuery) (role.SelfReport, error) {
+func (c *inspector) queryRole(ctx context.Context, profile *engine.Profile, optional ...*optionalQuery) (role.SelfReport, error) {
 	queries := []string{profile.Probe}
 	for _, q := range optional {
 		queries = append(queries, q.text())
@@ -369,7 +369,7 @@ func (c *serverConn) queryRole(ctx context.Context, profile *engine.Profile, opt
 }
 
 // queryProgress runs a profile's Progress by itself, and returns its row or nil.
-func (c *serverConn) queryProgress(ctx context.Context, profile *engine.Profile) ([][]byte, error) {
+func (c *inspector) queryProgress(ctx context.Context, profile *engine.Profile) ([][]byte, error) {
 	q := &c.known.progress
 	q.sql, q.fallback = profile.Progress, profile.ProgressFallback
 	results, err := c.exec(ctx, q.text())

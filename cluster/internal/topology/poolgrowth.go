@@ -81,7 +81,7 @@ func (l *serverLimit) query(n *Node) time.Duration {
 	defer lease.Release(false)
 	ctx, cancel := context.WithTimeout(t.Context(), health.Ceiling)
 	defer cancel()
-	c := &serverConn{pg: lease.Conn.PG}
+	c := &inspector{pg: lease.Conn.PG}
 	query := maxConnectionsQuery
 	if n.Profile().Processes {
 		query = connectionLimitQuery

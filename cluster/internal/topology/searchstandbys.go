@@ -63,7 +63,7 @@ const poolerDefaultQuery = "select case when pg_catalog.pg_is_in_recovery() then
 
 // queryRoleAtLogin is queryRole for target_session_attrs=read-only. libpq judges a server before any hook, so
 // ClientReadOnly says whether a writer's new sessions are read-only, whatever this one has set since.
-func (n *Node) queryRoleAtLogin(ctx context.Context, c *serverConn, trial bool, optional []*optionalQuery) (role.SelfReport, error) {
+func (n *Node) queryRoleAtLogin(ctx context.Context, c *inspector, trial bool, optional []*optionalQuery) (role.SelfReport, error) {
 	profile, reported, loginDefault := n.Profile(), c.roleParameters().readOnlyDefault, &c.known.loginDefault
 	conn, inPool := c.pg.CustomData()[connKey].(*Conn)
 	mayHaveChanged := hook.HasLoginHooks(c.pg) || inPool && conn.mayHaveSettings()

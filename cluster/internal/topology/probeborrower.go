@@ -109,7 +109,7 @@ func (b *borrower) quietAfter() time.Duration { return quietTime + b.node.RoundT
 
 // fits reports whether a probe on an idle session would speak for the node.
 func (b *borrower) fits(c *Conn) bool {
-	n, server := b.node, serverConnOf(c.PG)
+	n, server := b.node, inspectorOf(c.PG)
 	s, age := n.state(), n.topology.clock.Since(c.openedAt)
 	if server.profile != nil && !s.HasServer(server.identity) && !n.behindPooler() {
 		return false
@@ -163,7 +163,7 @@ func (b *borrower) starved() bool { return time.Since(b.probedAt) > starvedTime+
 // probeOn runs a probe and ends the loan. If ctx ends first, the probe goes on: after a change of password
 // its session couldn't be replaced.
 func (b *borrower) probeOn(ctx context.Context, loan *pool.Loan[*Conn]) error {
-	n, c, server := b.node, loan.Value, serverConnOf(loan.Value.PG)
+	n, c, server := b.node, loan.Value, inspectorOf(loan.Value.PG)
 	n.prober.socket.Store(c.socket)
 	defer n.prober.socket.Store(nil)
 	identity, known := b.identity, b.known
