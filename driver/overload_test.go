@@ -60,7 +60,7 @@ func TestOverloadAfterASlowFirstLogin(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	const minShare = 0.8 // runs differ by a few percent
-	succeeded := func(firstCall, firstDial time.Duration) (n int64) {
+	succeeded := func(firstCall, firstDial, pause time.Duration) (n int64) {
 		virtualtime.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true})
 			m := &slowMachine{sim: sim, costs: usualCosts}
@@ -78,16 +78,19 @@ func TestOverloadAfterASlowFirstLogin(t *testing.T) {
 				db := f.addInstanceWithHook(t, sim.DSN(), func() { longtest.Elapse(t, max(time.Until(cachedAt), 0)) })
 				require.NoError(t, db.Ping())
 			}
-			virtualtime.Sleep(time.Second)
+			virtualtime.Sleep(pause)
 			n = f.overload(t, compute, machineCores/usualCosts.computation.Seconds()).succeeded
 		})
 		return n
 	}
-	usual := succeeded(0, 0)
-	for _, first := range []struct{ call, dial time.Duration }{
-		{call: 300 * time.Millisecond}, {call: 800 * time.Millisecond}, {dial: 800 * time.Millisecond},
+	usual := succeeded(0, 0, time.Second)
+	for _, first := range []struct{ call, dial, pause time.Duration }{
+		{call: 300 * time.Millisecond, pause: time.Second},
+		{call: 800 * time.Millisecond, pause: time.Second},
+		{dial: 800 * time.Millisecond, pause: time.Second},
+		{call: 800 * time.Millisecond}, // the load begins right after the last Ping
 	} {
-		got := succeeded(first.call, first.dial)
+		got := succeeded(first.call, first.dial, first.pause)
 		t.Logf("%d calls have succeeded after a first login with %+v, and %d without it", got, first, usual)
 		assert.GreaterOrEqual(t, float64(got)/float64(usual), minShare)
 	}
