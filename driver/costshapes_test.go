@@ -210,7 +210,8 @@ func processorShapes() (shapes []shape) {
 	return append(shapes, largeBatchShapes()...)
 }
 
-// benchShapes measures the shapes against PostgreSQL. Only server-ratio counts the processor time of its sessions:
+// benchShapes measures the shapes against PostgreSQL. Only server-ratio counts the processor time of its sessions.
+// It misses that of a session which ends meanwhile, as the first ones of a DB do:
 //
 //	go test ./driver -run '^$' -bench 'Cost$/shapes/(Conn|Raw|Prepare|callers|1000_)' -benchtime 60x
 //	go test ./driver -run '^$' -bench 'Cost$/shapes/(batch_of|large)' -benchtime 1x
@@ -222,7 +223,15 @@ func benchShapes(b *testing.B) {
 	measure := func(b *testing.B, s shape) {
 		_, err := theirs.db.Exec(createShaped)
 		require.NoError(b, err)
+		for _, c := range []client{theirs, ours} { // logins don't count for the server
+			require.NoError(b, s.on(c).run(1))
+		}
+		oursBefore, theirsBefore := sessionTimes(b, server, ourSessions), sessionTimes(b, server, theirSessions)
 		c := compare(b, s.calls, s.on(theirs), s.on(ours))
+		if ofPgx := timeSince(b, server, theirSessions, theirsBefore); ofPgx > 0 { // only Linux tells
+			b.ReportMetric(float64(timeSince(b, server, ourSessions, oursBefore))/float64(ofPgx), "server-ratio")
+		}
+		b.ReportMetric(float64(c[0].wall)/float64(c[1].wall), "rate-ratio")
 		b.ReportMetric(float64(c[0].cpu)/1e3, "pgx-cpu-µs")
 		b.ReportMetric(float64(c[1].cpu)/float64(c[0].cpu), "cpu-ratio")
 		b.ReportMetric(c[1].bytes/c[0].bytes, "bytes-ratio")
@@ -237,14 +246,7 @@ func benchShapes(b *testing.B) {
 		})
 	}
 	for _, s := range processorShapes() {
-		b.Run(s.name, func(b *testing.B) {
-			oursBefore, theirsBefore := sessionTimes(b, server, ourSessions), sessionTimes(b, server, theirSessions)
-			measure(b, s)
-			onServer := timeSince(b, server, ourSessions, oursBefore).Seconds()
-			if ofPgx := timeSince(b, server, theirSessions, theirsBefore).Seconds(); ofPgx > 0 { // only Linux tells
-				b.ReportMetric(onServer/ofPgx, "server-ratio")
-			}
-		})
+		b.Run(s.name, func(b *testing.B) { measure(b, s) })
 	}
 	for _, s := range largeShapes(32 << 20) {
 		b.Run(s.name, func(b *testing.B) {
