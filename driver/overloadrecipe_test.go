@@ -65,6 +65,12 @@ func dbWithTheRecipe(t *testing.T, f *fleet, dsn string) fleetCall {
 	return compute
 }
 
+func dbWithTheRecipeAndALimit(t *testing.T, f *fleet, dsn string) fleetCall {
+	call := dbWithTheRecipe(t, f, dsn)
+	f.instances[len(f.instances)-1].SetMaxOpenConns(overloadConns)
+	return call
+}
+
 func runTxWithTheRecipe(t *testing.T, f *fleet, dsn string) fleetCall {
 	dbWithTheRecipe(t, f, dsn)
 	return func(ctx context.Context, db *sql.DB, _ int) error {
@@ -125,6 +131,7 @@ func TestOverloadRecipe(t *testing.T) {
 	assert.GreaterOrEqual(t, gain("Pool", poolWithTheRecipe), minGain)
 	assert.GreaterOrEqual(t, gain("pgxpool", pgxpoolWithABoundedAcquire), minGain)
 	assert.Less(t, gain("RunTx", runTxWithTheRecipe), minGain, "the guide says that RunTx gains little")
+	assert.Less(t, gain("SetMaxOpenConns", dbWithTheRecipeAndALimit), minGain, "the guide says that it defeats the keys")
 }
 
 // In each of these situations, all calls succeed with the limit alone.

@@ -40,5 +40,6 @@ func CommitsAtRelease(p *engine.Profile) bool { return p.Name == "cockroachdb" }
 // HasDedicatedSessions reports whether each connection has a session of its own, without a process ID that shows it.
 func HasDedicatedSessions(p *engine.Profile) bool { return p.Name == "dsql" }
 
-// MayPassForPostgres reports whether a login may pass for PostgreSQL's, so that only a query tells the engine.
+// MayPassForPostgres reports whether the engine's logins can look like PostgreSQL's. A server that isn't
+// known to have such an engine may so need a query that tells.
 func MayPassForPostgres(p *engine.Profile) bool { return p.Name == "dsql" }
