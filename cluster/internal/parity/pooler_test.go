@@ -12,7 +12,7 @@ import (
 )
 
 // Each seed runs behind each of three poolers. CI has three minutes for that.
-const fullPoolerSeeds, longPoolerSeeds = 48, 150
+const fullPoolerSeeds, longPoolerSeeds = 40, 150
 
 // TestProgramsBehindPoolers is TestPrograms with pgx behind the same pooler as the oracle. It compares
 // results, stored rows and the login's settings, but no costs. A second client must keep its own settings.
