@@ -159,7 +159,7 @@ func (c *inspector) behindPooler() bool {
 	if conn, ok := c.pg.CustomData()[connKey].(*Conn); ok {
 		return conn.Pooled()
 	}
-	return c.pooler || c.pg.PID() > maxPID
+	return c.pooler || !hasPossiblePID(c.pg)
 }
 
 // exec runs queries in one round trip. It returns the results of those before the first error.
