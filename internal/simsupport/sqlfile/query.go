@@ -221,7 +221,7 @@ var (
 )
 
 // warnOfQueriesOnDSQL warns of a query that has a change of the schema beside another one, or beside a write.
-// DSQL has no savepoints, so there the loader runs such statements in autocommit, and they succeed.
+// On DSQL the loader runs such statements in autocommit, so they succeed.
 func warnOfQueriesOnDSQL(plan *migration.Plan, step migration.Step) {
 	for rest := step.Statements; len(rest) > 0; {
 		shared := implicitRun(rest)

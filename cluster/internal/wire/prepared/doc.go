@@ -5,7 +5,9 @@
 // which a prepared statement is missing, or belongs to another client. So the first
 // description on a connection also asks for the session's process ID, which shows
 // whether there is a pooler. If there is, no statement is kept by name, unless the program
-// says that its pooler keeps names (poolernames.go). The package owns that decision. It also remembers the statements of each connection (cache.go), those
-// that the application has prepared through pgx (names.go), and the texts that a server has
-// accepted (checked.go). It runs no statement. Open prepared.go.
+// says that its pooler keeps names (poolernames.go). The package owns that decision.
+//
+// It also remembers the statements of each connection (cache.go), those that the application
+// has prepared through pgx (names.go), and the texts that a server has accepted (checked.go).
+// It runs no statement. Open prepared.go.
 package prepared
