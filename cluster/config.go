@@ -15,11 +15,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/anywriter/anywriter/balancer"
-	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/commitfence/xid"
 	"github.com/anywriter/anywriter/cluster/internal/discovery"
 	"github.com/anywriter/anywriter/cluster/internal/wire/pgxfield"
 	"github.com/anywriter/anywriter/internal/dsn"
+	"github.com/anywriter/anywriter/internal/engine"
 )
 
 // DialFunc opens a connection to one node. It has the signature of

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/outcome"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"

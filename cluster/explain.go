@@ -11,12 +11,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/outcome"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
@@ -106,7 +106,7 @@ type Explanation struct {
 	Causality string `json:",omitempty"`
 	// Limits lists the situations in which this kind of server can't keep a guarantee that the
 	// statement relied on, namely that of [WithCausality] or of the commit fence. It is usually
-	// empty. See [engine.Support].
+	// empty.
 	Limits []string `json:",omitempty"`
 }
 

@@ -173,8 +173,8 @@ func WithCommit(ctx context.Context) context.Context {
 // hedged read goes only to a second node that has the writes.
 //
 // The guarantee has these limits:
-//   - A failover that loses commits also loses a token's writes. The engine's profile names such
-//     cases in [github.com/anywriter/anywriter/cluster/engine.Support.Limit].
+//   - A failover that loses commits also loses a token's writes. [Explanation.Limits] names such
+//     cases.
 //   - A transaction is checked once, before its first statement, because a later check can't
 //     change its snapshot.
 //   - Reads don't change a token. So one read may see another client's write, and a later read on

@@ -9,10 +9,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/engine"
-	"github.com/anywriter/anywriter/cluster/internal/enginetrait"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/fence"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
@@ -126,7 +125,7 @@ func readColumns(ctx context.Context, conn *pgconn.PgConn, r *fence.Relation, oi
 // server then accepts keys independently, even if the driver has never connected to that
 // server.
 func checkUnsubscribed(ctx context.Context, n *topology.Node, conn *pgconn.PgConn, t fence.Table) error {
-	if !enginetrait.HasPostgresCatalog(n.Profile()) {
+	if !n.Profile().HasPostgresCatalog() {
 		return nil
 	}
 	rows, err := lookup(ctx, conn, "select true from pg_catalog.pg_subscription_rel where srrelid = $1::pg_catalog.regclass", t.String())

@@ -3,7 +3,7 @@ package commitfence
 import (
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 

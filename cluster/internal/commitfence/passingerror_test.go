@@ -7,12 +7,12 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/catalog"
 	"github.com/anywriter/anywriter/cluster/internal/commitfence/xid"
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/cluster/internal/wire/syncrep"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/fence"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/sessionstate"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 

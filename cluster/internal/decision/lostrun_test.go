@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/assert"
 
-	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/internal/engine"
 )
 
 func TestLostRun(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/topology/reach"
+	"github.com/anywriter/anywriter/internal/engine"
 )
 
 // Resolver looks names up, like *net.Resolver. It must be safe for concurrent use.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/dsn"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/isolation"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )

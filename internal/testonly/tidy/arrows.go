@@ -57,7 +57,7 @@ var forbidden = []struct {
 // no clock, no locks.
 var pure = []string{
 	"balancer", "cluster/internal/topology/role", "cluster/internal/topology/nodestate", "cluster/internal/decision", "internal/outcome", "internal/sqlstate", "internal/stmtclass",
-	"cluster/internal/enginetrait", "cluster/internal/sessionstate", "cluster/internal/topology/handles", "cluster/internal/transport/logins", "cluster/internal/transport/retire", "internal/simsupport/migration", "internal/simsupport/secret",
+	"internal/engine", "cluster/internal/sessionstate", "cluster/internal/topology/handles", "cluster/internal/transport/logins", "cluster/internal/transport/retire", "internal/simsupport/migration", "internal/simsupport/secret",
 	"simnode/internal/quorum/message", "simnode/internal/quorum/certify", "simnode/internal/quorum/origin",
 	"simnode/internal/storage/volume", "simnode/internal/quorum/member",
 	"simnode/explore/internal/record", "simnode/explore/internal/search", "simnode/explore/internal/mask",

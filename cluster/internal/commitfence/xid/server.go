@@ -11,9 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/engine"
-	"github.com/anywriter/anywriter/cluster/internal/enginetrait"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -55,9 +54,9 @@ type Server struct {
 // Supports returns an error unless IDs decide outcomes on an engine.
 func Supports(p *engine.Profile) error {
 	switch {
-	case enginetrait.HasClusterWideTxStatus(p):
+	case p.HasClusterWideTxStatus():
 		return nil
-	case enginetrait.HidesReplicaPositions(p):
+	case p.HidesReplicaPositions():
 		return errors.New("it has no functions of the write-ahead log; use commit_fence=table")
 	case p.Fence.Valid:
 		return errors.New("it has no pg_xact_status that holds for all nodes; use commit_fence=table")
@@ -120,7 +119,7 @@ func executable(role, name string) string {
 // simulated returns the cluster's identity if the simulator's own engine runs the session.
 func simulated(conn *pgconn.PgConn) (system string, ok bool) {
 	p := engine.Detect(conn.ParameterStatus, "")
-	return conn.ParameterStatus(p.ClusterParameter), enginetrait.IsSimulator(&p) && !p.Processes
+	return conn.ParameterStatus(p.ClusterParameter), p.IsSimulator() && !p.Processes
 }
 
 func readHistory(ctx context.Context, conn *pgconn.PgConn) (history, error) {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster"
-	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 	"github.com/anywriter/anywriter/internal/dsn"
+	"github.com/anywriter/anywriter/internal/engine"
 )
 
 // BadName is the diagnosis of a configuration that the driver refuses.

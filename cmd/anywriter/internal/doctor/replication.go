@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster"
-	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+	"github.com/anywriter/anywriter/internal/engine"
 )
 
 // idleSubscriptions asks for the subscriptions of this database that have no worker. The

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster"
-	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/sqltest/check"
 	"github.com/anywriter/anywriter/sqltest/history"
 )

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster"
-	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/sqltest/check"
 	"github.com/anywriter/anywriter/sqltest/workload"

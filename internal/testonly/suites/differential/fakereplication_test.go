@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/internal/engine"
 )
 
 // replicationKind says how fake servers that all take writes describe themselves. They still share one table.

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
-	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )

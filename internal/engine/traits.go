@@ -1,45 +1,46 @@
-package enginetrait
+package engine
 
-import "github.com/anywriter/anywriter/cluster/engine"
+// Each predicate names the difference that matters to its callers, so that they never ask for an engine by
+// its name. What the manual shows is a field of Profile instead. Check each trait when you add an engine.
 
 // IsPlainPostgres reports whether the engine is PostgreSQL without an extension or a service that has a profile.
 // Only there do recovery and the default access mode alone decide whether a server takes writes.
-func IsPlainPostgres(p *engine.Profile) bool { return p.Name == "postgres" }
+func (p *Profile) IsPlainPostgres() bool { return p.Name == "postgres" }
 
 // HasWALPositions reports whether PostgreSQL's functions of the write-ahead log tell what a server has.
-func HasWALPositions(p *engine.Profile) bool { return p.Name == "postgres" || p.Name == "citus" }
+func (p *Profile) HasWALPositions() bool { return p.Name == "postgres" || p.Name == "citus" }
 
 // HidesReplicaPositions reports whether the engine has shared storage in place of PostgreSQL's write-ahead log,
 // so that no function tells what a replica has.
-func HidesReplicaPositions(p *engine.Profile) bool { return p.Name == "aurora" }
+func (p *Profile) HidesReplicaPositions() bool { return p.Name == "aurora" }
 
 // IsSimulator reports whether the engine is the simulator, which may have positions and transaction IDs of its own.
-func IsSimulator(p *engine.Profile) bool { return p.Name == "simnode" }
+func (p *Profile) IsSimulator() bool { return p.Name == "simnode" }
 
 // HasClusterWideTxStatus reports whether pg_xact_status tells a transaction's outcome for all nodes, and the log's
 // positions show whether its ID may have been reused.
-func HasClusterWideTxStatus(p *engine.Profile) bool {
+func (p *Profile) HasClusterWideTxStatus() bool {
 	return p.Name == "postgres" || p.Name == "citus" || p.Name == "simnode"
 }
 
 // HasPostgresCatalog reports whether the engine has PostgreSQL's subscriptions and foreign tables.
-func HasPostgresCatalog(p *engine.Profile) bool { return p.Timeline != "" || p.Name == "aurora" }
+func (p *Profile) HasPostgresCatalog() bool { return p.Timeline != "" || p.Name == "aurora" }
 
 // WorksBehindPgpool reports whether Pgpool-II can use the engine's standbys.
-func WorksBehindPgpool(p *engine.Profile) bool {
+func (p *Profile) WorksBehindPgpool() bool {
 	return p.Name == "postgres" || p.Name == "citus" || p.Name == "aurora"
 }
 
 // HidesAdvisoryLocks reports whether pg_locks refuses ordinary roles, and omits young locks for the others.
-func HidesAdvisoryLocks(p *engine.Profile) bool { return p.Name == "yugabyte" }
+func (p *Profile) HidesAdvisoryLocks() bool { return p.Name == "yugabyte" }
 
 // CommitsAtRelease reports whether the RELEASE of a certain savepoint commits the transaction; see
 // stmtclass.Info.CommitsEarly.
-func CommitsAtRelease(p *engine.Profile) bool { return p.Name == "cockroachdb" }
+func (p *Profile) CommitsAtRelease() bool { return p.Name == "cockroachdb" }
 
 // HasDedicatedSessions reports whether each connection has a session of its own, without a process ID that shows it.
-func HasDedicatedSessions(p *engine.Profile) bool { return p.Name == "dsql" }
+func (p *Profile) HasDedicatedSessions() bool { return p.Name == "dsql" }
 
 // MayPassForPostgres reports whether the engine's logins can look like PostgreSQL's. A server that isn't
 // known to have such an engine may so need a query that tells.
-func MayPassForPostgres(p *engine.Profile) bool { return p.Name == "dsql" }
+func (p *Profile) MayPassForPostgres() bool { return p.Name == "dsql" }
