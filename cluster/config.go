@@ -230,7 +230,7 @@ func (c Config) resolve() (Config, []string, error) {
 	settings := overlay(base, c.Settings)
 	settings.MinIdle = min(settings.MinIdle, settings.MaxConnsPerNode)
 	c.Settings, c.parsed = settings, &settings
-	if err := c.Settings.Validate(); err != nil {
+	if err := c.Settings.toDSN().Validate(); err != nil {
 		return c, nil, err
 	}
 	if err := c.resolvePicker(); err != nil {

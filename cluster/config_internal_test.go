@@ -101,7 +101,7 @@ func TestClearedSetting(t *testing.T) {
 				config.Settings.Balancer = "p2c"
 			}
 			onlyTolerated := slices.Contains([]string{"Hedge", "WriterOrder", "Errors", "PoolerStatements"}, field.Name) // empty passes Validate, but isn't a value
-			if config.Settings.Validate() == nil && !onlyTolerated {
+			if config.Settings.toDSN().Validate() == nil && !onlyTolerated {
 				want = config.Settings
 			}
 			require.Equal(t, want, resolvedSettings(t, config))

@@ -22,7 +22,6 @@
 //
 //   - Use New if the data source name holds all settings.
 //   - Use [ParseConfig] and [Open] to set hooks, a logger or other fields of [Config].
-//   - [NewWithConfig] is the same as Open.
 //   - A program for pgx's pool imports [github.com/anywriter/anywriter/cluster/pgxpool] instead.
 //
 // # Running transactions
@@ -31,7 +30,6 @@
 //   - Use [Conn.RunTx] if the transaction needs the session state of an acquired connection.
 //   - Use [Cluster.Retry] if other code, such as an ORM, begins and commits the transaction. The
 //     function [Retry] does the same for code that has no reference to the pool.
-//   - The function [RunTx] works on a [Session], the low-level interface for adapters to other APIs.
 //
 // See the [guide to transactions] and the [configuration reference].
 //

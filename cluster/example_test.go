@@ -15,44 +15,29 @@ import (
 )
 
 // A transaction without database/sql, on a session of its own.
-func ExampleRunTx() {
+func ExampleCluster_RunTx() {
 	ctx := context.Background()
 	sim, err := simnode.Start(ctx, simnode.Config{Nodes: 3}) // in place of your cluster
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer sim.Close()
-	cfg, err := cluster.ParseConfig(sim.DSN())
+	pool, err := cluster.New(ctx, sim.DSN())
 	if err != nil {
 		log.Fatal(err)
 	}
-	c, err := cluster.Open(ctx, cfg)
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer c.Close()
+	defer pool.Close()
 
-	s := c.NewSession()
-	defer s.Release()
-	if _, err := s.Exec(ctx, "create table accounts (id int primary key, balance int)", nil); err != nil {
-		log.Fatal(err)
-	}
-	s.Release() // so that the transaction may run anywhere
-	opts := &cluster.RunOptions{RetryOptions: cluster.RetryOptions{MaxAttempts: 5}}
-	err = cluster.RunTx(ctx, s, opts, func(ctx context.Context, s *cluster.Session) error {
-		for id := range 2 {
-			if _, err := s.Exec(ctx, "insert into accounts values ($1, $2)", []any{id, 100}); err != nil {
-				return err
-			}
+	opts := &cluster.RunOptions{Isolation: pgx.RepeatableRead, MaxAttempts: 5}
+	err = pool.RunTx(ctx, opts, func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, "create table accounts (id int primary key, balance int)"); err != nil {
+			return err
 		}
-		return nil
+		_, err := tx.Exec(ctx, "insert into accounts values ($1, $2)", 1, 100)
+		return err
 	})
 	fmt.Println(err)
-	x := s.Explain()
-	fmt.Printf("%s: %v, because %s\n", x.Scope, x.Outcome, x.Reason)
-	// Output:
-	// <nil>
-	// COMMIT: Committed, because the server confirmed the commit
+	// Output: <nil>
 }
 
 // The nodes of a running program are replaced: one is taken out, another comes in.

@@ -55,7 +55,7 @@ type Listener struct {
 // The listener holds one connection, to which neither max_conns_per_node nor pool_max_conn_lifetime
 // applies. While Listen runs, the pool keeps probing its nodes, and the Listener's fields must not
 // change.
-func (l *Listener) Listen(ctx context.Context, pool *Pool) error { return l.listen(ctx, ctx, pool) }
+func (l *Listener) Listen(ctx context.Context, pool *Cluster) error { return l.listen(ctx, ctx, pool) }
 
 // listen is Listen until running ends. running must be derived from ctx, which the callbacks get.
 func (l *Listener) listen(ctx, running context.Context, c *Cluster) error {

@@ -51,7 +51,7 @@ var refusals = map[string]string{
 	"bad text in rows": "select x::int from unnest(array['1', '2', 'x']) x",
 }
 
-// pgxAPI is what a pgx.Conn and a cluster.Pool have in common.
+// pgxAPI is what a pgx.Conn and a cluster.Cluster have in common.
 type pgxAPI interface {
 	Exec(context.Context, string, ...any) (pgconn.CommandTag, error)
 	Query(context.Context, string, ...any) (pgx.Rows, error)
@@ -141,7 +141,7 @@ func pgxCalls(ctx context.Context, db pgxAPI) map[string]func(string) error {
 			})
 		},
 		"RunTx": func(q string) error {
-			if pool, ok := db.(*cluster.Pool); ok {
+			if pool, ok := db.(*cluster.Cluster); ok {
 				return pool.RunTx(ctx, nil, func(ctx context.Context, tx pgx.Tx) error { return errorOf(tx.Exec(ctx, q)) })
 			}
 			return inTx(q)

@@ -21,10 +21,10 @@ var errNilPool = errors.New("anywriter: OpenDBFromPool was given a nil pool")
 //
 // A session-level advisory lock that is taken through the DB occupies a connection of the pool, and
 // stays locked after the DB is closed. Release the lock before you close the DB.
-func OpenDBFromPool[P *cluster.Pool | *pgxpool.Pool](pool P) *sql.DB {
+func OpenDBFromPool[P *cluster.Cluster | *pgxpool.Pool](pool P) *sql.DB {
 	connector := &Connector{borrowed: true}
 	switch pool := any(pool).(type) {
-	case *cluster.Pool:
+	case *cluster.Cluster:
 		connector.cluster = pool
 	case *pgxpool.Pool:
 		if pool != nil {

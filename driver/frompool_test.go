@@ -18,7 +18,7 @@ import (
 )
 
 // withPoolAndDB runs a test in virtual time, with a pool on one simulated node and a DB on that pool.
-func withPoolAndDB(t *testing.T, params []string, test func(t *testing.T, pool *cluster.Pool, db *sql.DB)) {
+func withPoolAndDB(t *testing.T, params []string, test func(t *testing.T, pool *cluster.Cluster, db *sql.DB)) {
 	t.Helper()
 	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: 100 * time.Microsecond})
@@ -32,7 +32,7 @@ func withPoolAndDB(t *testing.T, params []string, test func(t *testing.T, pool *
 }
 
 // loginsOfPausedCalls makes ten calls on a pool, 200 ms apart, and returns the number of new connections.
-func loginsOfPausedCalls(t *testing.T, pool *cluster.Pool) int64 {
+func loginsOfPausedCalls(t *testing.T, pool *cluster.Cluster) int64 {
 	t.Helper()
 	before := pool.Stat().NewConnsCount()
 	for range 10 {
@@ -54,7 +54,7 @@ func expireHandles(t *testing.T, db *sql.DB) {
 }
 
 func TestClosingDBLeavesItsPoolOpen(t *testing.T) {
-	withPoolAndDB(t, nil, func(t *testing.T, pool *cluster.Pool, db *sql.DB) {
+	withPoolAndDB(t, nil, func(t *testing.T, pool *cluster.Cluster, db *sql.DB) {
 		require.Same(t, pool, drivertest.ClusterOf(t, db))
 		require.Equal(t, pool.String(), fmt.Sprint(db.Driver()))
 		tx, err := db.Begin()
@@ -75,7 +75,7 @@ func TestClosingDBLeavesItsPoolOpen(t *testing.T) {
 }
 
 func TestDBFromPoolLeavesIdleConnectionsAlone(t *testing.T) {
-	withPoolAndDB(t, nil, func(t *testing.T, pool *cluster.Pool, db *sql.DB) {
+	withPoolAndDB(t, nil, func(t *testing.T, pool *cluster.Cluster, db *sql.DB) {
 		const conns = 5
 		var held []*cluster.Conn
 		for range conns {
@@ -114,7 +114,7 @@ func TestPoolOfDBWithoutHandlesNeedsMinIdle(t *testing.T) {
 
 func TestDBFromPoolSharesTheLimit(t *testing.T) {
 	for param, limit := range map[string]int{"pool_max_conns=2": 2, "application_name=x": 16} {
-		withPoolAndDB(t, []string{param}, func(t *testing.T, pool *cluster.Pool, db *sql.DB) {
+		withPoolAndDB(t, []string{param}, func(t *testing.T, pool *cluster.Cluster, db *sql.DB) {
 			conn, err := pool.Acquire(t.Context())
 			require.NoError(t, err)
 			defer conn.Release()
@@ -143,7 +143,7 @@ func TestDBFromPoolSharesTheLimit(t *testing.T) {
 }
 
 func TestDBFromClosedPool(t *testing.T) {
-	withPoolAndDB(t, nil, func(t *testing.T, pool *cluster.Pool, db *sql.DB) {
+	withPoolAndDB(t, nil, func(t *testing.T, pool *cluster.Cluster, db *sql.DB) {
 		require.NoError(t, db.Ping())
 		pool.Close()
 		_, err := db.Exec("select 1")
@@ -153,7 +153,7 @@ func TestDBFromClosedPool(t *testing.T) {
 }
 
 func TestDBFromNilPool(t *testing.T) {
-	for _, db := range []*sql.DB{driver.OpenDBFromPool((*cluster.Pool)(nil)), driver.OpenDBFromPool((*pgxpool.Pool)(nil))} {
+	for _, db := range []*sql.DB{driver.OpenDBFromPool((*cluster.Cluster)(nil)), driver.OpenDBFromPool((*pgxpool.Pool)(nil))} {
 		require.ErrorContains(t, db.Ping(), "nil pool")
 		require.NoError(t, db.Close())
 	}
@@ -161,7 +161,7 @@ func TestDBFromNilPool(t *testing.T) {
 
 // Some migration tools take their lock by a statement on the DB.
 func TestLockOnDBFromPool(t *testing.T) {
-	withPoolAndDB(t, nil, func(t *testing.T, _ *cluster.Pool, db *sql.DB) {
+	withPoolAndDB(t, nil, func(t *testing.T, _ *cluster.Cluster, db *sql.DB) {
 		_, err := db.Exec("select pg_advisory_lock(1)")
 		require.NoError(t, err)
 		virtualtime.Sleep(time.Second)

@@ -37,7 +37,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the stages api, compat and modules need earlier commits
+          fetch-depth: 0 # the stage modules needs earlier commits
           persist-credentials: false
       - run: git config --global --add safe.directory '*'
       - uses: actions/setup-node@v5

@@ -15,9 +15,12 @@ type Conn = cluster.Conn
 // Stat is the result of [Pool.Stat]. See [cluster.Stat] for its methods.
 type Stat = cluster.Stat
 
-// Pool is a [cluster.Pool] that remembers its [Config]. It is safe for concurrent use.
+// RunOptions are the options of [Pool.RunTx]. See [cluster.RunOptions] for the fields.
+type RunOptions = cluster.RunOptions
+
+// Pool is a [cluster.Cluster] that remembers its [Config]. It is safe for concurrent use.
 type Pool struct {
-	cluster *cluster.Pool
+	cluster *cluster.Cluster
 	config  *Config
 }
 
@@ -46,7 +49,7 @@ func NewWithConfig(ctx context.Context, config *Config) (*Pool, error) {
 
 // Cluster returns the pool that does the work, for a [cluster.Listener], an exporter or the figures of
 // each node. Closing one of the two closes both.
-func (p *Pool) Cluster() *cluster.Pool { return p.cluster }
+func (p *Pool) Cluster() *cluster.Cluster { return p.cluster }
 
 // Config returns a copy of the configuration with which the pool was opened. It can open another pool.
 func (p *Pool) Config() *Config { return p.config.Copy() }
@@ -109,7 +112,7 @@ func (p *Pool) BeginTx(ctx context.Context, opts pgx.TxOptions) (pgx.Tx, error) 
 
 // RunTx is [cluster.Cluster.RunTx]. It is like [pgx.BeginFunc], but runs fn again after a conflict or
 // the loss of a node, if the transaction certainly had no effect. opts may be nil.
-func (p *Pool) RunTx(ctx context.Context, opts *cluster.RunOptions, fn func(ctx context.Context, tx pgx.Tx) error) error {
+func (p *Pool) RunTx(ctx context.Context, opts *RunOptions, fn func(ctx context.Context, tx pgx.Tx) error) error {
 	return p.cluster.RunTx(ctx, opts, fn)
 }
 

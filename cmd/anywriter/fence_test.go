@@ -61,7 +61,7 @@ func TestFenceCommand(t *testing.T) {
 func TestFenceTakesDSNAsArgument(t *testing.T) {
 	t.Setenv(dsnVariable, "host=environment")
 	for _, args := range [][]string{
-		{"purge", "host=a", "--timeout", "1s"}, {"purge", "--timeout", "1s", "host=a"}, {"purge", "--dsn", "host=a", "--timeout", "1s"},
+		{"purge", "host=a", "--timeout", "1s"}, {"purge", "--timeout", "1s", "host=a"},
 	} {
 		action, flags, err := parseFence(args, io.Discard)
 		require.NoError(t, err, args)
@@ -70,7 +70,7 @@ func TestFenceTakesDSNAsArgument(t *testing.T) {
 		require.Equal(t, time.Second, flags.timeout)
 	}
 	for _, args := range [][]string{
-		{"install", "host=a", "password=secret"}, {"install", "--dsn", "host=a", "password=secret"}, {"install", ""},
+		{"install", "host=a", "password=secret"}, {"install", ""},
 	} {
 		var stderr strings.Builder
 		_, _, err := parseFence(args, &stderr)

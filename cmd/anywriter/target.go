@@ -37,13 +37,9 @@ func parseTarget(flags *flag.FlagSet, args []string, stderr io.Writer) (target, 
 	return t, nil
 }
 
-// parseDSNs parses flags, and returns the data source names among the arguments and those of --dsn.
+// parseDSNs parses flags, and returns the data source names among the arguments.
 // If there are none, it returns the value of dsnVariable, which may be empty.
 func parseDSNs(flags *flag.FlagSet, args []string, stderr io.Writer) (dsns []string, err error) {
-	flags.Func("dsn", "a data source `name`, as if it were an argument", func(name string) error {
-		dsns = append(dsns, name)
-		return nil
-	})
 	for len(args) > 0 {
 		if err := parseLeadingFlags(flags, args, stderr); err != nil {
 			return nil, err

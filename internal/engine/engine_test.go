@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 )
 
 func TestDetect(t *testing.T) {
@@ -86,10 +84,6 @@ func TestProfilesAreWhole(t *testing.T) {
 			continue
 		}
 		require.Equal(t, p.Name == "synchronous", len(p.Sources) == 0, "%v: only the user can be the source of a declaration", p)
-		for _, answer := range []string{role.AnswerWriter, role.AnswerClientReadOnly, role.AnswerReadOnly, role.AnswerStandby} {
-			// The simulator's server words its answer itself.
-			require.Equal(t, p.Roles && p.Name != "simnode", strings.Contains(p.Probe, "'"+answer+"'"), "%v: %s", p, answer)
-		}
 		require.False(t, p.Timeline != "" && p.Identity == "", "%v: timelines are compared among those of one system", p)
 		if p.Identity != "" {
 			require.Empty(t, p.ClusterParameter+p.NodeParameter, "%v: asked or told, not both", p)

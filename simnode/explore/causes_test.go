@@ -31,9 +31,15 @@ func baselineOf(t *testing.T, r *report.Report) []string {
 	t.Helper()
 	text, err := json.Marshal(r)
 	require.NoError(t, err)
-	ids, err := report.ParseBaseline(text)
+	return idsOfJSON(t, text)
+}
+
+// idsOfJSON returns the IDs of a stored report.
+func idsOfJSON(t *testing.T, text []byte) []string {
+	t.Helper()
+	r, err := report.Parse(text)
 	require.NoError(t, err)
-	return ids
+	return r.IDs()
 }
 
 func TestOneCauseIsOneFinding(t *testing.T) {

@@ -114,10 +114,6 @@ type Config struct {
 	// than its IDs: there is no verdict if a route that it has explored can't be explored any more, or if only
 	// its client has succeeded.
 	BaselineReports []*report.Report
-	// Repeatable has no effect.
-	//
-	// Deprecated: The default Budget of EachRequest never depends on the machine's speed.
-	Repeatable bool
 	// ErrorPattern is a regular expression for the results that report a failure, such as `"ok": *false`. It
 	// is for a service that responds with status 200 in any case. With EachRequest it is matched against a
 	// line such as "HTTP 302 /login" and the body after it, and most services don't need it: the errors of

@@ -337,9 +337,7 @@ func TestAnOlderBaselineOnlyShowsWhatNewRulesFind(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var err error
-			test.cfg.Baseline, err = report.ParseBaseline([]byte(withoutFindings))
-			require.NoError(t, err)
+			test.cfg.Baseline = idsOfJSON(t, []byte(withoutFindings))
 			r, findings := sweep(t, test.cfg)
 			if test.isOldRule {
 				require.Len(t, findings, 1, r.String())

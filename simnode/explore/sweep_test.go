@@ -154,8 +154,7 @@ func TestSweepsFindingsReplayAndCanBeAccepted(t *testing.T) {
 	r.Findings = r.Findings[1:]
 	text, err := json.Marshal(r)
 	require.NoError(t, err)
-	cfg.Baseline, err = report.ParseBaseline(text)
-	require.NoError(t, err)
+	cfg.Baseline = idsOfJSON(t, text)
 	again, remaining := sweep(t, cfg)
 	require.Equal(t, findings[:1], remaining)
 	require.Len(t, again.Accepted, len(r.Findings))

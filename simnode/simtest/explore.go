@@ -52,10 +52,6 @@ type Explorer struct {
 	// BaselineReports accepts the findings of earlier reports, from [report.Parse]. The test also fails if a
 	// route that they have explored can't be explored any more.
 	BaselineReports []*report.Report
-	// Repeatable has no effect.
-	//
-	// Deprecated: The default Budget of EachRequest never depends on the machine's speed.
-	Repeatable bool
 	// ErrorPattern is a regular expression for the results or responses that report a failure in spite of
 	// their status, such as `"ok": *false`.
 	ErrorPattern string

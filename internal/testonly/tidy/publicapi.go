@@ -36,8 +36,7 @@ func importsByName(f *File) map[string]string {
 }
 
 // HiddenTypes finds exported declarations of public packages that use a type whose fields and
-// methods go doc can't show: a type of an internal package, or an unexported type. Deprecated
-// declarations are exempt.
+// methods go doc can't show: a type of an internal package, or an unexported type.
 func HiddenTypes(files []*File) []Finding {
 	var out []Finding
 	for _, f := range files {
@@ -46,9 +45,6 @@ func HiddenTypes(files []*File) []Finding {
 		}
 		imports := importsByName(f)
 		for _, decl := range exportedDecls(f) {
-			if strings.Contains(decl.doc.Text(), "Deprecated: ") {
-				continue
-			}
 			for _, hidden := range hiddenNames(decl.api, imports) {
 				out = append(out, f.finding(decl.name.Pos(), "hidden", "%s uses %s, which go doc doesn't show: declare an exported type here", decl.name, hidden))
 			}

@@ -142,7 +142,6 @@ func TestAllowed(t *testing.T) {
 		{"sleeps", "p/x.go", "package p\nfunc f() <-chan time.Time { return time.After(1) }\n"},
 		{"goroutines", "p/x.go", "package p\nfunc f() {\n\t// Ends with f.\n\tgo f()\n}\n"},
 		{"hidden", "p/x.go", importsInternal + "type T struct{ f q.T; G error }\nconst C int = q.C\nfunc (t) M(q.T)\n"},
-		{"hidden", "p/x.go", importsInternal + "// Deprecated: Use U.\ntype T q.T\n"},
 		{"links", "p/x.go", "package p\n// T has [T.F], a[I] and an [io.Reader].\ntype T struct{ F int }\n"},
 		{"goroutines", "driver/x.go", "package driver\nfunc init() {}\n"},
 		{"unsafe", "cluster/internal/transport/socket/direct_linux.go", "package p\nimport \"unsafe\"\n"},

@@ -37,15 +37,6 @@ func Parse(text []byte) (*Report, error) {
 	return &r.Report, nil
 }
 
-// ParseBaseline returns the [Report.IDs] of the JSON of a Report.
-func ParseBaseline(text []byte) (ids []string, err error) {
-	r, err := Parse(text)
-	if err != nil {
-		return nil, err
-	}
-	return r.IDs(), nil
-}
-
 // KeyOrderID stands for Report.KeyOrder among the IDs of a baseline. It accepts nothing.
 const KeyOrderID = "v4 rows in the order of their keys"
 

@@ -28,9 +28,9 @@ func TestABaselineIsReadAsWindowsSavesIt(t *testing.T) {
 		"UTF-16 in big-endian order":   inUTF16(binary.BigEndian, "\ufeff"+savedBaseline),
 	} {
 		t.Run(name, func(t *testing.T) {
-			ids, err := ParseBaseline(text)
+			r, err := Parse(text)
 			require.NoError(t, err)
-			require.Equal(t, []string{idBeyondASCII}, ids)
+			require.Equal(t, []string{idBeyondASCII}, r.IDs())
 		})
 	}
 }

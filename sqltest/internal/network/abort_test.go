@@ -21,7 +21,7 @@ import (
 // all data before it, until the network returns. It sends an RST only once, and drops the data.
 
 // fill makes a pool open n connections to a server, and leaves them idle.
-func fill(t *testing.T, pool *cluster.Pool, s *server, n int) {
+func fill(t *testing.T, pool *cluster.Cluster, s *server, n int) {
 	ctx := cluster.WithNode(patient(t), s.addr())
 	eventually(t, func(t *assert.CollectT) { // the pool may have yet to notice the last stall
 		for range n {
@@ -35,7 +35,7 @@ func fill(t *testing.T, pool *cluster.Pool, s *server, n int) {
 }
 
 // awaitNode waits until the pool's statistics of a server meet a condition.
-func awaitNode(t *testing.T, pool *cluster.Pool, s *server, holds func(cluster.NodeStats) bool) {
+func awaitNode(t *testing.T, pool *cluster.Cluster, s *server, holds func(cluster.NodeStats) bool) {
 	t.Helper()
 	eventually(t, func(t *assert.CollectT) {
 		for _, node := range pool.Stats().Nodes {
@@ -104,7 +104,7 @@ func (n *network) interrupt(h *host, calls map[string]interruptedCall) (errs map
 }
 
 // inTransaction returns a call that runs a statement in a transaction, and goes on with it after the cut.
-func inTransaction(t *testing.T, pool *cluster.Pool, first string, afterCut func(context.Context, pgx.Tx) error) interruptedCall {
+func inTransaction(t *testing.T, pool *cluster.Cluster, first string, afterCut func(context.Context, pgx.Tx) error) interruptedCall {
 	return func(ctx context.Context, awaitCut func()) error {
 		tx, err := pool.Begin(ctx)
 		if !assert.NoError(t, err) {

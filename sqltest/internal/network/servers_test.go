@@ -156,7 +156,7 @@ func (s *server) writes(t require.TestingT) []string {
 }
 
 // open opens the program's pool, which finds the servers by their names.
-func open(t *testing.T, keys string, servers ...*server) *cluster.Pool {
+func open(t *testing.T, keys string, servers ...*server) *cluster.Cluster {
 	var names []string
 	for _, s := range servers {
 		names = append(names, s.host.fullName())
@@ -177,7 +177,7 @@ func patient(t *testing.T) context.Context {
 }
 
 // awaitWriter waits until the pool's writes go to a server. A busy machine may have delayed its first login.
-func awaitWriter(t *testing.T, pool *cluster.Pool, s *server) {
+func awaitWriter(t *testing.T, pool *cluster.Cluster, s *server) {
 	ctx := patient(t)
 	eventually(t, func(t *assert.CollectT) {
 		var ip string

@@ -19,7 +19,7 @@ import (
 // Conn has the methods of pgx.Conn. Statements and transactions are those of cluster.Conn.
 type Conn struct {
 	*acquired
-	pool *cluster.Pool
+	pool *cluster.Cluster
 	// login is the connection that the login hook has seen last. A call of Conn.Conn changes how the
 	// driver sends later statements, so the methods that send nothing use login instead.
 	login atomic.Pointer[pgx.Conn]

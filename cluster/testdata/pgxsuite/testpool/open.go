@@ -20,7 +20,7 @@ import (
 //
 // pgx's tests count connections and wrap their sockets, so the prober must not log in beside them. Open
 // therefore waits for the first probe, whose session the first call takes.
-func Open(ctx context.Context, conn *pgx.ConnConfig, config cluster.Config) (*cluster.Pool, error) {
+func Open(ctx context.Context, conn *pgx.ConnConfig, config cluster.Config) (*cluster.Cluster, error) {
 	if !isTestServer(conn) {
 		return nil, fmt.Errorf("%s isn't a server of this test", address(conn))
 	}

@@ -96,7 +96,7 @@ func TestOnlyACutoverLeadsToAnotherCluster(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
 				s := setup{servers: 3, targets: append([]target{blue}, c.targets...), front: noPooler, dialer: plainDialer}
 				p := &containers{t: t, env: newEnvironment(t, s)}
-				p.pool = openAnywriter(t, p.env.dsn()+" "+c.keys, p.env.dial).(*cluster.Pool)
+				p.pool = openAnywriter(t, p.env.dsn()+" "+c.keys, p.env.dial).(*cluster.Cluster)
 				p.env.apply(startGreen)
 				p.requireWriteOn(blue)
 				p.env.apply(c.change)
@@ -194,7 +194,7 @@ func TestChosenRefusalComesAtOnce(t *testing.T) {
 			})
 		}},
 		"a read-only RunTx": {call: func(ctx context.Context, h *onlyHost) error {
-			return h.pool.RunTx(ctx, &cluster.RunOptions{TxOptions: cluster.TxOptions{ReadOnly: true}}, func(ctx context.Context, tx pgx.Tx) error {
+			return h.pool.RunTx(ctx, &cluster.RunOptions{ReadOnly: true}, func(ctx context.Context, tx pgx.Tx) error {
 				_, err := tx.Exec(ctx, insertSQL, 1)
 				return err
 			})

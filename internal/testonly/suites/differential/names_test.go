@@ -66,7 +66,7 @@ func eachFailedLookup(t *testing.T, test func(*testing.T, lookupResult)) {
 type containers struct {
 	t    *testing.T
 	env  *environment
-	pool *cluster.Pool
+	pool *cluster.Cluster
 	// absence is the answer for a stopped server. If it is nil, names and addresses last.
 	absence *lookupResult
 	// outage, if set, is the answer for every name.

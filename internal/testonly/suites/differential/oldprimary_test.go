@@ -26,7 +26,7 @@ import (
 type splitBrain struct {
 	t      *testing.T
 	env    *environment
-	pool   *cluster.Pool
+	pool   *cluster.Cluster
 	lastID atomic.Int64
 }
 

@@ -16,8 +16,8 @@ import (
 // The tests in this file are about what a promotion leaves behind.
 
 // openListed opens a pool with further keys on all addresses of an environment.
-func openListed(t *testing.T, env *environment, keys string) *cluster.Pool {
-	return openAnywriter(t, env.dsn()+" "+keys, env.dial).(*cluster.Pool)
+func openListed(t *testing.T, env *environment, keys string) *cluster.Cluster {
+	return openAnywriter(t, env.dsn()+" "+keys, env.dial).(*cluster.Cluster)
 }
 
 // promoteSecond promotes server 1, and leaves the others as they are.
@@ -53,7 +53,7 @@ func TestFirstWriteWaitsForTheRoleOfADistantServer(t *testing.T) {
 }
 
 // readsByServer makes a read every 10 ms, and counts them for each of three servers.
-func readsByServer(t *testing.T, env *environment, p *cluster.Pool, sql string, reads int) (counts [3]int) {
+func readsByServer(t *testing.T, env *environment, p *cluster.Cluster, sql string, reads int) (counts [3]int) {
 	for id := range int64(reads) {
 		_ = p.QueryRow(t.Context(), sql, id).Scan(new(int64)) // a server may be meant to fail
 		counts[env.sessionOf(id).serverNumber]++

@@ -23,7 +23,7 @@ import (
 // waitForNode waits until the first node of the list meets a condition.
 func waitForNode(t *testing.T, p pool, condition func(cluster.NodeStats) bool) {
 	t.Helper()
-	require.Eventually(t, func() bool { return condition(p.(*cluster.Pool).Stats().Nodes[0]) }, 20*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return condition(p.(*cluster.Cluster).Stats().Nodes[0]) }, 20*time.Second, 5*time.Millisecond)
 }
 
 func isDown(node cluster.NodeStats) bool { return node.State == health.Down }

@@ -57,7 +57,7 @@ func (p period) String() string {
 	return fmt.Sprintf("%.3f to %.3f", p.from.Seconds(), p.to.Seconds())
 }
 
-// instance is one process of a service, with a sql.DB or a cluster.Pool. It retries nothing.
+// instance is one process of a service, with a sql.DB or a cluster.Cluster. It retries nothing.
 type instance struct {
 	number int
 	// life is when the instance runs, and unused when it makes no calls.
@@ -86,7 +86,7 @@ func (in instance) roundTrips(n int) time.Duration {
 }
 
 func (in instance) String() string {
-	api := "cluster.Pool"
+	api := "cluster.Cluster"
 	if in.databaseSQL {
 		api = in.program.String()
 	}
@@ -175,7 +175,7 @@ func (s *service) generateInstance(random *rand.Rand, number int) instance {
 	return in
 }
 
-// plainInstance returns a cluster.Pool with one worker that writes throughout.
+// plainInstance returns a cluster.Cluster with one worker that writes throughout.
 func (s *service) plainInstance(number int, pause time.Duration) instance {
 	return instance{
 		number: number, life: period{0, s.length}, hosts: s.byIdentity, distances: make([]time.Duration, len(s.byIdentity)),

@@ -61,7 +61,7 @@ func (f *footprint) steadySessions() (most int) {
 	return most
 }
 
-// checkSessions checks the bound on the sessions of a sql.DB at the end of a call. That of a cluster.Pool is
+// checkSessions checks the bound on the sessions of a sql.DB at the end of a call. That of a cluster.Cluster is
 // its max_conns_per_node, which so few workers can't reach.
 func (o *serviceOracle) checkSessions(c *instanceCall) {
 	in := o.service.instances[c.instance]

@@ -117,7 +117,7 @@ func (op operation) args(sql string) []any {
 	}
 }
 
-// poolClient uses pgxpool.Pool or cluster.Pool.
+// poolClient uses pgxpool.Pool or cluster.Cluster.
 type poolClient struct{ pool pool }
 
 func poolRunner(q querier) runner {
@@ -251,7 +251,7 @@ func openDriverClient(t *testing.T, env *environment, s scenario) (client, error
 	return c, err
 }
 
-// openConfig opens the driver as the program's sql.DB, or else as a cluster.Pool.
+// openConfig opens the driver as the program's sql.DB, or else as a cluster.Cluster.
 func openConfig(t *testing.T, config cluster.Config, databaseSQL bool, program sqlProgram) (_ client, closeClient func(), _ error) {
 	if databaseSQL {
 		connector := driver.NewConnector(config)
@@ -262,7 +262,7 @@ func openConfig(t *testing.T, config cluster.Config, databaseSQL bool, program s
 			opened.Close() // db.Close doesn't wait for work in the background
 		}, nil
 	}
-	p, err := cluster.NewWithConfig(context.Background(), config)
+	p, err := cluster.Open(context.Background(), config)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -66,7 +66,7 @@ func startRotatingProxy(t *testing.T, first *pgtest.Server) *rotatingProxy {
 // pooledPair is a program behind PgBouncer in transaction mode, whose sessions lead to the old
 // primary at first.
 type pooledPair struct {
-	*cluster.Pool
+	*cluster.Cluster
 	proxy   *rotatingProxy
 	bouncer *pgtest.Bouncer
 	// sawOldPrimary is set once the node has been superseded.
@@ -115,7 +115,7 @@ func openPooledPair(t *testing.T, old *pgtest.Server, params ...string) *pooledP
 			p.sawOldPrimary.Store(true)
 		}
 	}
-	p.Pool, err = cluster.Open(t.Context(), config)
+	p.Cluster, err = cluster.Open(t.Context(), config)
 	require.NoError(t, err)
 	t.Cleanup(p.Close)
 	require.NoError(t, p.Ping(within(t, 20*time.Second)))
@@ -158,7 +158,7 @@ func (p *pooledPair) failOverExceptOneSession(t *testing.T, old, promoted *pgtes
 }
 
 // waysToWrite has functions that insert an ID into ledger.
-func waysToWrite(p *cluster.Pool) map[string]func(ctx context.Context, id int) error {
+func waysToWrite(p *cluster.Cluster) map[string]func(ctx context.Context, id int) error {
 	const insertSQL = "insert into ledger values ($1)"
 	exec := func(format string) func(context.Context, int) error {
 		return func(ctx context.Context, id int) error {
@@ -225,7 +225,7 @@ func waysToWrite(p *cluster.Pool) map[string]func(ctx context.Context, id int) e
 	return ways
 }
 
-func writeOnPgxConn(ctx context.Context, p *cluster.Pool, id int) error {
+func writeOnPgxConn(ctx context.Context, p *cluster.Cluster, id int) error {
 	return p.AcquireFunc(ctx, func(c *cluster.Conn) error {
 		_, err := c.Conn().Exec(ctx, "insert into ledger values ($1)", pgx.QueryExecModeExec, id)
 		return err
@@ -252,7 +252,7 @@ func TestPoolerWithOldPrimary(t *testing.T) {
 		eventually(t, func(t *assert.CollectT) { assert.True(t, p.sawOldPrimary.Load()) })
 		first := lastID.Load() + 1
 		var acknowledged []string
-		for name, write := range waysToWrite(p.Pool) {
+		for name, write := range waysToWrite(p.Cluster) {
 			ctx := within(t, time.Minute)
 			for done := 0; done < 2; {
 				id := int(lastID.Add(1))
@@ -264,7 +264,7 @@ func TestPoolerWithOldPrimary(t *testing.T) {
 			}
 		}
 		for range 3 {
-			assert.Error(t, writeOnPgxConn(within(t, 20*time.Second), p.Pool, int(lastID.Add(1))), "the driver can't verify it")
+			assert.Error(t, writeOnPgxConn(within(t, 20*time.Second), p.Cluster, int(lastID.Add(1))), "the driver can't verify it")
 		}
 		rows := fmt.Sprint("select coalesce(string_agg(id::text, ' ' order by id), '') from ledger where id >= ", first)
 		assert.Equal(t, strings.Join(acknowledged, " "), drivertest.Control(t, promoted, rows))
@@ -287,8 +287,8 @@ func TestPoolerWithOldPrimary(t *testing.T) {
 		assert.Equal(t, cluster.DefinitelyAborted, cluster.OutcomeOf(err))
 		assert.Equal(t, "0", count(t, old, -1))
 
-		ways := waysToWrite(p.Pool)
-		ways["pgx.Conn"] = func(ctx context.Context, id int) error { return writeOnPgxConn(ctx, p.Pool, id) }
+		ways := waysToWrite(p.Cluster)
+		ways["pgx.Conn"] = func(ctx context.Context, id int) error { return writeOnPgxConn(ctx, p.Cluster, id) }
 		for name, write := range ways {
 			id := int(lastID.Add(1))
 			require.NoError(t, write(within(t, 20*time.Second), id), name)

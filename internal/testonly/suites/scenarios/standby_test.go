@@ -82,8 +82,8 @@ func runReplicaProgram(t *testing.T, db *sql.DB, want *pgtest.Server) {
 	drivertest.RequireState(t, err, "42P01")
 }
 
-// runReplicaPool does the same for cluster.Pool.
-func runReplicaPool(t *testing.T, pool *cluster.Pool, want *pgtest.Server) {
+// runReplicaPool does the same for cluster.Cluster.
+func runReplicaPool(t *testing.T, pool *cluster.Cluster, want *pgtest.Server) {
 	ctx, began, runs := t.Context(), time.Now(), 0
 	require.NoError(t, pool.Ping(ctx))
 	conn, err := pool.Acquire(ctx)

@@ -262,12 +262,12 @@ func (s poolSession) transact(ctx context.Context, fn txFunc) error {
 }
 
 func (s poolSession) runTx(ctx context.Context, opts cluster.RetryOptions, fn txFunc) error {
-	return s.beginner.RunTx(ctx, &cluster.RunOptions{RetryOptions: opts}, func(ctx context.Context, tx pgx.Tx) error { return fn(ctx, poolSender{tx}) })
+	return s.beginner.RunTx(ctx, &cluster.RunOptions{MaxAttempts: opts.MaxAttempts, AttemptTimeout: opts.AttemptTimeout}, func(ctx context.Context, tx pgx.Tx) error { return fn(ctx, poolSender{tx}) })
 }
 
 type poolClient struct {
 	poolSession
-	pool *cluster.Pool
+	pool *cluster.Cluster
 }
 
 func (c poolClient) withConn(ctx context.Context, fn func(session) error) error {
