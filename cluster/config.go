@@ -222,19 +222,13 @@ func (c Config) resolve() (Config, []string, error) {
 		}
 		c.Nodes[i] = nodeFromDSN(dsn.Presenting(n.toDSN(), dsn.ReadClientCertificates(n.toDSN())))
 	}
-	if c.parsed != nil {
-		base.MinIdle = c.Settings.MinIdle // here zero is a value, and not "unset"
-	}
-	base.BalancerSet = base.BalancerSet || c.parsed == nil && c.Settings.Balancer != ""
-	base.MaxConnsPerNodeSet = base.MaxConnsPerNodeSet || c.parsed == nil && c.Settings.MaxConnsPerNode == dsn.DefaultMaxConnsPerNode
 	settings := overlay(base, c.Settings)
-	settings.MinIdle = min(settings.MinIdle, settings.MaxConnsPerNode)
 	c.Settings, c.parsed = settings, &settings
 	if err := c.Settings.toDSN().Validate(); err != nil {
 		return c, nil, err
 	}
-	if err := c.resolvePicker(); err != nil {
-		return c, nil, err
+	if c.Picker != nil && settings.Balancer != "" {
+		return c, nil, fmt.Errorf("anywriter: Config.Picker is set together with balancer=%s: use one of them", settings.Balancer)
 	}
 	if err := c.resolveDiscovery(); err != nil {
 		return c, nil, err
@@ -248,16 +242,13 @@ func (c Config) resolve() (Config, []string, error) {
 	return c, append(warnings, c.unusedSettings()...), c.checkFence()
 }
 
-// resolvePicker makes Picker count as a named balancer.
-func (c *Config) resolvePicker() error {
-	if c.Picker == nil {
-		return nil
+// internalSettings returns the settings for the internal packages, where Picker counts as a named balancer.
+func (c *Config) internalSettings() dsn.Settings {
+	s := c.Settings
+	if c.Picker != nil {
+		s.Balancer = s.toDSN().Balancer
 	}
-	if c.Settings.toDSN().BalancerNamed() {
-		return fmt.Errorf("anywriter: Config.Picker is set together with balancer=%s: use one of them", c.Settings.Balancer)
-	}
-	c.Settings.BalancerSet = true
-	return nil
+	return *s.toDSN()
 }
 
 // unusedSettings returns a warning for each setting that has no effect.
@@ -298,7 +289,7 @@ func lookupWith(r Resolver) func(context.Context, string) ([]string, error) {
 }
 
 func (c *Config) seeds() discovery.Seeds {
-	return discovery.Seeds{Nodes: convertSlice(c.Nodes, NodeConfig.toDSN), Settings: *c.Settings.toDSN()}
+	return discovery.Seeds{Nodes: convertSlice(c.Nodes, NodeConfig.toDSN), Settings: c.internalSettings()}
 }
 
 // checkFence refuses commit_fence=table or xid if the configuration shows that it can't work.
@@ -339,12 +330,15 @@ func (c *Config) checkFenceUsable() error {
 // with those of name.
 func inherited(name, settings Settings) Settings {
 	required := settingsFromDSN(dsn.DefaultSettings())
-	required.MinIdle = 0 // the only field with a default whose zero is valid by itself
 	if reflect.DeepEqual(overlay(required, settings), overlay(Settings{}, settings)) {
-		return Settings{} // the settings are complete, so the program has cleared the other fields on purpose
+		// The settings are complete, so the program has cleared the optional fields on purpose.
+		return Settings{
+			Balancer: name.Balancer, FailoverDelay: name.FailoverDelay, MaxConnsPerNode: name.MaxConnsPerNode, MinIdle: name.MinIdle,
+			AcquireTimeout: name.AcquireTimeout, DialTimeout: name.DialTimeout, RetryMaxAttempts: name.RetryMaxAttempts,
+			FenceResolveTimeout: name.FenceResolveTimeout,
+		}
 	}
 	name.MaxWriters, name.MaxLag, name.SessionReset = 0, 0, ResetAuto
-	name.MinIdle, name.MinIdleSet = 0, false
 	return name
 }
 
@@ -357,9 +351,6 @@ func overlay(base, over Settings) Settings {
 		if !from.Field(i).IsZero() {
 			to.Field(i).Set(from.Field(i))
 		}
-	}
-	if over.FailoverDelaySet {
-		base.FailoverDelay = over.FailoverDelay
 	}
 	return base
 }

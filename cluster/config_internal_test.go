@@ -27,13 +27,13 @@ func TestMinIdleZero(t *testing.T) {
 			}
 			resolved, _, err := config.resolve()
 			require.NoError(t, err)
-			require.Equal(t, want, resolved.Settings.MinIdle, "%q, parsed: %v", dsn, parse)
+			require.Equal(t, want, resolved.Settings.toDSN().MinIdle, "%q, parsed: %v", dsn, parse)
 		}
 	}
 }
 
-// everyKey gives each field of Settings another value than zero. Those with a companion field
-// have the value of an unset key, so that only the companion shows that they are set.
+// everyKey gives each field of Settings another value than zero. Some have the value that the
+// driver falls back on while the key is unset.
 const everyKey = "postgres://u@a,b/db?balancer=zone&max_writers=1&max_lag=5s&weights=1,2&zone=x&zones=x,y&read_from=any&writer_order=listed&failover_delay=5s" +
 	"&max_conns_per_node=9&min_idle=2&pool_max_conn_lifetime=5m&pool_max_conn_lifetime_jitter=1m&pool_max_conn_idle_time=2m" +
 	"&acquire_timeout=1s&probe_interval=1s&dial_timeout=10s&discover=off&discover_interval=7s&discover_query=select" +
@@ -63,12 +63,12 @@ func TestReplacedSettingsKeepTheKeys(t *testing.T) {
 	assert.Equal(t, want, resolvedSettings(t, Config{DSNs: parsed.DSNs, Nodes: parsed.Nodes, Settings: few}), "DSNs and Nodes")
 
 	parsed.Settings = few
-	want.MaxWriters, want.MaxLag, want.MinIdle, want.MinIdleSet, want.SessionReset = 0, 0, 0, false, ResetAuto
+	want.MaxWriters, want.MaxLag, want.SessionReset = 0, 0, ResetAuto
 	assert.Equal(t, want, resolvedSettings(t, parsed), "ParseConfig")
 }
 
 // A program that doesn't know the field must not turn the delay off by accident.
-func TestZeroFailoverDelayNeedsItsFlag(t *testing.T) {
+func TestZeroFailoverDelayNeedsItsName(t *testing.T) {
 	const name = "postgres://u@a,b/db"
 	for _, c := range []struct {
 		keys     string
@@ -76,16 +76,21 @@ func TestZeroFailoverDelayNeedsItsFlag(t *testing.T) {
 		want     time.Duration
 	}{
 		{"", Settings{MaxConnsPerNode: 8}, 3 * time.Second},
-		{"", Settings{FailoverDelaySet: true}, 0},
+		{"", Settings{FailoverDelay: NoFailoverDelay}, 0},
 		{"?failover_delay=0", Settings{MaxConnsPerNode: 8}, 0},
 		{"?failover_delay=0", Settings{FailoverDelay: time.Second}, time.Second},
 	} {
-		assert.Equal(t, c.want, resolvedSettings(t, Config{DSNs: []string{name + c.keys}, Settings: c.settings}).FailoverDelay, "%+v", c)
+		assert.Equal(t, c.want, resolvedSettings(t, Config{DSNs: []string{name + c.keys}, Settings: c.settings}).toDSN().FailoverDelay, "%+v", c)
 		parsed, err := ParseConfig(name + c.keys)
 		require.NoError(t, err)
 		parsed.Settings = c.settings
-		assert.Equal(t, c.want, resolvedSettings(t, parsed).FailoverDelay, "after ParseConfig: %+v", c)
+		assert.Equal(t, c.want, resolvedSettings(t, parsed).toDSN().FailoverDelay, "after ParseConfig: %+v", c)
 	}
+}
+
+// keysWithoutDefault are the fields that keep the value of the data source name if they are zero.
+var keysWithoutDefault = []string{
+	"Balancer", "FailoverDelay", "MaxConnsPerNode", "MinIdle", "AcquireTimeout", "DialTimeout", "RetryMaxAttempts", "FenceResolveTimeout",
 }
 
 // A field that is cleared after ParseConfig stays so if zero is valid.
@@ -100,8 +105,8 @@ func TestClearedSetting(t *testing.T) {
 			if field.Name == "Zone" || field.Name == "Zones" {
 				config.Settings.Balancer = "p2c"
 			}
-			onlyTolerated := slices.Contains([]string{"Hedge", "WriterOrder", "Errors", "PoolerStatements"}, field.Name) // empty passes Validate, but isn't a value
-			if config.Settings.toDSN().Validate() == nil && !onlyTolerated {
+			zeroIsUnset := slices.Contains(keysWithoutDefault, field.Name)
+			if config.Settings.toDSN().Validate() == nil && !zeroIsUnset {
 				want = config.Settings
 			}
 			require.Equal(t, want, resolvedSettings(t, config))
@@ -140,11 +145,9 @@ func TestEnumerationsMatchTheInternalOnes(t *testing.T) {
 func TestEverySettingReachesTheInternalPackages(t *testing.T) {
 	var settings Settings
 	fields := reflect.ValueOf(&settings).Elem()
-	require.Equal(t, reflect.TypeFor[dsn.Settings]().NumField(), fields.NumField())
+	require.Equal(t, reflect.TypeFor[dsn.Settings]().NumField()-1, fields.NumField(), "all but the record of the keys that are set")
 	for i := range fields.NumField() {
 		switch field := fields.Field(i); field.Kind() {
-		case reflect.Bool:
-			field.SetBool(true)
 		case reflect.String:
 			field.SetString(fmt.Sprint(i))
 		case reflect.Slice:
@@ -154,4 +157,30 @@ func TestEverySettingReachesTheInternalPackages(t *testing.T) {
 		}
 	}
 	require.Equal(t, settings, settingsFromDSN(*overlay(Settings{}, settings).toDSN()))
+}
+
+// A key whose absence has a meaning is set by any value, also by the one that the driver falls back on.
+func TestFieldWithTheFallbackValueSetsItsKey(t *testing.T) {
+	const name = "postgres://u@a,b/db?"
+	for key, settings := range map[string]Settings{
+		"balancer=p2c":             {Balancer: "p2c"},
+		"failover_delay=3s":        {FailoverDelay: 3 * time.Second},
+		"max_conns_per_node=16":    {MaxConnsPerNode: 16},
+		"min_idle=2":               {MinIdle: 2},
+		"acquire_timeout=1s":       {AcquireTimeout: time.Second},
+		"dial_timeout=10s":         {DialTimeout: 10 * time.Second},
+		"retry_max_attempts=30":    {RetryMaxAttempts: 30},
+		"fence_resolve_timeout=2s": {FenceResolveTimeout: 2 * time.Second},
+	} {
+		t.Run(key, func(t *testing.T) {
+			byKey, err := dsn.Parse(name + key)
+			require.NoError(t, err)
+			require.NotEqual(t, dsn.DefaultSettings(), byKey.Settings)
+			parsed, err := ParseConfig(name)
+			require.NoError(t, err)
+			parsed.Settings = overlay(parsed.Settings, settings)
+			assert.Equal(t, byKey.Settings, *resolvedSettings(t, parsed).toDSN(), "after ParseConfig")
+			assert.Equal(t, byKey.Settings, *resolvedSettings(t, Config{DSNs: []string{name}, Settings: settings}).toDSN())
+		})
+	}
 }

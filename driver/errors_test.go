@@ -554,7 +554,7 @@ var provoked = []struct {
 		}
 		p.cfg.Nodes = append(more.Nodes, p.cfg.Nodes...)
 		p.cfg.Nodes[1].Conn.Database = "absent"
-		p.cfg.Settings.AcquireTimeoutSet = true // or the other node isn't waited for
+		p.cfg.Settings.AcquireTimeout = time.Second // or the other node isn't waited for
 		return p.other(ctx, func(*pgx.ConnConfig) {})
 	}},
 	{"new node that isn't there", func(ctx context.Context, p *provoking) error {

@@ -54,7 +54,7 @@ func ExampleNewConnector() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	cfg.Settings.MaxConnsPerNode *= 2
+	cfg.Settings.MaxConnsPerNode = 16          // overrides the key
 	db := sql.OpenDB(driver.NewConnector(cfg)) // dials nothing yet
 	defer db.Close()
 	fmt.Println(cfg.Settings.MaxConnsPerNode)
@@ -68,12 +68,12 @@ func ExampleParseConfig() {
 		log.Fatal(err)
 	}
 	fmt.Println(cfg)
-	fmt.Println(cfg.Settings.Balancer, cfg.Settings.AcquireTimeout)
+	fmt.Println(cfg.Settings.Balancer, cfg.Settings.AcquireTimeout) // zero is an unset key
 	_, err = driver.ParseConfig("postgres://app:secret@n1:5432/bank?min_idle=many")
 	fmt.Println(err)
 	// Output:
 	// anywriter configuration of n1:5432, n2:5432
-	// round_robin 1s
+	// round_robin 0s
 	// dsn: the value of min_idle must be a whole number from 0 to 10000
 }
 

@@ -219,7 +219,7 @@ func TestLimitThatIsSetStaysHard(t *testing.T) {
 		"pgxpool's key":    {params: []string{"pool_max_conns=16"}, limit: 16},
 		"another value":    {change: func(c *driver.Config) { c.Settings.MaxConnsPerNode = 4 }, limit: 4},
 		"the key, lowered": {params: []string{"max_conns_per_node=50"}, change: func(c *driver.Config) { c.Settings.MaxConnsPerNode = 16 }, limit: 16},
-		"the default, set": {change: func(c *driver.Config) { c.Settings.MaxConnsPerNodeSet = true }, limit: 16},
+		"the default, set": {change: func(c *driver.Config) { c.Settings.MaxConnsPerNode = 16 }, limit: 16},
 		"a Config that wasn't parsed": {change: func(c *driver.Config) {
 			dsn := "postgres://postgres@" + c.Nodes[0].Name + "/postgres?sslmode=disable"
 			*c = driver.Config{DSNs: []string{dsn}, DialFunc: c.DialFunc, Settings: cluster.Settings{MaxConnsPerNode: 16}}

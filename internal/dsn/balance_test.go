@@ -90,9 +90,6 @@ func TestUnused(t *testing.T) {
 
 func TestWriterOrder(t *testing.T) {
 	clearEnv(t)
-	filledIn := DefaultSettings()
-	filledIn.WriterOrder = ""
-	require.NoError(t, filledIn.Validate())
 	for _, c := range []struct {
 		names      []string
 		want, flaw string

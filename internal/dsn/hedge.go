@@ -7,7 +7,7 @@ func (s Settings) Hedges() bool { return s.Hedge == hedgeP95 }
 
 // hedgeKeys holds the key of hedged reads.
 func hedgeKeys() []Key {
-	key := optionalNameKey("hedge", []string{"off", hedgeP95}, "off",
+	key := nameKey("hedge", []string{"off", hedgeP95}, "off",
 		func(s *Settings) *string { return &s.Hedge })
 	return []Key{key}
 }

@@ -255,10 +255,14 @@ func TestParseSettings(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, Settings{
 		Discover: "auto", DiscoverInterval: 5 * time.Second,
-		Balancer: "round_robin", BalancerSet: true, MaxWriters: 2, WriterOrder: "listed", FailoverDelay: 5 * time.Second, FailoverDelaySet: true, MaxLag: 3 * time.Second, FenceResolveTimeoutSet: true, ReadFrom: "any", Weights: []int{7}, Zone: "x", Zones: []string{"x"}, MaxConnsPerNode: 5, MaxConnsPerNodeSet: true, MinIdle: 0, AcquireTimeout: 2 * time.Second, AcquireTimeoutSet: true,
-		ProbeInterval: 100 * time.Millisecond, DialTimeout: time.Minute, DialTimeoutSet: true, RetryMaxAttempts: 3,
+		Balancer: "round_robin", MaxWriters: 2, WriterOrder: "listed", FailoverDelay: 5 * time.Second, MaxLag: 3 * time.Second, ReadFrom: "any", Weights: []int{7}, Zone: "x", Zones: []string{"x"}, MaxConnsPerNode: 5, MinIdle: 0, AcquireTimeout: 2 * time.Second,
+		ProbeInterval: 100 * time.Millisecond, DialTimeout: time.Minute, RetryMaxAttempts: 3,
 		RetryBase: time.Millisecond, RetryCap: 500 * time.Millisecond, KeyQueue: 9, ConflictAffinity: "on", Hedge: "p95", Prepare: "lazy", PoolerStatements: "named", CancelGrace: 50 * time.Millisecond, Errors: "pgx", SessionReset: ResetStrict, Engine: "mesh",
 		CommitFence: "table", FenceTable: "a.b", FenceOwner: "ops", FenceResolveTimeout: 500 * time.Millisecond,
+		explicit: explicitKeys{
+			balancer: true, failoverDelay: true, maxConnsPerNode: true, minIdle: true,
+			acquireTimeout: true, dialTimeout: true, retryMaxAttempts: true, fenceResolveTimeout: true,
+		},
 	}, c.Settings)
 	assert.Empty(t, c.Nodes[0].Conn.RuntimeParams, "our keys don't reach the server")
 

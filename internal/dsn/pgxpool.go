@@ -17,7 +17,7 @@ func pgxpoolKeys() []Key {
 	unused := func(*Settings) *time.Duration { return new(time.Duration) }
 	return []Key{
 		withSetFlag(intKey("pool_max_conns", 0, 1, 10000, func(s *Settings) *int { return &s.MaxConnsPerNode }),
-			func(s *Settings) *bool { return &s.MaxConnsPerNodeSet }),
+			func(s *Settings) *bool { return &s.explicit.maxConnsPerNode }),
 		intKey("pool_min_conns", 0, 0, 10000, func(s *Settings) *int { return &s.MinIdle }),
 		intKey("pool_min_idle_conns", 0, 0, 10000, func(s *Settings) *int { return &s.MinIdle }),
 		limitKey("pool_max_conn_lifetime", forever, func(s *Settings) *time.Duration { return &s.MaxConnLifetime }),
@@ -54,7 +54,7 @@ func (b *builder) applyPgxpool(s *Settings) error {
 		if !k.set(s, value) || !k.valid(s) {
 			return k.notAllowed(s)
 		}
-		s.MinIdleSet = s.MinIdleSet || strings.HasPrefix(k.Name, "pool_min_")
+		s.explicit.minIdle = s.explicit.minIdle || strings.HasPrefix(k.Name, "pool_min_")
 		if k.Name == "pool_min_conns" {
 			least = s.MinIdle
 		}

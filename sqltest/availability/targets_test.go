@@ -1,6 +1,7 @@
 package availability_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -84,7 +85,7 @@ func simTargetOf(t *testing.T, cfg simnode.Config, params string) *target {
 	config := func(more string) driver.Config {
 		cfg, err := driver.ParseConfig(sim.DSN() + params + out.patience + more)
 		require.NoError(t, err)
-		cfg.Seed, cfg.Settings.BalancerSet = 1, true // the figures are those of p2c, also on a seeded cluster
+		cfg.Seed, cfg.Settings.Balancer = 1, cmp.Or(cfg.Settings.Balancer, "p2c") // the figures are those of p2c, also on a seeded cluster
 		if inMemory {
 			cfg.DialFunc = sim.Dial
 		}

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -308,9 +309,9 @@ func (e *examination) settings(ctx context.Context, n status.Node) (out []Findin
 		row, _ := e.observer.Ask(ctx, n.Addr, "select 1 where "+condition) // other engines may not know
 		return row != nil
 	}
-	if pool := int64(e.config.Settings.MaxConnsPerNode); !n.Pooler && n.MaxConnections != nil && n.Connections != nil {
+	if pool := int64(cmp.Or(e.config.Settings.MaxConnsPerNode, dsn.DefaultMaxConnsPerNode)); !n.Pooler && n.MaxConnections != nil && n.Connections != nil {
 		demand, remedy := fmt.Sprintf("A program may open %d connections", pool), "Lower max_conns_per_node"
-		if !e.config.Settings.MaxConnsPerNodeSet {
+		if e.config.Settings.MaxConnsPerNode == 0 {
 			demand += " for short statements, and one for each handle of its sql.DB for slow or distant work"
 			remedy = "Call SetMaxOpenConns or set max_conns_per_node"
 		}

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/sqlstate"
@@ -28,7 +30,7 @@ type question struct{ node, sql string }
 
 // Open starts watching with a parsed configuration. It keeps no idle connections ready.
 func Open(ctx context.Context, config cluster.Config) (*Observer, error) {
-	config.Settings.MinIdle = 0
+	config.Settings.MinIdle = cluster.NoMinIdle
 	config.Settings.MaxConnIdleTime = 100 * 365 * 24 * time.Hour // an unused cluster would stop probing
 	c, err := cluster.Open(ctx, config)
 	if err != nil {
@@ -166,7 +168,7 @@ func (o *Observer) reportOf(ctx context.Context, stats cluster.Stats, limit time
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	r := Of(stats, time.Now())
-	r.Balancer = o.settings.Balancer
+	r.Balancer = cmp.Or(o.settings.Balancer, dsn.DefaultBalancer)
 	var all sync.WaitGroup
 	for i := range r.Nodes {
 		if n := &r.Nodes[i]; n.Askable() {
@@ -216,7 +218,7 @@ const (
 // Sample runs a query for one array of integers on several connections of a node, whose address
 // may lead to several servers. It returns the answers up to the first failure.
 func (o *Observer) Sample(ctx context.Context, node, sql string) (answers [][]int64) {
-	for range min(sampledConns, o.settings.MaxConnsPerNode) {
+	for range min(sampledConns, cmp.Or(o.settings.MaxConnsPerNode, dsn.DefaultMaxConnsPerNode)) {
 		s := o.cluster.NewSession()
 		defer s.Release() // each session keeps its connection until all have answered
 		ctx, cancel := context.WithTimeout(ctx, sampleTimeout)

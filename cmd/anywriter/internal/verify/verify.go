@@ -84,7 +84,7 @@ func open(ctx context.Context, c Config) (*verifier, error) {
 	v := &verifier{Config: c, control: sql.OpenDB(connector)}
 	v.facts = facts{schema: schema, reached: map[string]bool{}, compared: map[string]bool{}, violations: map[string][]string{}}
 	v.facts.skipped = map[string]string{}
-	v.facts.races.keysSpread = c.Cluster.Settings.BalancerSet || c.Cluster.Settings.MaxWriters > 1
+	v.facts.races.keysSpread = c.Cluster.Settings.Balancer != "" || c.Cluster.Settings.MaxWriters > 1
 	v.markers = markers{db: v.control, table: schema + ".markers", timeout: c.Timeout, facts: &v.facts}
 	var err error
 	if v.load, err = newLoad(ctx, c, schema, v.control); err == nil {
@@ -103,8 +103,8 @@ func controlConfig(c Config) cluster.Config {
 	config.Settings.CommitFence = "off"
 	config.Settings.Errors = "wrapped"  // an unwrapped error has no outcome
 	config.Settings.MaxConnsPerNode = 2 // for insertTwice
-	config.Settings.AcquireTimeout, config.Settings.AcquireTimeoutSet = c.stepTimeout(), true
-	config.Settings.MinIdle, config.Settings.MinIdleSet = 1, true // an unused pool would stop probing
+	config.Settings.AcquireTimeout = c.stepTimeout()
+	config.Settings.MinIdle = 1 // an unused pool would stop probing
 	return config
 }
 

@@ -280,13 +280,13 @@ func TestNamesOfChangedNodes(t *testing.T) {
 
 func TestKeysOfPgxpool(t *testing.T) {
 	for keys, want := range map[string][2]int{
-		"pool_max_conns=1":                                {1, 1},
-		"pool_min_conns=0":                                {16, 0},
-		"pool_min_conns=5 pool_min_idle_conns=3":          {16, 5},
-		"pool_min_conns=3 pool_min_idle_conns=5":          {16, 5},
+		"pool_max_conns=1":                                {1, 0},
+		"pool_min_conns=0":                                {0, cluster.NoMinIdle},
+		"pool_min_conns=5 pool_min_idle_conns=3":          {0, 5},
+		"pool_min_conns=3 pool_min_idle_conns=5":          {0, 5},
 		"pool_max_conns=4 pool_min_conns=9":               {4, 4},
-		"max_conns_per_node=7 pool_max_conns=4":           {7, 2},
-		"pool_health_check_period=5m pool_ping_timeout=0": {16, 2},
+		"max_conns_per_node=7 pool_max_conns=4":           {7, 0},
+		"pool_health_check_period=5m pool_ping_timeout=0": {0, 0},
 	} {
 		config, err := cluster.ParseConfig("host=a " + keys)
 		require.NoError(t, err)
