@@ -20,6 +20,7 @@ func TestStartupWait(t *testing.T) {
 		"one can't be reached for long":             {[]startupProgress{well, lost}, 250 * ms, 10 * ms, 0},
 		"one can't be reached, on a busy machine":   {[]startupProgress{well, lost}, 250 * ms, 150 * ms, 500 * ms},
 		"one has accepted a connection":             {[]startupProgress{well, reached}, 250 * ms, 10 * ms, 500 * ms},
+		"one has begun to answer":                   {[]startupProgress{well, {reached: true, answering: true}}, 750 * ms, 10 * ms, 2250 * ms},
 		"one is frozen":                             {[]startupProgress{well, reached}, 750 * ms, 10 * ms, 0},
 		"all are slow":                              {[]startupProgress{well, reached}, 750 * ms, 190 * ms, 200 * ms},
 		"all are very slow":                         {[]startupProgress{well, reached}, 750 * ms, 600 * ms, 250 * ms},

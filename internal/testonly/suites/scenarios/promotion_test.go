@@ -5,8 +5,10 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -516,4 +518,67 @@ func TestReplicasGetNoWrites(t *testing.T) {
 		require.NotSame(t, old, sim.Writer())
 		requireOnlyTheWriterIsPicked()
 	})
+}
+
+// slowLoginConn passes on some bytes of the server's first response, and the rest after a pause.
+type slowLoginConn struct {
+	net.Conn
+	earlyBytes int
+	pause      time.Duration
+	closed     chan struct{}
+	closeOnce  sync.Once
+}
+
+func (c *slowLoginConn) Read(b []byte) (int, error) {
+	if c.earlyBytes > 0 {
+		c.earlyBytes--
+		pass(time.Millisecond) // the driver's clock reads 0 as "never"
+		return c.Conn.Read(b[:1])
+	}
+	if c.pause > 0 {
+		select {
+		case <-time.After(c.pause):
+		case <-c.closed:
+		}
+		c.pause = 0
+	}
+	return c.Conn.Read(b)
+}
+
+func (c *slowLoginConn) Close() error {
+	c.closeOnce.Do(func() { close(c.closed) })
+	return c.Conn.Close()
+}
+
+func TestFirstWriteWaitsForTheLoginOfAPromotedServer(t *testing.T) {
+	t.Parallel()
+	old, promoted := pair(t, "create sequence ids")
+	require.NoError(t, promoted.Promote())
+	for name, c := range map[string]struct {
+		earlyBytes   int
+		login, waits time.Duration
+		want         *pgtest.Server
+	}{
+		"a slow login":            {1, 2 * time.Second, 2 * time.Second, promoted},
+		"a login that never ends": {1, time.Hour, 3 * time.Second, old},
+		"a frozen server":         {0, time.Hour, 750 * time.Millisecond, old},
+	} {
+		runWithoutStalls(t, name, func(t *testing.T) {
+			var dialed atomic.Bool
+			db := drivertest.OpenWith(t, listOf("", old, promoted), func(config *driver.Config) {
+				config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+					conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+					if err != nil || addr != promoted.Addr() || dialed.Swap(true) && c.want == promoted {
+						return conn, err
+					}
+					return &slowLoginConn{Conn: conn, earlyBytes: c.earlyBytes, pause: c.login, closed: make(chan struct{})}, nil
+				}
+			})
+			var port int
+			began := time.Now()
+			require.NoError(t, db.QueryRow("select inet_server_port() from nextval('ids')").Scan(&port))
+			require.Equal(t, c.want.Port(), port)
+			require.InDelta(t, c.waits.Seconds(), time.Since(began).Seconds(), 0.1)
+		})
+	}
 }
