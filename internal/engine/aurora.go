@@ -4,12 +4,13 @@ package engine
 // It refuses the functions of the write-ahead log, so nothing here calls them.
 func aurora() Profile {
 	return Profile{
-		Name:          "aurora",
-		Probe:         postgresProbe("", settingsView),
-		ProbeFallback: postgresProbe("", settingsFunction),
-		Roles:         true,
-		SharedStorage: true,
-		Progress:      auroraProgress,
+		Name:             "aurora",
+		Probe:            postgresProbe("", settingsView),
+		ProbeFallback:    postgresProbe("", settingsFunction),
+		Roles:            true,
+		SharedStorage:    true,
+		Progress:         "select r, " + auroraLag + ", " + auroraSubscriptions + " from pg_catalog.pg_is_in_recovery() r",
+		ProgressFallback: "select r, " + auroraLag + " from pg_catalog.pg_is_in_recovery() r",
 		Identity: "select c.system_identifier::pg_catalog.text, pg_catalog.aurora_db_instance_identifier(), null::pg_catalog.text as extensions " +
 			"from pg_catalog.pg_control_system() c",
 		IdentityFallback:     "select null::pg_catalog.text, pg_catalog.aurora_db_instance_identifier(), null::pg_catalog.text as extensions",
@@ -43,13 +44,18 @@ func aurora() Profile {
 // auroraMarker is a function that only Aurora has. Identity lists it among the extensions.
 const auroraMarker = "aurora_replica_status"
 
-// auroraProgress returns a replica's own lag. An instance may be listed more than once, so the
+// auroraLag is a replica's own lag. An instance may be listed more than once, so the
 // newest row with a lag counts. Rows of the last five seconds are equally current, as is a row
 // without a time, which least ignores. Of these the greatest lag counts.
-const auroraProgress = "select r, case when r then (select s.replica_lag_in_msec from pg_catalog.aurora_replica_status() s " +
+const auroraLag = "case when r then (select s.replica_lag_in_msec from pg_catalog.aurora_replica_status() s " +
 	"where s.server_id = pg_catalog.aurora_db_instance_identifier() and s.replica_lag_in_msec is not null " +
-	"order by least(s.last_update_timestamp, pg_catalog.now() - interval '5 seconds') desc, s.replica_lag_in_msec desc limit 1) " +
-	"end from pg_catalog.pg_is_in_recovery() r"
+	"order by least(s.last_update_timestamp, pg_catalog.now() - interval '5 seconds') desc, s.replica_lag_in_msec desc limit 1) end"
+
+// auroraSubscriptions describes a writer's logical replication: the slots that it reads, its own, and whether an
+// enabled subscription isn't streaming.
+const auroraSubscriptions = "case when not r then " + upstreamSlots + " end, case when not r then " + ownSlots + " end, " +
+	"not r and exists (select from pg_catalog.pg_subscription s where s.subenabled and s.subdbid = " + databaseID + " and not exists (" +
+	"select from pg_catalog.pg_stat_subscription w where w.subid = s.oid and w.relid is null and w.received_lsn is not null))"
 
 // auroraMembers leaves out instances that have been silent for five minutes: a deleted one stays
 // listed for a while. The instance that answers may have no time of its own.

@@ -28,6 +28,7 @@ func TestAuroraOnPostgreSQL(t *testing.T) {
 		update pg_extension set extname = 'pglogical'`))
 	require.Equal(t, "aurora", found(), "whatever extensions it has")
 	require.Equal(t, "db-1", string(rows(aurora().Identity)[0][1]))
-	require.Equal(t, [][][]byte{{[]byte("f"), nil}}, rows(aurora().Progress))
+	require.Equal(t, [][][]byte{{[]byte("f"), nil, {}, {}, []byte("f")}}, rows(aurora().Progress))
+	require.Equal(t, [][][]byte{{[]byte("f"), nil}}, rows(aurora().ProgressFallback))
 	require.Equal(t, [][][]byte{{[]byte("db-1")}, {[]byte("db-2")}, {[]byte("db-3")}}, rows(aurora().Members().Query))
 }

@@ -105,16 +105,17 @@ const postgresHistory = "select case when pg_catalog.pg_is_in_recovery() then ("
 // postgresProgress returns Progress and ProgressFallback, which need no privileges beyond the default ones.
 // logical gives the four columns before the last.
 func postgresProgress(logical string) (progress, fallback string) {
-	query := func(lastStart string) string {
-		return "select " + runID + ", " +
-			"case when r then pg_catalog.pg_last_wal_replay_lsn() else pg_catalog.pg_current_wal_flush_lsn() end, " +
-			"case when r then pg_catalog.pg_last_wal_receive_lsn() end, " +
-			"case when r then pg_catalog.pg_is_wal_replay_paused() or not exists (select from pg_catalog.pg_stat_wal_receiver) end, " +
-			"pg_catalog.date_part('epoch', pg_catalog.now() - " +
-			"case when r then pg_catalog.pg_last_xact_replay_timestamp() else " + postmasterStart + " end)::pg_catalog.numeric, " +
-			logical + ", pg_catalog.encode(pg_catalog.timestamptz_send(" + lastStart + "), 'hex') from pg_catalog.pg_is_in_recovery() r"
-	}
-	return query(lastStartOrRecovery), query(postmasterStart)
+	return progressQuery(logical, lastStartOrRecovery), progressQuery(logical, postmasterStart)
+}
+
+func progressQuery(logical, lastStart string) string {
+	return "select " + runID + ", " +
+		"case when r then pg_catalog.pg_last_wal_replay_lsn() else pg_catalog.pg_current_wal_flush_lsn() end, " +
+		"case when r then pg_catalog.pg_last_wal_receive_lsn() end, " +
+		"case when r then pg_catalog.pg_is_wal_replay_paused() or not exists (select from pg_catalog.pg_stat_wal_receiver) end, " +
+		"pg_catalog.date_part('epoch', pg_catalog.now() - " +
+		"case when r then pg_catalog.pg_last_xact_replay_timestamp() else " + postmasterStart + " end)::pg_catalog.numeric, " +
+		logical + ", pg_catalog.encode(pg_catalog.timestamptz_send(" + lastStart + "), 'hex') from pg_catalog.pg_is_in_recovery() r"
 }
 
 const postmasterStart = "pg_catalog.pg_postmaster_start_time()"
@@ -129,35 +130,26 @@ const lastStartOrRecovery = "greatest(" + postmasterStart + ", " +
 	"case when pg_catalog.current_setting('server_version_num')::pg_catalog.int4 >= 150000 " +
 	"then (pg_catalog.pg_stat_get_archiver()).stats_reset end)"
 
-// logicalProgress describes logical replication. PostgreSQL's subscriptions know their slot; pglogical and
-// Spock give a replication origin the name of its slot.
-const logicalProgress = "pg_catalog.array_to_string(array(" +
-	"select s.subslotname::pg_catalog.text from pg_catalog.pg_subscription s where s.subdbid > 0 union all " +
-	"select o.roname from pg_catalog.pg_replication_origin o where o.roname !~ '^pg_'), ','), " +
-	"pg_catalog.array_to_string(array(select pg_catalog.concat(s.slot_name, ':', s.confirmed_flush_lsn, ':', s.active) " +
-	"from pg_catalog.pg_replication_slots s where s.database = pg_catalog.current_database()), ','), " +
+// logicalProgress describes logical replication.
+const logicalProgress = upstreamSlots + ", " + ownSlots + ", " +
 	"exists (select from pg_catalog.pg_subscription_rel t where t.srrelid > 0 and t.srsubstate not in ('s', 'r')), " +
 	"not r and " + subscriptionDisconnected
+
+// upstreamSlots lists the slots that the server reads. PostgreSQL's subscriptions know their slot; pglogical and
+// Spock give a replication origin the name of its slot.
+const upstreamSlots = "pg_catalog.array_to_string(array(" +
+	"select s.subslotname::pg_catalog.text from pg_catalog.pg_subscription s where s.subdbid > 0 union all " +
+	"select o.roname from pg_catalog.pg_replication_origin o where o.roname !~ '^pg_'), ',')"
+
+// ownSlots lists the logical slots of the database.
+const ownSlots = "pg_catalog.array_to_string(array(select pg_catalog.concat(s.slot_name, ':', s.confirmed_flush_lsn, ':', s.active) " +
+	"from pg_catalog.pg_replication_slots s where s.database = pg_catalog.current_database()), ',')"
 
 // subscriptionDisconnected is true if the database has more enabled subscriptions than apply
 // workers that have heard from their provider.
 const subscriptionDisconnected = "(select pg_catalog.count(*) from pg_catalog.pg_subscription s where s.subenabled and s.subdbid = " + databaseID + ") > " +
 	"(select pg_catalog.count(*) from pg_catalog.pg_stat_get_subscription(null) w where w.relid is null and w.received_lsn is not null " +
 	"and (select a.datid from pg_catalog.pg_stat_get_activity(w.pid) a) = " + databaseID + ")"
-
-// extensionDisconnected is true if pglogical or Spock has a subscription in the database, but
-// no apply worker. Their catalogs need privileges, so it goes by the names of origins, such as
-// pgl_shop_provider_subscription, and of workers.
-const extensionDisconnected = "exists (select from pg_catalog.pg_replication_origin o " +
-	"where pg_catalog.strpos(o.roname, pg_catalog.concat('_', " + databaseInOrigin + ", '_')) = 4) " +
-	"and not exists (select from pg_catalog.pg_stat_get_activity(null) a " +
-	"where a.application_name ~ '^(pglogical|spock) apply' and a.datid = " + databaseID + ")"
-
-// databaseInOrigin is the database's name as pglogical spells it in an origin's name. A name of more than 16 bytes
-// becomes its first eight characters and seven digits of its hash, and "_" replaces what a slot's name can't have.
-const databaseInOrigin = "(select pg_catalog.regexp_replace(case when pg_catalog.octet_length(n) <= 16 then n::pg_catalog.text else " +
-	"pg_catalog.concat(pg_catalog.left(n, 8), pg_catalog.left(pg_catalog.lpad(pg_catalog.to_hex(pg_catalog.hashname(n)), 8, '0'), 7)) end, " +
-	"'[^a-z0-9]', '_', 'g') from pg_catalog.current_database() n)"
 
 const databaseID = "(select d.oid from pg_catalog.pg_database d where d.datname = pg_catalog.current_database())"
 

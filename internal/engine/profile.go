@@ -47,10 +47,11 @@ type Profile struct {
 	// table; whether an enabled subscription isn't streaming; and when the server last started or
 	// recovered from a crash. Lists are comma-separated. With
 	// SharedStorage the row says only whether the server is a standby, and its lag in
-	// milliseconds. Empty if the servers don't lag, or can't tell.
+	// milliseconds. The two lists of slots, and whether a subscription isn't streaming, may follow.
+	// Empty if the servers don't lag, or can't tell.
 	Progress string
 	// ProgressFallback replaces Progress if the server refuses that. It needs fewer privileges, and
-	// its last column misses a recovery from a crash. Empty if there is no such query.
+	// it misses a recovery from a crash, or with SharedStorage the subscriptions. Empty if there is no such query.
 	ProgressFallback string
 	// Peers asks a server of a cluster whose servers have different identifiers for one
 	// row: whether it is the coordinator, or NULL if there is none, and the comma-separated

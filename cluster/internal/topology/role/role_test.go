@@ -104,7 +104,7 @@ func TestNames(t *testing.T) {
 		require.NotEmpty(t, r.String())
 	}
 	require.Equal(t, "Unknown", Role(99).String())
-	for r := ReasonRecovery; r <= ReasonSubscriber; r++ {
+	for r := ReasonRecovery; r <= ReasonUnchecked; r++ {
 		require.NotEmpty(t, r.String())
 	}
 	require.Empty(t, Reason(99).String()+ReasonNone.String())

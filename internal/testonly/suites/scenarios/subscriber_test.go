@@ -3,6 +3,7 @@ package scenarios_test
 import (
 	"database/sql"
 	"fmt"
+	"net/url"
 	"testing"
 	"time"
 
@@ -250,7 +251,7 @@ func TestPglogicalSubscriberOfAnyDatabaseGetsNoWrites(t *testing.T) {
 	opts := pgtest.Options{Settings: map[string]string{"max_worker_processes": "32"}}
 	provider, subscriber := pgtest.StartPglogical(t, opts), pgtest.StartPglogical(t, opts)
 	servers := []*pgtest.Server{provider, subscriber}
-	names := []string{"shop", "my-shop", "Sales", "billing_production", "exactly_16_bytes"}
+	names := []string{"shop", "my-shop", "Sales", "billing_production", "exactly_16_bytes", "büro", "bücher_und_zeitschriften"}
 	dsnOf := func(s *pgtest.Server, name string) string {
 		return fmt.Sprintf("host=127.0.0.1 port=%d user=postgres sslmode=disable dbname=%s", s.Port(), name)
 	}
@@ -272,14 +273,57 @@ func TestPglogicalSubscriberOfAnyDatabaseGetsNoWrites(t *testing.T) {
 		execAll(t, subscriber, "select count(pg_log_backend_memory_contexts(pid))::text from pg_stat_activity where application_name ~ '^pglogical (manager|supervisor)'")
 		assert.Equal(c, fmt.Sprint(len(names)), drivertest.Control(t, provider, "select count(*)::text from pg_stat_replication where state = 'streaming'"))
 	})
+	// The name of this database begins like that of a subscriber, but it subscribes to nothing.
+	const sibling = "billing_preproduction"
+	execAll(t, subscriber, "create role app login", "create database "+sibling)
+	execAll(t, provider, "create role app login")
+	execIn(subscriber, sibling, "create sequence ids; create extension pglogical")
+	for _, name := range append(names, sibling) {
+		execIn(subscriber, name, "grant all on ids to app; revoke execute on function hashname from public")
+	}
 	require.NoError(t, provider.Kill())
 	drivertest.Replicated(t, subscriber, "select ("+noApplyWorker+")::text", "true")
-	for _, name := range names {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			requireNoWriter(t, drivertest.OpenDSN(t, drivertest.Listed(servers, "dbname="+name)))
+	for _, user := range []string{"user=postgres", "user=app"} {
+		for _, name := range names {
+			runWithoutStalls(t, name+" "+user, func(t *testing.T) {
+				db := drivertest.OpenDSN(t, drivertest.Listed(servers, user, "dbname="+url.QueryEscape(name)))
+				_, err := db.ExecContext(within(t, 5*time.Second), "select nextval('ids')")
+				require.ErrorIs(t, err, driver.ErrNoNode)
+				require.ErrorContains(t, err, "subscriber")
+			})
+		}
+		runWithoutStalls(t, sibling+" "+user, func(t *testing.T) {
+			db := drivertest.OpenDSN(t, drivertest.Listed(servers, user, "dbname="+sibling))
+			require.Equal(t, []int{subscriber.Port()}, writePorts(t, db))
 		})
 	}
+}
+
+// The servers imitate the functions by which the driver recognises Aurora.
+func TestSubscriberOnAuroraGetsNoWrites(t *testing.T) {
+	t.Parallel()
+	servers := logicalServers(t, 2)
+	subscriber, provider := servers[0], servers[1]
+	for _, s := range servers {
+		execAll(t, s, "create function pg_catalog.aurora_db_instance_identifier() returns text language sql return 'db-"+port(s)+"'",
+			"create function pg_catalog.aurora_replica_status(out server_id text, out replica_lag_in_msec real, out last_update_timestamp timestamptz) "+
+				"language sql as $$ select 'db', 0::real, now() $$")
+	}
+	subscribe(t, subscriber, provider)
+	list := drivertest.Listed(servers, "user=app", "writer_order=listed", "engine=mesh")
+	runWithoutStalls(t, "the provider runs", func(t *testing.T) {
+		db := drivertest.OpenDSN(t, list)
+		require.Equal(t, []int{provider.Port()}, writePorts(t, db))
+		require.Equal(t, "aurora", drivertest.ClusterOf(t, db).Stats().Nodes[0].Engine)
+	})
+	require.NoError(t, provider.Kill())
+	drivertest.Replicated(t, subscriber, "select count(received_lsn)::text from pg_stat_subscription", "0")
+	db := drivertest.OpenDSN(t, list)
+	requireNoWriter(t, db)
+
+	name := subscriptionName(subscriber, provider)
+	execAll(t, subscriber, "alter subscription "+name+" disable", "alter subscription "+name+" set (slot_name = none)", "drop subscription "+name)
+	require.Equal(t, []int{subscriber.Port()}, writePorts(t, db), "the operator has promoted it")
 }
 
 // A subscriber doesn't refuse writes as a standby does, so the driver has to.

@@ -2,6 +2,7 @@ package scenarios_test
 
 import (
 	"database/sql"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -186,4 +187,47 @@ func TestWarningOfMaxLagWithoutPgDatabase(t *testing.T) {
 			require.Equal(t, warnings, strings.Count(all, "permission denied for table pg_database"), "each warning has its cause")
 		})
 	}
+}
+
+// Without these privileges, an old primary looks like the promoted server.
+func TestRivalsThatCannotBeCheckedGetNoWrites(t *testing.T) {
+	t.Parallel()
+	old, promoted := pair(t, "create role app login")
+	require.NoError(t, promoted.Promote())
+	execBoth := func(statement string) {
+		execAll(t, old, statement)
+		execAll(t, promoted, statement)
+	}
+	execBoth("create sequence ids")
+	execBoth("grant all on ids to app")
+	list := listOf("user=app", old, promoted)
+	for _, function := range []string{"pg_control_system", "pg_control_checkpoint"} {
+		execBoth("revoke execute on function " + function + " from public")
+		runWithoutStalls(t, function, func(t *testing.T) {
+			_, err := drivertest.OpenDSN(t, list).ExecContext(within(t, 5*time.Second), "select nextval('ids')")
+			require.ErrorIs(t, err, cluster.ErrNoNode)
+			require.ErrorContains(t, err, "the role lacks a privilege")
+
+			require.Equal(t, []int{promoted.Port()}, writePorts(t, drivertest.OpenDSN(t, listOf("user=app", promoted))), "one server")
+			require.NotEmpty(t, writePorts(t, drivertest.OpenDSN(t, list+"&engine=mesh")), "a named mesh")
+		})
+		execBoth("grant execute on function " + function + " to public")
+	}
+	execBoth("revoke execute on function pg_control_checkpoint from public")
+	drivertest.WithRealServers(t, func(t *testing.T, outside func(func() error)) {
+		db := drivertest.OpenDSN(t, list+"&read_from=any")
+		conn, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		defer conn.Close()
+		tx, err := conn.BeginTx(t.Context(), &sql.TxOptions{ReadOnly: true})
+		require.NoError(t, err)
+		_, err = tx.Exec("set application_name = 'bound'")
+		require.NoError(t, errors.Join(err, tx.Commit()))
+		_, err = conn.ExecContext(t.Context(), "select nextval('ids')")
+		require.ErrorContains(t, err, "takes no writes", "a session that can't leave its node")
+
+		outside(old.Kill)
+		pass(3 * time.Second)
+		require.Equal(t, []int{promoted.Port()}, writePorts(t, db), "the operator has stopped the old primary")
+	})
 }
