@@ -56,7 +56,7 @@ func (byKey) Pick(v *View, r Request) int {
 
 func pickers() []Picker {
 	all := []Picker{byKey{}}
-	for _, name := range Names() {
+	for _, name := range builtInNames() {
 		p, err := Parse(name)
 		if err != nil {
 			panic(err)
@@ -291,16 +291,16 @@ func TestSet(t *testing.T) {
 }
 
 func TestParse(t *testing.T) {
-	for _, name := range Names() {
+	for _, name := range builtInNames() {
 		p, err := Parse(name)
 		require.NoError(t, err)
 		assert.Equal(t, name, p.Name())
 	}
 	p, err := Parse("")
 	require.NoError(t, err)
-	assert.Equal(t, DefaultName, p.Name())
+	assert.Equal(t, defaultName, p.Name())
 	_, err = Parse("best")
-	for _, name := range Names() {
+	for _, name := range builtInNames() {
 		assert.ErrorContains(t, err, name)
 	}
 	assert.ErrorContains(t, err, `"best"`)

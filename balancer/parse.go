@@ -9,14 +9,14 @@ import (
 
 // DefaultName names the default picker. P2C needs no configuration and
 // considers both load and latency.
-const DefaultName = "p2c"
+const defaultName = "p2c"
 
 func builtinPickers() []Picker {
 	return []Picker{P2C{}, LeastInFlight{}, RoundRobin{}, Weighted{}, Random{}, Zone{}, Affinity{}}
 }
 
-// Names returns the names that Parse accepts, in the order of the documentation.
-func Names() (names []string) {
+// builtInNames returns the names that Parse accepts, in the order of the documentation.
+func builtInNames() (names []string) {
 	for _, p := range builtinPickers() {
 		names = append(names, p.Name())
 	}
@@ -24,10 +24,10 @@ func Names() (names []string) {
 }
 
 // Parse returns the picker with the given name; the empty name means
-// DefaultName. The error for an unknown name lists all names.
+// "p2c". The error for an unknown name lists all names.
 func Parse(name string) (Picker, error) {
-	if i := slices.Index(Names(), cmp.Or(name, DefaultName)); i >= 0 {
+	if i := slices.Index(builtInNames(), cmp.Or(name, defaultName)); i >= 0 {
 		return builtinPickers()[i], nil
 	}
-	return nil, fmt.Errorf("balancer: unknown picker %q: want one of %s", name, strings.Join(Names(), ", "))
+	return nil, fmt.Errorf("balancer: unknown picker %q: want one of %s", name, strings.Join(builtInNames(), ", "))
 }

@@ -74,7 +74,7 @@ const (
 	// breakerTrials operations are admitted while half-open. As many successes close the breaker.
 	breakerTrials = 3
 	// breakerTrialTimeout is how long a trial must run without a failure to count as a success.
-	// The breaker detects broken connections; the Detector handles slow and frozen nodes.
+	// The breaker detects broken connections; the phiDetector handles slow and frozen nodes.
 	breakerTrialTimeout = 250 * time.Millisecond
 	// breakerOpenTimeout is how long the breaker stays open: the time of four probes.
 	breakerOpenTimeout = time.Second

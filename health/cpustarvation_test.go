@@ -15,7 +15,7 @@ func TestAnswerThatWaitsForCPUCounts(t *testing.T) {
 	m := NewMonitor(Config{Nodes: []Node{{Name: "answers"}, {Name: "frozen"}}})
 	now := time.Now()
 	for _, n := range m.nodes {
-		n.machine = Machine{State: Up}
+		n.machine = stateMachine{State: Up}
 		n.beginProbe(now.Add(-Ceiling), 0)
 	}
 	go m.nodes[0].Pulse.Touch() // ends at once

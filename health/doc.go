@@ -15,9 +15,7 @@
 // [NewMonitor] and [Monitor.Start], and read [Monitor.View]. Report the connection errors of real
 // operations to [Monitor.Observe].
 //
-// The decisions are pure functions: [Step] computes a node's next state after an event. [Judge]
-// uses a [Detector] to decide what it means that a node hasn't responded for some time. The package
-// knows nothing of pools, SQL or load balancing.
+// The package knows nothing of pools, SQL or load balancing.
 //
 // The documentation uses these terms:
 //   - A probe is a small request that checks a node's health.

@@ -14,7 +14,7 @@ import (
 	"github.com/anywriter/anywriter/internal/word"
 )
 
-// Kind is the type of an Event. The zero value is EventNone.
+// Kind is the type of an event. The zero value is EventNone.
 type Kind uint8
 
 const (
@@ -115,50 +115,44 @@ func kindOfState(code string) Kind {
 	}
 }
 
-// Event describes something that happened to a node. [Step] computes the node's next state from it.
-type Event struct {
+// nodeEvent describes something that happened to a node. transition computes the node's next state from it.
+type nodeEvent struct {
 	// Kind says what happened.
 	Kind Kind
 	// RoundTrip is the probe's round-trip time, for EventProbeOK.
 	RoundTrip time.Duration
 	// Alive is true if the node sent data on any socket after the reported failure began.
 	Alive bool
-	// Intact is true if the node has open connections that appear to work. Step then doesn't close
+	// Intact is true if the node has open connections that appear to work. transition then doesn't close
 	// those connections merely because the node refuses a new connection.
 	Intact bool
 	// Probe is true if the event is the result of a probe and not of an operation.
 	Probe bool
 	// Short is true if the cluster is short of nodes: fewer than half of all nodes are serving. A
 	// node that has gone Down repeatedly must normally pass its probes for up to 4 s before it gets
-	// work again. If Short is true, Step skips that wait.
+	// work again. If Short is true, transition skips that wait.
 	Short bool
 	// Alone is true if no other node is serving. A single successful probe then lets the node get
 	// work again.
 	Alone bool
 }
 
-// Action is a side effect that the caller of Step must perform. The zero value is ActionNone.
-type Action uint8
+// sideEffect is a side effect that the caller of transition must perform. The zero value is actionNone.
+type sideEffect uint8
 
 const (
-	// ActionNone does nothing.
-	ActionNone Action = iota
-	// ActionCut refuses new dials to the node and then closes its sockets.
-	ActionCut
-	// ActionAllow permits new connections to the node again, so that the caller can refill its
+	// actionNone does nothing.
+	actionNone sideEffect = iota
+	// actionCut refuses new dials to the node and then closes its sockets.
+	actionCut
+	// actionAllow permits new connections to the node again, so that the caller can refill its
 	// pool.
-	ActionAllow
-	// ActionProbe probes the node as soon as possible.
-	ActionProbe
-	// ActionForget discards the node's latency figures.
-	ActionForget
+	actionAllow
+	// actionProbe probes the node as soon as possible.
+	actionProbe
+	// actionForget discards the node's latency figures.
+	actionForget
 )
 
 // String returns the name of a.
-func (a Action) String() string { return enumName(a, "None", "Cut", "Allow", "Probe", "Forget") }
-
-// MarshalText returns the name of a.
-func (a Action) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
-
-// UnmarshalText parses a result of MarshalText.
-func (a *Action) UnmarshalText(text []byte) error { return word.Read(text, a) }
+func (a sideEffect) String() string { return enumName(a, "None", "Cut", "Allow", "Probe", "Forget") }

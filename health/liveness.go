@@ -5,34 +5,34 @@ import (
 	"time"
 )
 
-// Liveness is the result of a liveness check, which tells a busy node from a frozen node while a
+// livenessResult is the result of a liveness check, which tells a busy node from a frozen node while a
 // probe is late. The check opens a new connection; see [Pulse.CheckBy]. A frozen node doesn't
 // respond to that connection. A busy node, such as a pooler with no free server connection, does.
-// The zero value is LivenessUnknown.
-type Liveness uint8
+// The zero value is livenessUnknown.
+type livenessResult uint8
 
 const (
-	// LivenessUnknown means that the node does not support liveness checks.
-	LivenessUnknown Liveness = iota
-	// LivenessAsked means that a check is due or running, and hasn't timed out yet.
-	LivenessAsked
-	// LivenessProven means that the last check succeeded, and is so recent that no new check is
+	// livenessUnknown means that the node does not support liveness checks.
+	livenessUnknown livenessResult = iota
+	// livenessAsked means that a check is due or running, and hasn't timed out yet.
+	livenessAsked
+	// livenessProven means that the last check succeeded, and is so recent that no new check is
 	// due.
-	LivenessProven
-	// LivenessLost means that a check has timed out.
-	LivenessLost
+	livenessProven
+	// livenessLost means that a check has timed out.
+	livenessLost
 )
 
 // String returns the name of l.
-func (l Liveness) String() string { return enumName(l, "Unknown", "Asked", "Proven", "Lost") }
+func (l livenessResult) String() string { return enumName(l, "Unknown", "Asked", "Proven", "Lost") }
 
 const (
 	// checkValidity is how long a successful check counts. Each check costs PostgreSQL a
 	// process for about a millisecond, and a node that freezes is still found within a second.
 	checkValidity = 500 * time.Millisecond
-	// minCheckTimeout lets a check that starts at SuspectFloor time out before CutFloor.
+	// minCheckTimeout lets a check that starts at suspectFloor time out before CutFloor.
 	// A node on a local network needs about a millisecond.
-	minCheckTimeout = CutFloor - SuspectFloor - 50*time.Millisecond
+	minCheckTimeout = CutFloor - suspectFloor - 50*time.Millisecond
 	// checkRoundTrips allows one round trip to connect, one for the request and one as a margin.
 	checkRoundTrips = 3
 	// maxCalibrationChecks is how many checks are timed after a slow login. The fastest
@@ -85,14 +85,14 @@ func (c *livenessChecker) calibrationDue(now time.Time) bool {
 }
 
 // state returns the node's Liveness. Time before epoch does not count towards the timeout.
-func (c *livenessChecker) state(now, epoch time.Time, timeout time.Duration) Liveness {
+func (c *livenessChecker) state(now, epoch time.Time, timeout time.Duration) livenessResult {
 	switch {
 	case !c.unansweredSince.IsZero() && now.Sub(later(c.unansweredSince, epoch)) >= timeout:
-		return LivenessLost
+		return livenessLost
 	case c.unansweredSince.IsZero() && !c.due(now):
-		return LivenessProven
+		return livenessProven
 	default:
-		return LivenessAsked
+		return livenessAsked
 	}
 }
 

@@ -18,27 +18,27 @@ import (
 // TestJudgeLiveness combines silences with the results of liveness checks.
 func TestJudgeLiveness(t *testing.T) {
 	fast := detectorWith(repeat(ms, window)...)
-	good := Outlook{Nodes: 3, OthersServing: 2, OtherAnswered: true}
+	good := silenceFacts{Nodes: 3, OthersServing: 2, OtherAnswered: true}
 	for _, c := range []struct {
 		silence  time.Duration
-		outlook  Outlook
-		liveness Liveness
-		want     Judgement
+		outlook  silenceFacts
+		liveness livenessResult
+		want     judgement
 	}{
-		{149 * ms, good, LivenessAsked, Wait},
-		{150 * ms, good, LivenessAsked, Late},
-		{time.Minute, good, LivenessAsked, Late},
-		{time.Minute, Outlook{Nodes: 1}, LivenessAsked, Late},
-		{399 * ms, good, LivenessLost, Late},
-		{400 * ms, good, LivenessLost, Frozen},
-		{400 * ms, Outlook{Nodes: 1}, LivenessLost, Late},
-		{2000 * ms, Outlook{Nodes: 1}, LivenessLost, Frozen},
-		{0, good, LivenessProven, Busy},
-		{time.Minute, good, LivenessProven, Busy},
-		{time.Minute, Outlook{Nodes: 1}, LivenessProven, Busy},
+		{149 * ms, good, livenessAsked, judgedWait},
+		{150 * ms, good, livenessAsked, judgedLate},
+		{time.Minute, good, livenessAsked, judgedLate},
+		{time.Minute, silenceFacts{Nodes: 1}, livenessAsked, judgedLate},
+		{399 * ms, good, livenessLost, judgedLate},
+		{400 * ms, good, livenessLost, judgedFrozen},
+		{400 * ms, silenceFacts{Nodes: 1}, livenessLost, judgedLate},
+		{2000 * ms, silenceFacts{Nodes: 1}, livenessLost, judgedFrozen},
+		{0, good, livenessProven, judgedBusy},
+		{time.Minute, good, livenessProven, judgedBusy},
+		{time.Minute, silenceFacts{Nodes: 1}, livenessProven, judgedBusy},
 	} {
 		c.outlook.Liveness = c.liveness
-		assert.Equal(t, c.want, Judge(c.silence, fast, c.outlook), "%v, %v, %+v", c.silence, c.liveness, c.outlook)
+		assert.Equal(t, c.want, judgeSilence(c.silence, fast, c.outlook), "%v, %v, %+v", c.silence, c.liveness, c.outlook)
 	}
 }
 
@@ -50,18 +50,18 @@ func TestChecks(t *testing.T) {
 		checks       livenessChecker
 		silenceEpoch time.Duration
 		now          time.Duration
-		state        Liveness
+		state        livenessResult
 		due          bool
 	}{
-		"none yet":             {livenessChecker{}, 0, 0, LivenessAsked, true},
-		"in flight":            {livenessChecker{active: active, unansweredSince: at(0)}, 0, 199 * ms, LivenessAsked, false},
-		"timed out":            {livenessChecker{active: active, unansweredSince: at(0)}, 0, 200 * ms, LivenessLost, false},
-		"process stalled":      {livenessChecker{active: active, unansweredSince: at(0)}, time.Second, 1199 * ms, LivenessAsked, false},
-		"failed":               {livenessChecker{unansweredSince: at(0), ended: at(10 * ms)}, 0, 59 * ms, LivenessAsked, false},
-		"failed, again":        {livenessChecker{unansweredSince: at(0), ended: at(10 * ms)}, 0, 60 * ms, LivenessAsked, true},
-		"answered":             {livenessChecker{answeredAt: at(0), ended: at(0)}, 0, checkValidity - ms, LivenessProven, false},
-		"answered long ago":    {livenessChecker{answeredAt: at(0), ended: at(0)}, 0, checkValidity, LivenessAsked, true},
-		"answered, then asked": {livenessChecker{active: active, answeredAt: at(0), unansweredSince: at(checkValidity)}, 0, checkValidity + 200*ms, LivenessLost, false},
+		"none yet":             {livenessChecker{}, 0, 0, livenessAsked, true},
+		"in flight":            {livenessChecker{active: active, unansweredSince: at(0)}, 0, 199 * ms, livenessAsked, false},
+		"timed out":            {livenessChecker{active: active, unansweredSince: at(0)}, 0, 200 * ms, livenessLost, false},
+		"process stalled":      {livenessChecker{active: active, unansweredSince: at(0)}, time.Second, 1199 * ms, livenessAsked, false},
+		"failed":               {livenessChecker{unansweredSince: at(0), ended: at(10 * ms)}, 0, 59 * ms, livenessAsked, false},
+		"failed, again":        {livenessChecker{unansweredSince: at(0), ended: at(10 * ms)}, 0, 60 * ms, livenessAsked, true},
+		"answered":             {livenessChecker{answeredAt: at(0), ended: at(0)}, 0, checkValidity - ms, livenessProven, false},
+		"answered long ago":    {livenessChecker{answeredAt: at(0), ended: at(0)}, 0, checkValidity, livenessAsked, true},
+		"answered, then asked": {livenessChecker{active: active, answeredAt: at(0), unansweredSince: at(checkValidity)}, 0, checkValidity + 200*ms, livenessLost, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			assert.Equal(t, c.state, c.checks.state(at(c.now), at(c.silenceEpoch), minCheckTimeout))

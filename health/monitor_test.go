@@ -313,7 +313,7 @@ func TestLateProbeCountsBeforeItIsAnswered(t *testing.T) {
 		r.nodes[0].mu.Lock()
 		defer r.nodes[0].mu.Unlock()
 		require.NotEmpty(t, r.nodes[0].silences)
-		assert.GreaterOrEqual(t, r.nodes[0].silences[0], SuspectFloor)
+		assert.GreaterOrEqual(t, r.nodes[0].silences[0], suspectFloor)
 		assert.IsIncreasing(t, r.nodes[0].silences)
 		assert.Less(t, r.nodes[0].silences[len(r.nodes[0].silences)-1], CutFloor, "then it is cut")
 		assert.Empty(t, r.nodes[1].silences)
@@ -585,7 +585,7 @@ func TestProcessStallIsNotSilence(t *testing.T) {
 		m := NewMonitor(Config{Nodes: []Node{{Name: "a"}, {Name: "b"}, {Name: "c"}}})
 		now := time.Now()
 		for _, n := range m.nodes {
-			n.machine = Machine{State: Up}
+			n.machine = stateMachine{State: Up}
 			n.beginProbe(now, 0)
 		}
 		m.clock.expectedWake = now.Add(tickInterval)
@@ -608,7 +608,7 @@ func TestProcessStallIsNotSilence(t *testing.T) {
 		m.publish(now)
 		assert.Equal(t, uint64(1), m.View().Stalls)
 		assert.Equal(t, now, m.View().LastStall)
-		m.advance(now.Add(SuspectFloor - time.Millisecond))
+		m.advance(now.Add(suspectFloor - time.Millisecond))
 		assert.Equal(t, []State{Up, Up, Up}, states(m))
 	})
 	t.Run("a wake-up in time", func(t *testing.T) {

@@ -21,8 +21,8 @@ type monitoredNode struct {
 	// calls counts the probes and liveness checks that have not returned.
 	calls sync.WaitGroup
 
-	machine  Machine
-	detector Detector
+	machine  stateMachine
+	detector phiDetector
 	probe    probeAttempt
 	schedule probeSchedule
 	checks   livenessChecker
@@ -43,17 +43,17 @@ func newMonitoredNode(ctx context.Context, i int, node Node) *monitoredNode {
 	return n
 }
 
-// perform carries out an action that Step returned.
-func (n *monitoredNode) perform(action Action, reason Reason, now time.Time) {
+// perform carries out an action that transition returned.
+func (n *monitoredNode) perform(action sideEffect, reason Reason, now time.Time) {
 	switch {
-	case action == ActionProbe:
+	case action == actionProbe:
 		n.schedule.next = earlier(n.schedule.next, later(now, n.schedule.lastEnd.Add(minProbeInterval)))
-	case action == ActionCut && n.Cut != nil:
+	case action == actionCut && n.Cut != nil:
 		n.report.Cuts++
 		n.Cut(reason)
-	case action == ActionAllow && n.Allow != nil:
+	case action == actionAllow && n.Allow != nil:
 		n.Allow()
-	case action == ActionForget && n.Forget != nil:
+	case action == actionForget && n.Forget != nil:
 		n.Forget()
 	}
 }
@@ -63,7 +63,7 @@ func (n *monitoredNode) snapshot(now time.Time) Report {
 	r.Name, r.RoundTrip, r.Weight = n.Name, n.detector.Mean(), 1
 	r.State, r.Reason, r.Since = n.machine.State, n.machine.Reason, n.machine.Since
 	if r.State == Recovering {
-		r.Weight = Weight(now.Sub(n.machine.RampSince))
+		r.Weight = slowStartWeight(now.Sub(n.machine.RampSince))
 	}
 	return r
 }
@@ -216,7 +216,7 @@ func earlier(a, b time.Time) time.Time {
 }
 
 const (
-	// minProbeInterval is the least time between two probes, even after ActionProbe.
+	// minProbeInterval is the least time between two probes, even after actionProbe.
 	minProbeInterval = 5 * time.Millisecond
 	// suspectInterval is the time between probes of a node that is not serving, so that a
 	// healthy node is soon restored.

@@ -13,8 +13,8 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
-func detectorWith(samples ...time.Duration) Detector {
-	var d Detector
+func detectorWith(samples ...time.Duration) phiDetector {
+	var d phiDetector
 	for _, s := range samples {
 		d = d.Observe(s)
 	}
@@ -47,68 +47,68 @@ func TestPhi(t *testing.T) {
 
 func TestThresholds(t *testing.T) {
 	for name, c := range map[string]struct {
-		d            Detector
+		d            phiDetector
 		suspect, cut time.Duration
 	}{
-		"nothing known":        {Detector{}, SuspectFloor, CutFloor},
-		"fast":                 {detectorWith(repeat(ms/5, 100)...), SuspectFloor, CutFloor},
+		"nothing known":        {phiDetector{}, suspectFloor, CutFloor},
+		"fast":                 {detectorWith(repeat(ms/5, 100)...), suspectFloor, CutFloor},
 		"200 ms":               {detectorWith(repeat(200*ms, 100)...), 354 * ms, 480 * ms},
 		"became 200 ms slow":   {detectorWith(append(repeat(ms, 100), 200*ms, 200*ms)...), 229 * ms, CutFloor},
 		"slow beyond measure":  {detectorWith(repeat(5*time.Second, 20)...), Ceiling / 2, Ceiling},
-		"negative round trips": {detectorWith(repeat(-time.Second, 20)...), SuspectFloor, CutFloor},
+		"negative round trips": {detectorWith(repeat(-time.Second, 20)...), suspectFloor, CutFloor},
 	} {
 		t.Run(name, func(t *testing.T) {
 			assert.InDelta(t, c.suspect.Seconds(), c.d.SuspectAfter().Seconds(), 0.002)
 			assert.InDelta(t, c.cut.Seconds(), c.d.CutAfter().Seconds(), 0.002)
 		})
 	}
-	assert.Zero(t, Detector{}.Mean())
+	assert.Zero(t, phiDetector{}.Mean())
 	assert.Equal(t, 2*ms, detectorWith(ms, 3*ms).Mean())
 }
 
 func TestJudge(t *testing.T) {
 	fast := detectorWith(repeat(ms, window)...)
-	good := Outlook{Nodes: 3, OthersServing: 2, OtherAnswered: true}
+	good := silenceFacts{Nodes: 3, OthersServing: 2, OtherAnswered: true}
 	for name, c := range map[string]struct {
 		silence time.Duration
-		outlook Outlook
-		want    Judgement
+		outlook silenceFacts
+		want    judgement
 	}{
-		"short":                               {149 * ms, good, Wait},
-		"late":                                {150 * ms, good, Late},
-		"nearly cut":                          {399 * ms, good, Late},
-		"cut":                                 {400 * ms, good, Frozen},
-		"no peer answered":                    {1999 * ms, Outlook{Nodes: 3, OthersServing: 2}, Late},
-		"fewer than half would stay":          {1999 * ms, Outlook{Nodes: 3, OthersServing: 1, OtherAnswered: true}, Late},
-		"half would stay":                     {400 * ms, Outlook{Nodes: 2, OthersServing: 1, OtherAnswered: true}, Frozen},
-		"half of four":                        {400 * ms, Outlook{Nodes: 4, OthersServing: 2, OtherAnswered: true}, Frozen},
-		"less than half of five":              {400 * ms, Outlook{Nodes: 5, OthersServing: 2, OtherAnswered: true}, Late},
-		"one node":                            {1999 * ms, Outlook{Nodes: 1}, Late},
-		"one node, ceiling":                   {2000 * ms, Outlook{Nodes: 1}, Frozen},
-		"ceiling, no peer answered":           {2000 * ms, Outlook{Nodes: 3, OthersServing: 2}, Frozen},
-		"ceiling, fewer than half would stay": {2000 * ms, Outlook{Nodes: 3, OtherAnswered: true}, Frozen},
+		"short":                               {149 * ms, good, judgedWait},
+		"late":                                {150 * ms, good, judgedLate},
+		"nearly cut":                          {399 * ms, good, judgedLate},
+		"cut":                                 {400 * ms, good, judgedFrozen},
+		"no peer answered":                    {1999 * ms, silenceFacts{Nodes: 3, OthersServing: 2}, judgedLate},
+		"fewer than half would stay":          {1999 * ms, silenceFacts{Nodes: 3, OthersServing: 1, OtherAnswered: true}, judgedLate},
+		"half would stay":                     {400 * ms, silenceFacts{Nodes: 2, OthersServing: 1, OtherAnswered: true}, judgedFrozen},
+		"half of four":                        {400 * ms, silenceFacts{Nodes: 4, OthersServing: 2, OtherAnswered: true}, judgedFrozen},
+		"less than half of five":              {400 * ms, silenceFacts{Nodes: 5, OthersServing: 2, OtherAnswered: true}, judgedLate},
+		"one node":                            {1999 * ms, silenceFacts{Nodes: 1}, judgedLate},
+		"one node, ceiling":                   {2000 * ms, silenceFacts{Nodes: 1}, judgedFrozen},
+		"ceiling, no peer answered":           {2000 * ms, silenceFacts{Nodes: 3, OthersServing: 2}, judgedFrozen},
+		"ceiling, fewer than half would stay": {2000 * ms, silenceFacts{Nodes: 3, OtherAnswered: true}, judgedFrozen},
 	} {
 		t.Run(name, func(t *testing.T) {
-			assert.Equal(t, c.want, Judge(c.silence, fast, c.outlook))
+			assert.Equal(t, c.want, judgeSilence(c.silence, fast, c.outlook))
 		})
 	}
 }
 
 func TestNextCheckIsAlwaysAhead(t *testing.T) {
 	d := detectorWith(repeat(ms, window)...)
-	assert.Equal(t, SuspectFloor, NextCheck(0, d))
-	assert.Equal(t, CutFloor, NextCheck(SuspectFloor, d))
-	assert.Equal(t, Ceiling, NextCheck(CutFloor, d))
+	assert.Equal(t, suspectFloor, nextCheckAt(0, d))
+	assert.Equal(t, CutFloor, nextCheckAt(suspectFloor, d))
+	assert.Equal(t, Ceiling, nextCheckAt(CutFloor, d))
 	for s := time.Duration(0); s < 5*time.Second; s += ms {
-		require.Greater(t, NextCheck(s, d), s)
+		require.Greater(t, nextCheckAt(s, d), s)
 	}
 }
 
 func TestWeight(t *testing.T) {
-	assert.InDelta(t, minWeight, Weight(0), 1e-9)
-	assert.InDelta(t, 0.5, Weight(RampDuration/2), 1e-9)
-	assert.InDelta(t, 1.0, Weight(RampDuration), 1e-9)
-	assert.InDelta(t, 1.0, Weight(time.Hour), 1e-9)
+	assert.InDelta(t, minWeight, slowStartWeight(0), 1e-9)
+	assert.InDelta(t, 0.5, slowStartWeight(RampDuration/2), 1e-9)
+	assert.InDelta(t, 1.0, slowStartWeight(RampDuration), 1e-9)
+	assert.InDelta(t, 1.0, slowStartWeight(time.Hour), 1e-9)
 }
 
 func TestPulse(t *testing.T) {

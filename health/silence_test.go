@@ -71,7 +71,7 @@ func TestOverdueProbeIsAborted(t *testing.T) {
 		began := time.Now()
 		now, n := began, m.nodes[0]
 		for _, n := range m.nodes {
-			n.machine = Machine{State: Up}
+			n.machine = stateMachine{State: Up}
 			n.beginProbe(now, 0)
 		}
 		m.clock.lastWake = now

@@ -38,15 +38,15 @@ const (
 	minWeight = 0.1
 )
 
-// Weight returns the fraction of its normal share of the work that a node should get, sinceRecovery
+// slowStartWeight returns the fraction of its normal share of the work that a node should get, sinceRecovery
 // after it began to recover. The result grows from 0.1 to 1 during [RampDuration].
-func Weight(sinceRecovery time.Duration) float64 {
+func slowStartWeight(sinceRecovery time.Duration) float64 {
 	return min(max(minWeight, float64(sinceRecovery)/float64(RampDuration)), 1)
 }
 
-// Machine is the health state machine of one node. The zero value is in state
-// Unknown. It is a plain value: Step returns a new one.
-type Machine struct {
+// stateMachine is the health state machine of one node. The zero value is in state
+// Unknown. It is a plain value: transition returns a new one.
+type stateMachine struct {
 	// State is the node's state.
 	State State
 	// Reason is the cause of State.
@@ -96,9 +96,9 @@ func (e ejectionState) duration() time.Duration {
 	return min(baseEjectionTime<<min(e.count-2, 8), maxEjectionTime)
 }
 
-// Step applies an event to a node's state machine. It returns the new machine, and the actions that
+// transition applies an event to a node's state machine. It returns the new machine, and the actions that
 // the caller must perform. It is a pure function.
-func Step(m Machine, ev Event, now time.Time) (Machine, []Action) {
+func transition(m stateMachine, ev nodeEvent, now time.Time) (stateMachine, []sideEffect) {
 	switch ev.Kind {
 	case EventProbeOK:
 		return m.onProbeOK(ev, now)
@@ -115,15 +115,15 @@ func Step(m Machine, ev Event, now time.Time) (Machine, []Action) {
 			return m.to(Suspect, ReasonBusy, now), nil
 		}
 	case EventAnswered:
-		return m, []Action{ActionProbe}
+		return m, []sideEffect{actionProbe}
 	case EventRole:
 		if m.State != Down {
-			return m, []Action{ActionProbe}
+			return m, []sideEffect{actionProbe}
 		}
 	case EventBreakerOpen:
 		m.breakerOpen = true
 		if m.State.Serving() {
-			return m.to(Suspect, ReasonBreaker, now), []Action{ActionProbe}
+			return m.to(Suspect, ReasonBreaker, now), []sideEffect{actionProbe}
 		}
 	case EventBreakerClosed:
 		m.breakerOpen = false
@@ -138,14 +138,14 @@ func Step(m Machine, ev Event, now time.Time) (Machine, []Action) {
 	return m, nil
 }
 
-func (m Machine) is(s State, r Reason) bool { return m.State == s && m.Reason == r }
+func (m stateMachine) is(s State, r Reason) bool { return m.State == s && m.Reason == r }
 
-func (m Machine) isCut() bool { return m.State == Down && m.ejection.cut }
+func (m stateMachine) isCut() bool { return m.State == Down && m.ejection.cut }
 
-func (m Machine) hasServed() bool { return !m.ejection.servingSince.IsZero() }
+func (m stateMachine) hasServed() bool { return !m.ejection.servingSince.IsZero() }
 
 // to returns m with the given state and reason.
-func (m Machine) to(s State, r Reason, now time.Time) Machine {
+func (m stateMachine) to(s State, r Reason, now time.Time) stateMachine {
 	if m.State != s {
 		m.Since = now
 	}
@@ -157,7 +157,7 @@ func (m Machine) to(s State, r Reason, now time.Time) Machine {
 }
 
 // restore makes a node Up again, or Recovering if its slow start has not ended.
-func (m Machine) restore(now time.Time) Machine {
+func (m stateMachine) restore(now time.Time) stateMachine {
 	if !m.RampSince.IsZero() && now.Sub(m.RampSince) < RampDuration {
 		return m.to(Recovering, ReasonRecovered, now)
 	}
@@ -166,7 +166,7 @@ func (m Machine) restore(now time.Time) Machine {
 
 // markDown makes a node Down and cuts its sockets if cut is true. A node that is already
 // Down can still be cut, but only once.
-func (m Machine) markDown(r Reason, cut bool, now time.Time) (Machine, []Action) {
+func (m stateMachine) markDown(r Reason, cut bool, now time.Time) (stateMachine, []sideEffect) {
 	if m.State == Down && (m.ejection.cut || !cut) {
 		return m, nil
 	}
@@ -178,30 +178,30 @@ func (m Machine) markDown(r Reason, cut bool, now time.Time) (Machine, []Action)
 	}
 	m.ejection.cut = cut
 	if cut {
-		return m.to(Down, r, now), []Action{ActionCut}
+		return m.to(Down, r, now), []sideEffect{actionCut}
 	}
 	return m.to(Down, r, now), nil
 }
 
 // onDrain handles a 57P01 error. The first one triggers a probe, which soon gets a
 // second one if the server is shutting down.
-func (m Machine) onDrain(now time.Time) (Machine, []Action) {
+func (m stateMachine) onDrain(now time.Time) (stateMachine, []sideEffect) {
 	repeated := within(m.lastDrainNotice, now, drainWindow)
 	m.lastDrainNotice = now
 	switch {
 	case m.State == Down, m.State == Draining:
 		return m, nil
 	case !repeated:
-		return m, []Action{ActionProbe}
+		return m, []sideEffect{actionProbe}
 	}
 	m.ejection.successes = 0
-	return m.to(Draining, ReasonDraining, now), []Action{ActionProbe}
+	return m.to(Draining, ReasonDraining, now), []sideEffect{actionProbe}
 }
 
 // within reports whether t is set and at most d before now.
 func within(t, now time.Time, d time.Duration) bool { return !t.IsZero() && now.Sub(t) <= d }
 
-func (m Machine) onProbeOK(ev Event, now time.Time) (Machine, []Action) {
+func (m stateMachine) onProbeOK(ev nodeEvent, now time.Time) (stateMachine, []sideEffect) {
 	m.failures = failureHistory{}
 	if m.ejection.successes == 0 {
 		m.ejection.firstSuccess = now
@@ -211,20 +211,20 @@ func (m Machine) onProbeOK(ev Event, now time.Time) (Machine, []Action) {
 	ejectionOver := ev.Short || now.Sub(m.ejection.firstSuccess) >= m.ejection.duration()
 	switch {
 	case m.State == Unknown, m.is(Down, ReasonLate) && !m.hasServed(): // Only the first login was slow.
-		return m.to(Up, ReasonNone, now), []Action{ActionAllow}
+		return m.to(Up, ReasonNone, now), []sideEffect{actionAllow}
 	case m.State == Suspect && m.breakerOpen:
 		return m.to(Suspect, ReasonBreaker, now), nil
 	case m.State == Suspect, m.State == Draining && (ev.Alone || confirmed && now.Sub(m.Since) >= minDrainTime):
 		return m.restore(now), nil
 	case m.State == Down && (ev.Alone || confirmed && ejectionOver):
 		m.RampSince = now
-		return m.to(Recovering, ReasonRecovered, now), []Action{ActionForget, ActionAllow}
+		return m.to(Recovering, ReasonRecovered, now), []sideEffect{actionForget, actionAllow}
 	}
 	return m, nil
 }
 
 // onFailure handles the events that end a run of successful probes.
-func (m Machine) onFailure(ev Event, now time.Time) (Machine, []Action) {
+func (m stateMachine) onFailure(ev nodeEvent, now time.Time) (stateMachine, []sideEffect) {
 	m.ejection.successes = 0
 	switch ev.Kind {
 	case EventFrozen:
@@ -253,7 +253,7 @@ func (m Machine) onFailure(ev Event, now time.Time) (Machine, []Action) {
 
 // demote handles an error response: a serving node becomes Suspect, and a Suspect node
 // goes Down at the threshold. Nothing is cut, because running statements may still succeed.
-func (m Machine) demote(r Reason, atThreshold bool, now time.Time) (Machine, []Action) {
+func (m stateMachine) demote(r Reason, atThreshold bool, now time.Time) (stateMachine, []sideEffect) {
 	switch {
 	case m.State == Unknown, m.State == Suspect && atThreshold:
 		return m.markDown(r, false, now)
@@ -264,19 +264,19 @@ func (m Machine) demote(r Reason, atThreshold bool, now time.Time) (Machine, []A
 }
 
 // onProbeTimeout handles an aborted probe. A node that sent other data meanwhile is only slow.
-func (m Machine) onProbeTimeout(ev Event, now time.Time) (Machine, []Action) {
+func (m stateMachine) onProbeTimeout(ev nodeEvent, now time.Time) (stateMachine, []sideEffect) {
 	switch {
 	case m.State == Unknown:
 		return m.markDown(ReasonLate, false, now)
 	case m.State.Serving() && !ev.Alive:
-		return m.to(Suspect, ReasonLate, now), []Action{ActionProbe}
+		return m.to(Suspect, ReasonLate, now), []sideEffect{actionProbe}
 	case m.State == Draining && !ev.Alive:
 		return m.markDown(ReasonDraining, true, now)
 	}
 	return m, nil
 }
 
-func (m Machine) onRefused(ev Event, now time.Time) (Machine, []Action) {
+func (m stateMachine) onRefused(ev nodeEvent, now time.Time) (stateMachine, []sideEffect) {
 	f := &m.failures
 	if now.Sub(f.lastRefusal) > refusalWindow {
 		f.refusals = 0
@@ -289,15 +289,15 @@ func (m Machine) onRefused(ev Event, now time.Time) (Machine, []Action) {
 	case gone && !mayRespond:
 		return m.markDown(ReasonRefused, !ev.Intact, now)
 	case m.State.Serving():
-		return m.to(Suspect, ReasonRefused, now), []Action{ActionProbe}
+		return m.to(Suspect, ReasonRefused, now), []sideEffect{actionProbe}
 	case m.State == Suspect:
-		return m, []Action{ActionProbe}
+		return m, []sideEffect{actionProbe}
 	}
 	return m, nil
 }
 
 // onConnError handles a broken connection or a dial timeout.
-func (m Machine) onConnError(ev Event, now time.Time) (Machine, []Action) {
+func (m stateMachine) onConnError(ev nodeEvent, now time.Time) (stateMachine, []sideEffect) {
 	reason := ReasonLate
 	if ev.Kind == EventReset {
 		m.failures.lastReset, reason = now, ReasonReset
@@ -316,14 +316,14 @@ func (m Machine) onConnError(ev Event, now time.Time) (Machine, []Action) {
 	case ev.Alive:
 		return m, nil
 	case m.State.Serving():
-		return m.to(Suspect, reason, now), []Action{ActionProbe}
+		return m.to(Suspect, reason, now), []sideEffect{actionProbe}
 	case (m.State == Suspect || m.State == Draining) && atThreshold:
 		// Something accepts connections and closes them, such as a proxy for a dead server.
 		return m.markDown(reason, !ev.Intact, now)
 	case ev.Probe && m.State == Unknown, ev.Probe && !ev.Intact && m.is(Down, ReasonReset):
 		return m.markDown(reason, true, now) // No working connection is left to spare.
 	case m.State == Draining, m.State == Suspect && m.failures.probes <= 1:
-		return m, []Action{ActionProbe}
+		return m, []sideEffect{actionProbe}
 	}
 	return m, nil
 }

@@ -11,18 +11,21 @@ import (
 // at is one event at a time after the start of a script.
 type at struct {
 	after time.Duration
-	event Event
+	event nodeEvent
 }
 
-func ev(after time.Duration, k Kind) at    { return at{after, Event{Kind: k}} }
-func probe(after time.Duration, k Kind) at { return at{after, Event{Kind: k, Probe: true}} }
-func alive(after time.Duration, k Kind) at { return at{after, Event{Kind: k, Alive: true}} }
-func short(after time.Duration, k Kind) at { return at{after, Event{Kind: k, Short: true}} }
-func alone(after time.Duration, k Kind) at { return at{after, Event{Kind: k, Alone: true}} }
+func ev(after time.Duration, k Kind) at    { return at{after, nodeEvent{Kind: k}} }
+func probe(after time.Duration, k Kind) at { return at{after, nodeEvent{Kind: k, Probe: true}} }
+func alive(after time.Duration, k Kind) at { return at{after, nodeEvent{Kind: k, Alive: true}} }
+func short(after time.Duration, k Kind) at { return at{after, nodeEvent{Kind: k, Short: true}} }
+func alone(after time.Duration, k Kind) at { return at{after, nodeEvent{Kind: k, Alone: true}} }
 func gone(after time.Duration) at {
-	return at{after, Event{Kind: EventReset, Probe: true, Alive: true}}
+	return at{after, nodeEvent{Kind: EventReset, Probe: true, Alive: true}}
 }
-func (a at) apply(m Machine) (Machine, []Action) { return Step(m, a.event, start.Add(a.after)) }
+
+func (a at) apply(m stateMachine) (stateMachine, []sideEffect) {
+	return transition(m, a.event, start.Add(a.after))
+}
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -35,31 +38,31 @@ func TestStep(t *testing.T) {
 		script  []at
 		state   State
 		reason  Reason
-		actions []Action // of the last event
+		actions []sideEffect // of the last event
 	}{
-		"first answer":                  {up, Up, ReasonNone, []Action{ActionAllow}},
+		"first answer":                  {up, Up, ReasonNone, []sideEffect{actionAllow}},
 		"second answer":                 {append(up, ev(ms, EventProbeOK)), Up, ReasonNone, nil},
-		"unknown and refused":           {[]at{ev(0, EventRefused)}, Down, ReasonRefused, []Action{ActionCut}},
+		"unknown and refused":           {[]at{ev(0, EventRefused)}, Down, ReasonRefused, []sideEffect{actionCut}},
 		"unknown and failed":            {[]at{ev(0, EventProbeFailed)}, Down, ReasonProbeFailed, nil},
 		"unknown and timed out":         {[]at{ev(0, EventProbeTimeout)}, Down, ReasonLate, nil},
 		"unknown and not ready":         {[]at{ev(0, EventNotReady)}, Down, ReasonNotReady, nil},
-		"unknown and hung up on":        {[]at{probe(0, EventReset)}, Down, ReasonReset, []Action{ActionCut}},
-		"unknown and frozen":            {[]at{ev(0, EventFrozen)}, Down, ReasonFrozen, []Action{ActionCut}},
+		"unknown and hung up on":        {[]at{probe(0, EventReset)}, Down, ReasonReset, []sideEffect{actionCut}},
+		"unknown and frozen":            {[]at{ev(0, EventFrozen)}, Down, ReasonFrozen, []sideEffect{actionCut}},
 		"unknown and late":              {[]at{ev(0, EventLate)}, Unknown, ReasonNone, nil},
 		"late":                          {append(up, ev(ms, EventLate)), Suspect, ReasonLate, nil},
 		"late, answered":                {append(up, ev(ms, EventLate), ev(2*ms, EventProbeOK)), Up, ReasonNone, nil},
-		"frozen":                        {down, Down, ReasonFrozen, []Action{ActionCut}},
+		"frozen":                        {down, Down, ReasonFrozen, []sideEffect{actionCut}},
 		"frozen twice cuts once":        {append(down, ev(11*ms, EventFrozen)), Down, ReasonFrozen, nil},
-		"refused once":                  {append(up, ev(ms, EventRefused)), Suspect, ReasonRefused, []Action{ActionProbe}},
-		"refused twice":                 {append(up, ev(ms, EventRefused), ev(2*ms, EventRefused)), Down, ReasonRefused, []Action{ActionCut}},
-		"refused twice, far apart":      {append(up, ev(ms, EventRefused), ev(1500*ms, EventRefused)), Suspect, ReasonRefused, []Action{ActionProbe}},
-		"refused twice, but alive":      {append(up, ev(ms, EventRefused), alive(2*ms, EventRefused)), Suspect, ReasonRefused, []Action{ActionProbe}},
-		"refused, answered, refused":    {append(up, ev(ms, EventRefused), ev(2*ms, EventProbeOK), ev(3*ms, EventRefused)), Suspect, ReasonRefused, []Action{ActionProbe}},
-		"broken":                        {append(up, ev(ms, EventReset)), Suspect, ReasonReset, []Action{ActionProbe}},
+		"refused once":                  {append(up, ev(ms, EventRefused)), Suspect, ReasonRefused, []sideEffect{actionProbe}},
+		"refused twice":                 {append(up, ev(ms, EventRefused), ev(2*ms, EventRefused)), Down, ReasonRefused, []sideEffect{actionCut}},
+		"refused twice, far apart":      {append(up, ev(ms, EventRefused), ev(1500*ms, EventRefused)), Suspect, ReasonRefused, []sideEffect{actionProbe}},
+		"refused twice, but alive":      {append(up, ev(ms, EventRefused), alive(2*ms, EventRefused)), Suspect, ReasonRefused, []sideEffect{actionProbe}},
+		"refused, answered, refused":    {append(up, ev(ms, EventRefused), ev(2*ms, EventProbeOK), ev(3*ms, EventRefused)), Suspect, ReasonRefused, []sideEffect{actionProbe}},
+		"broken":                        {append(up, ev(ms, EventReset)), Suspect, ReasonReset, []sideEffect{actionProbe}},
 		"broken, but alive":             {append(up, alive(ms, EventReset)), Up, ReasonNone, nil},
-		"broken, then refused":          {append(up, ev(ms, EventReset), ev(2*ms, EventRefused)), Down, ReasonRefused, []Action{ActionCut}},
-		"broken, much later refused":    {append(up, ev(ms, EventReset), ev(2000*ms, EventRefused)), Suspect, ReasonReset, []Action{ActionProbe}},
-		"accepts and hangs up":          {append(up, probe(ms, EventReset), probe(2*ms, EventReset), probe(3*ms, EventReset)), Down, ReasonReset, []Action{ActionCut}},
+		"broken, then refused":          {append(up, ev(ms, EventReset), ev(2*ms, EventRefused)), Down, ReasonRefused, []sideEffect{actionCut}},
+		"broken, much later refused":    {append(up, ev(ms, EventReset), ev(2000*ms, EventRefused)), Suspect, ReasonReset, []sideEffect{actionProbe}},
+		"accepts and hangs up":          {append(up, probe(ms, EventReset), probe(2*ms, EventReset), probe(3*ms, EventReset)), Down, ReasonReset, []sideEffect{actionCut}},
 		"hangs up after the login":      {[]at{gone(0), gone(ms), gone(2 * ms)}, Down, ReasonHangsUp, nil},
 		"hangs up twice":                {append(up, gone(ms), gone(2*ms)), Up, ReasonNone, nil},
 		"hangs up, answers, hangs up":   {append(up, gone(ms), gone(2*ms), ev(3*ms, EventProbeOK), gone(4*ms)), Up, ReasonNone, nil},
@@ -68,57 +71,57 @@ func TestStep(t *testing.T) {
 		"busy":                          {append(up, ev(ms, EventLate), ev(2*ms, EventBusy)), Suspect, ReasonBusy, nil},
 		"busy and late":                 {append(up, ev(ms, EventBusy), ev(2*ms, EventLate)), Suspect, ReasonBusy, nil},
 		"busy, answers":                 {append(up, ev(ms, EventBusy), ev(2*ms, EventProbeOK)), Up, ReasonNone, nil},
-		"busy, frozen":                  {append(up, ev(ms, EventBusy), ev(2*ms, EventFrozen)), Down, ReasonFrozen, []Action{ActionCut}},
+		"busy, frozen":                  {append(up, ev(ms, EventBusy), ev(2*ms, EventFrozen)), Down, ReasonFrozen, []sideEffect{actionCut}},
 		"unknown and busy":              {[]at{ev(0, EventBusy)}, Unknown, ReasonNone, nil},
-		"slow to log in":                {[]at{ev(0, EventProbeTimeout), ev(ms, EventProbeOK)}, Up, ReasonNone, []Action{ActionAllow}},
+		"slow to log in":                {[]at{ev(0, EventProbeTimeout), ev(ms, EventProbeOK)}, Up, ReasonNone, []sideEffect{actionAllow}},
 		"unknown, no server":            {[]at{ev(0, EventNoServer)}, Down, ReasonNoServer, nil},
 		"no server":                     {append(up, ev(ms, EventNoServer), ev(2*ms, EventNoServer)), Suspect, ReasonNoServer, nil},
 		"no server for long":            {append(up, ev(ms, EventNoServer), ev(2*ms, EventNoServer), ev(3*ms, EventNoServer)), Down, ReasonNoServer, nil},
 		"no server, only node":          {append(up, ev(ms, EventNoServer), ev(2*ms, EventNoServer), alone(3*ms, EventNoServer)), Suspect, ReasonNoServer, nil},
 		"no server, becomes only node":  {append(up, ev(ms, EventNoServer), ev(2*ms, EventNoServer), ev(3*ms, EventNoServer), alone(4*ms, EventNoServer)), Suspect, ReasonNoServer, nil},
-		"users' broken connections":     {append(up, ev(ms, EventReset), ev(2*ms, EventReset), ev(3*ms, EventReset)), Suspect, ReasonReset, []Action{ActionProbe}},
-		"dial without answer":           {append(up, ev(ms, EventDialTimeout)), Suspect, ReasonLate, []Action{ActionProbe}},
+		"users' broken connections":     {append(up, ev(ms, EventReset), ev(2*ms, EventReset), ev(3*ms, EventReset)), Suspect, ReasonReset, []sideEffect{actionProbe}},
+		"dial without answer":           {append(up, ev(ms, EventDialTimeout)), Suspect, ReasonLate, []sideEffect{actionProbe}},
 		"probe failed":                  {append(up, ev(ms, EventProbeFailed)), Suspect, ReasonProbeFailed, nil},
 		"three probes failed":           {append(up, ev(ms, EventProbeFailed), ev(2*ms, EventProbeFailed), ev(3*ms, EventProbeFailed)), Down, ReasonProbeFailed, nil},
 		"not ready":                     {append(up, ev(ms, EventNotReady)), Suspect, ReasonNotReady, nil},
 		"not ready twice":               {append(up, ev(ms, EventNotReady), ev(2*ms, EventNotReady)), Down, ReasonNotReady, nil},
 		"full is healthy":               {append(up, ev(ms, EventFull)), Up, ReasonNone, nil},
 		"probe aborted, but alive":      {append(up, alive(ms, EventProbeTimeout)), Up, ReasonNone, nil},
-		"probe aborted":                 {append(up, ev(ms, EventProbeTimeout)), Suspect, ReasonLate, []Action{ActionProbe}},
-		"one 57P01":                     {append(up, ev(ms, EventDrain)), Up, ReasonNone, []Action{ActionProbe}},
-		"two 57P01 far apart":           {append(up, ev(ms, EventDrain), ev(1002*ms, EventDrain)), Up, ReasonNone, []Action{ActionProbe}},
-		"two 57P01 and an answer":       {append(up, ev(ms, EventDrain), ev(2*ms, EventProbeOK), ev(3*ms, EventDrain)), Draining, ReasonDraining, []Action{ActionProbe}},
-		"draining":                      {append(up, ev(ms, EventDrain), ev(ms, EventDrain)), Draining, ReasonDraining, []Action{ActionProbe}},
+		"probe aborted":                 {append(up, ev(ms, EventProbeTimeout)), Suspect, ReasonLate, []sideEffect{actionProbe}},
+		"one 57P01":                     {append(up, ev(ms, EventDrain)), Up, ReasonNone, []sideEffect{actionProbe}},
+		"two 57P01 far apart":           {append(up, ev(ms, EventDrain), ev(1002*ms, EventDrain)), Up, ReasonNone, []sideEffect{actionProbe}},
+		"two 57P01 and an answer":       {append(up, ev(ms, EventDrain), ev(2*ms, EventProbeOK), ev(3*ms, EventDrain)), Draining, ReasonDraining, []sideEffect{actionProbe}},
+		"draining":                      {append(up, ev(ms, EventDrain), ev(ms, EventDrain)), Draining, ReasonDraining, []sideEffect{actionProbe}},
 		"draining, answers early":       {append(up, ev(ms, EventDrain), ev(ms, EventDrain), ev(2*ms, EventProbeOK), ev(3*ms, EventProbeOK)), Draining, ReasonDraining, nil},
 		"draining, answers on":          {append(up, ev(ms, EventDrain), ev(ms, EventDrain), ev(2*ms, EventProbeOK), ev(600*ms, EventProbeOK)), Up, ReasonNone, nil},
 		"draining, only node":           {append(up, ev(ms, EventDrain), ev(ms, EventDrain), alone(2*ms, EventProbeOK)), Up, ReasonNone, nil},
-		"draining, refused":             {append(up, ev(ms, EventDrain), ev(ms, EventDrain), ev(2*ms, EventRefused)), Down, ReasonRefused, []Action{ActionCut}},
-		"draining, silent":              {append(up, ev(ms, EventDrain), ev(ms, EventDrain), ev(2*ms, EventProbeTimeout)), Down, ReasonDraining, []Action{ActionCut}},
-		"draining, hangs up":            {append(up, ev(ms, EventDrain), ev(ms, EventDrain), probe(2*ms, EventReset), probe(3*ms, EventReset)), Draining, ReasonDraining, []Action{ActionProbe}},
-		"draining, hangs up for good":   {append(up, ev(ms, EventDrain), ev(ms, EventDrain), probe(2*ms, EventReset), probe(3*ms, EventReset), probe(4*ms, EventReset)), Down, ReasonReset, []Action{ActionCut}},
-		"breaker opens":                 {append(up, ev(ms, EventBreakerOpen)), Suspect, ReasonBreaker, []Action{ActionProbe}},
+		"draining, refused":             {append(up, ev(ms, EventDrain), ev(ms, EventDrain), ev(2*ms, EventRefused)), Down, ReasonRefused, []sideEffect{actionCut}},
+		"draining, silent":              {append(up, ev(ms, EventDrain), ev(ms, EventDrain), ev(2*ms, EventProbeTimeout)), Down, ReasonDraining, []sideEffect{actionCut}},
+		"draining, hangs up":            {append(up, ev(ms, EventDrain), ev(ms, EventDrain), probe(2*ms, EventReset), probe(3*ms, EventReset)), Draining, ReasonDraining, []sideEffect{actionProbe}},
+		"draining, hangs up for good":   {append(up, ev(ms, EventDrain), ev(ms, EventDrain), probe(2*ms, EventReset), probe(3*ms, EventReset), probe(4*ms, EventReset)), Down, ReasonReset, []sideEffect{actionCut}},
+		"breaker opens":                 {append(up, ev(ms, EventBreakerOpen)), Suspect, ReasonBreaker, []sideEffect{actionProbe}},
 		"breaker open, probe answered":  {append(up, ev(ms, EventBreakerOpen), ev(2*ms, EventProbeOK)), Suspect, ReasonBreaker, nil},
 		"breaker opens and closes":      {append(up, ev(ms, EventBreakerOpen), ev(2*ms, EventBreakerClosed)), Up, ReasonNone, nil},
 		"breaker closes while late":     {append(up, ev(ms, EventLate), ev(2*ms, EventBreakerOpen), ev(3*ms, EventBreakerClosed)), Suspect, ReasonLate, nil},
 		"down answers once":             {append(down, ev(20*ms, EventProbeOK)), Down, ReasonFrozen, nil},
-		"down answers twice":            {append(down, ev(20*ms, EventProbeOK), ev(30*ms, EventProbeOK)), Recovering, ReasonRecovered, []Action{ActionForget, ActionAllow}},
+		"down answers twice":            {append(down, ev(20*ms, EventProbeOK), ev(30*ms, EventProbeOK)), Recovering, ReasonRecovered, []sideEffect{actionForget, actionAllow}},
 		"down, answers interrupted":     {append(down, ev(20*ms, EventProbeOK), ev(25*ms, EventRefused), ev(30*ms, EventProbeOK)), Down, ReasonFrozen, nil},
-		"down, only node":               {append(down, alone(20*ms, EventProbeOK)), Recovering, ReasonRecovered, []Action{ActionForget, ActionAllow}},
+		"down, only node":               {append(down, alone(20*ms, EventProbeOK)), Recovering, ReasonRecovered, []sideEffect{actionForget, actionAllow}},
 		"down, needed, answers once":    {append(down, short(20*ms, EventProbeOK)), Down, ReasonFrozen, nil},
 		"down drains":                   {append(down, ev(20*ms, EventDrain)), Down, ReasonFrozen, nil},
 		"recovering":                    {append(down, ev(20*ms, EventProbeOK), ev(30*ms, EventProbeOK), ev(40*ms, EventProbeOK)), Recovering, ReasonRecovered, nil},
 		"ramp ends":                     {append(down, ev(20*ms, EventProbeOK), ev(30*ms, EventProbeOK), ev(3030*ms, EventRampEnd)), Up, ReasonNone, nil},
 		"recovering, late, answers":     {append(down, ev(20*ms, EventProbeOK), ev(30*ms, EventProbeOK), ev(40*ms, EventLate), ev(50*ms, EventProbeOK)), Recovering, ReasonRecovered, nil},
 		"recovering, late for the ramp": {append(down, ev(20*ms, EventProbeOK), ev(30*ms, EventProbeOK), ev(40*ms, EventLate), ev(3050*ms, EventProbeOK)), Up, ReasonNone, nil},
-		"another role":                  {append(up, ev(ms, EventRole)), Up, ReasonNone, []Action{ActionProbe}},
-		"an answer, down":               {append(down, ev(20*ms, EventAnswered)), Down, ReasonFrozen, []Action{ActionProbe}},
+		"another role":                  {append(up, ev(ms, EventRole)), Up, ReasonNone, []sideEffect{actionProbe}},
+		"an answer, down":               {append(down, ev(20*ms, EventAnswered)), Down, ReasonFrozen, []sideEffect{actionProbe}},
 		"another role, down":            {append(down, ev(20*ms, EventRole)), Down, ReasonFrozen, nil},
 		"ramp end while up":             {append(up, ev(ms, EventRampEnd)), Up, ReasonNone, nil},
 		"nothing":                       {append(up, ev(ms, EventNone)), Up, ReasonNone, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var m Machine
-			var actions []Action
+			var m stateMachine
+			var actions []sideEffect
 			for _, a := range c.script {
 				m, actions = a.apply(m)
 			}
@@ -130,10 +133,10 @@ func TestStep(t *testing.T) {
 }
 
 func TestEjectionTimeGrowsAndResets(t *testing.T) {
-	m, now := Machine{}, start
+	m, now := stateMachine{}, start
 	step := func(k Kind, after time.Duration) {
 		now = now.Add(after)
-		m, _ = Step(m, Event{Kind: k}, now)
+		m, _ = transition(m, nodeEvent{Kind: k}, now)
 	}
 	back := func() time.Duration {
 		fell := now
@@ -156,16 +159,16 @@ func TestEjectionTimeGrowsAndResets(t *testing.T) {
 // TestStepInvariants feeds random events.
 func TestStepInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m, now, cut := Machine{}, start, false
+		m, now, cut := stateMachine{}, start, false
 		for range rapid.IntRange(1, 60).Draw(t, "events") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 1500).Draw(t, "gap")) * ms)
-			e := Event{
+			e := nodeEvent{
 				Kind:  Kind(rapid.IntRange(0, int(EventNoServer)).Draw(t, "kind")),
 				Alive: rapid.Bool().Draw(t, "alive"), Alone: rapid.Bool().Draw(t, "alone"), Probe: rapid.Bool().Draw(t, "probe"),
 			}
 			before := m
-			var actions []Action
-			m, actions = Step(m, e, now)
+			var actions []sideEffect
+			m, actions = transition(m, e, now)
 			back := m.State == Recovering || m.State == Up && !before.hasServed()
 			onlyNode := e.Kind == EventNoServer && e.Alone && m.State == Suspect
 			if before.State == Down && m.State != Down && (e.Kind != EventProbeOK || !back) && !onlyNode {
@@ -183,10 +186,10 @@ func TestStepInvariants(t *testing.T) {
 			}
 			cut = cut && m.State == Down
 			for _, a := range actions {
-				if a == ActionCut && (m.State != Down || cut) {
+				if a == actionCut && (m.State != Down || cut) {
 					t.Fatalf("cut on %v → %v, cut before: %v", before.State, m.State, cut)
 				}
-				cut = cut || a == ActionCut
+				cut = cut || a == actionCut
 			}
 			if e.Kind == EventFrozen && !cut {
 				t.Fatalf("frozen, and not cut")
@@ -205,14 +208,14 @@ func TestNames(t *testing.T) {
 		{EventRole.String(), "Role"},
 		{EventNoServer.String(), "NoServer"},
 		{ReasonNoServer.String(), "a pooler without a server"},
-		{Busy.String(), "Busy"},
-		{LivenessLost.String(), "Lost"},
-		{Liveness(99).String(), "Unknown"},
+		{judgedBusy.String(), "Busy"},
+		{livenessLost.String(), "Lost"},
+		{livenessResult(99).String(), "Unknown"},
 		{Kind(99).String(), "None"},
-		{ActionForget.String(), "Forget"},
-		{Action(99).String(), "None"},
-		{Frozen.String(), "Frozen"},
-		{Judgement(99).String(), "Wait"},
+		{actionForget.String(), "Forget"},
+		{sideEffect(99).String(), "None"},
+		{judgedFrozen.String(), "Frozen"},
+		{judgement(99).String(), "Wait"},
 		{BreakerOpen.String(), "open"},
 		{BreakerState(99).String(), "closed"},
 	} {

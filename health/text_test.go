@@ -9,17 +9,15 @@ import (
 
 func TestNamesInJSON(t *testing.T) {
 	type all struct {
-		State     State
-		Reason    Reason
-		Kind      Kind
-		Action    Action
-		Breaker   BreakerState
-		Judgement Judgement
+		State   State
+		Reason  Reason
+		Kind    Kind
+		Breaker BreakerState
 	}
-	in := all{Down, ReasonFrozen, EventReset, ActionCut, BreakerHalfOpen, Late}
+	in := all{Down, ReasonFrozen, EventReset, BreakerHalfOpen}
 	text, err := json.Marshal(in)
 	require.NoError(t, err)
-	require.JSONEq(t, `{"State":"Down","Reason":"frozen","Kind":"Reset","Action":"Cut","Breaker":"half-open","Judgement":"Late"}`, string(text))
+	require.JSONEq(t, `{"State":"Down","Reason":"frozen","Kind":"Reset","Breaker":"half-open"}`, string(text))
 	var out all
 	require.NoError(t, json.Unmarshal(text, &out))
 	require.Equal(t, in, out)

@@ -13,17 +13,17 @@ func TestJudgeBehindUpload(t *testing.T) {
 		silence     time.Duration
 		uploadBytes int64
 		refuses     bool
-		want        Judgement
+		want        judgement
 	}{
-		"a small request changes nothing": {CutFloor, 12_000, false, Frozen},
-		"100 kB may be on their way":      {3 * time.Second, 100_000, false, Late},
-		"100 kB must have arrived":        {3200 * time.Millisecond, 100_000, false, Frozen},
-		"within the limit":                {29 * time.Second, math.MaxInt64, false, Late},
-		"at the limit":                    {30 * time.Second, math.MaxInt64, false, Frozen},
-		"a refusal has crossed the link":  {CutFloor, 4_000_000, true, Frozen},
+		"a small request changes nothing": {CutFloor, 12_000, false, judgedFrozen},
+		"100 kB may be on their way":      {3 * time.Second, 100_000, false, judgedLate},
+		"100 kB must have arrived":        {3200 * time.Millisecond, 100_000, false, judgedFrozen},
+		"within the limit":                {29 * time.Second, math.MaxInt64, false, judgedLate},
+		"at the limit":                    {30 * time.Second, math.MaxInt64, false, judgedFrozen},
+		"a refusal has crossed the link":  {CutFloor, 4_000_000, true, judgedFrozen},
 	} {
-		o := Outlook{Nodes: 3, OthersServing: 2, OtherAnswered: true, Liveness: LivenessLost, UploadBytes: c.uploadBytes, Refuses: c.refuses}
-		assert.Equal(t, c.want, Judge(c.silence, Detector{}, o), name)
+		o := silenceFacts{Nodes: 3, OthersServing: 2, OtherAnswered: true, Liveness: livenessLost, UploadBytes: c.uploadBytes, Refuses: c.refuses}
+		assert.Equal(t, c.want, judgeSilence(c.silence, phiDetector{}, o), name)
 	}
 }
 

@@ -334,8 +334,11 @@ func TestKeysAreComplete(t *testing.T) {
 	}
 	for _, k := range Keys() {
 		if k.Name == "balancer" {
-			assert.Equal(t, strings.Join(balancer.Names(), ", "), k.Range)
-			assert.Equal(t, balancer.DefaultName, k.Default)
+			_, err := balancer.Parse("unknown")
+			assert.EqualError(t, err, `balancer: unknown picker "unknown": want one of `+k.Range)
+			byDefault, err := balancer.Parse("")
+			require.NoError(t, err)
+			assert.Equal(t, byDefault.Name(), k.Default)
 			assert.Equal(t, balancer.MaxShare, maxWeight)
 		}
 	}
