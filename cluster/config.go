@@ -355,13 +355,6 @@ func overlay(base, over Settings) Settings {
 	return base
 }
 
-func setIfNonZero[T comparable](field *T, value T) {
-	var zero T
-	if value != zero {
-		*field = value
-	}
-}
-
 // execMode is pgx's default_query_exec_mode.
 func (c *Config) execMode() pgx.QueryExecMode {
 	if m := c.Nodes[0].Conn.DefaultQueryExecMode; m != 0 {

@@ -81,14 +81,6 @@ func callerError(err error) error {
 	return err
 }
 
-// either returns the first of two errors that isn't nil.
-func either(a, b error) error {
-	if a != nil {
-		return a
-	}
-	return b
-}
-
 // withReason returns an error that wraps both sentinel and reason, or only sentinel if reason is
 // nil.
 func withReason(sentinel, reason error) error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/plural"
 	"github.com/anywriter/anywriter/simnode/internal/control/address"
 	"github.com/anywriter/anywriter/simnode/internal/control/fault"
 )
@@ -237,7 +238,7 @@ func (i Injection) String() string {
 	if i.Active {
 		state = "active"
 	}
-	return fmt.Sprintf("fault %d: %s (%s, %s)", i.ID, i.Text, fault.Plural(i.Hits, "hit", "hits"), state)
+	return fmt.Sprintf("fault %d: %s (%s, %s)", i.ID, i.Text, plural.Count(i.Hits, "hit"), state)
 }
 
 // Injections lists the faults of every kind with their hits, oldest first. Of those that have fired

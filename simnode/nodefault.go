@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/plural"
 	"github.com/anywriter/anywriter/simnode/internal/control/address"
 	"github.com/anywriter/anywriter/simnode/internal/control/fault"
 	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
@@ -141,7 +142,7 @@ func (n *Node) SetMaxConnections(limit int) (Undo, error) {
 	}
 	before := p.server.SetMaxConnections(limit)
 	n.sim.record(n.String(), "limit", "", evlog.F("max_connections", limit))
-	return n.addFault("set_max_connections", "takes "+fault.Plural(limit, "connection", "connections"), func() { p.server.SetMaxConnections(before) }), nil
+	return n.addFault("set_max_connections", "takes "+plural.Count(limit, "connection"), func() { p.server.SetMaxConnections(before) }), nil
 }
 
 // SetReadOnly makes the node refuse writes with 25006, as a server whose configuration

@@ -15,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/simsupport/migrationwatch"
 	"github.com/anywriter/anywriter/internal/simsupport/missingfeature"
+	"github.com/anywriter/anywriter/internal/simsupport/serverversion"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -68,6 +69,7 @@ func parseSim(args []string, stderr io.Writer) (f simFlags, err error) {
 	if *eventual {
 		cfg.Mode = simnode.Eventual
 	}
+	notOfDSQL := serverversion.CheckDSQL(cfg.ServerVersion, "--server-version", "--dsql")
 	switch {
 	case flags.NArg() > 0:
 		return f, badUsage(stderr, "sim takes no argument %q; put -- before a command: anywriter sim [flags] -- COMMAND", flags.Arg(0))
@@ -81,8 +83,8 @@ func parseSim(args []string, stderr io.Writer) (f simFlags, err error) {
 		return f, badUsage(stderr, "a command must follow --")
 	case cfg.ServerVersion != 0 && cfg.Postgres != "":
 		return f, badUsage(stderr, "--server-version can't be used with --postgres: that server has its own version")
-	case cfg.DSQL && cfg.ServerVersion != 0 && cfg.ServerVersion != 16:
-		return f, badUsage(stderr, "--server-version is %d, but --dsql has version 16", cfg.ServerVersion)
+	case cfg.DSQL && notOfDSQL != nil:
+		return f, badUsage(stderr, "%v", notOfDSQL)
 	case cfg.Database != "" && cfg.Postgres != "":
 		return f, badUsage(stderr, "--database can't be used with --postgres: name the database in that URL")
 	case cfg.DSQL && cfg.Database != "" && cfg.Database != "postgres":

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"unicode"
+
+	"github.com/jackc/pgx/v5"
 )
 
 // This file has the keys of other tools. Those with a certain meaning are translated;
@@ -72,7 +74,7 @@ func quoteSchema(name string) string {
 	if strings.ToLower(name) == name && !strings.ContainsAny(name, " \",") {
 		return name
 	}
-	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+	return pgx.Identifier{name}.Sanitize()
 }
 
 // plainWord returns a key in lower case and without separators, in which tools differ.

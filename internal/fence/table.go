@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 )
 
 // Table is the qualified name of a fence table. The zero value is no table.
@@ -95,11 +97,7 @@ func isIdentifierByte(c byte, first bool) bool {
 }
 
 // String returns the name as SQL, each part quoted.
-func (t Table) String() string { return quote(t.Schema) + "." + quote(t.Name) }
-
-func quote(identifier string) string {
-	return `"` + strings.ReplaceAll(identifier, `"`, `""`) + `"`
-}
+func (t Table) String() string { return pgx.Identifier{t.Schema, t.Name}.Sanitize() }
 
 // Insert returns the statement that a transaction runs last; $1 is its ID, a uuid. If the ID
 // has an abort marker, the statement fails with 23505, which aborts the transaction.
@@ -133,7 +131,7 @@ func (t Table) SelectAbortedWithStandbys() string {
 // transaction may have run for any length of time when it commits.
 func (t Table) Install() []string {
 	return []string{
-		"create schema if not exists " + quote(t.Schema),
+		"create schema if not exists " + pgx.Identifier{t.Schema}.Sanitize(),
 		"create table if not exists " + t.String() + " (id uuid primary key, aborted boolean not null, " +
 			"created_at timestamptz not null default clock_timestamp())",
 	}

@@ -1,7 +1,8 @@
 // Package simsupport groups what only the simulator and the command use. The client imports none of it.
 //
 // Packages migration, sqlfile, migrationwatch and waiver load a schema, and scratchdb makes temporary
-// databases on a real server. Packages secret, shellword and stubserver serve Explore.
+// databases on a real server. Packages secret, shellword and stubserver serve Explore. Package
+// serverversion checks the choice of a version.
 //
 // Open sqlfile first.
 package simsupport

@@ -14,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/simsupport/migrationwatch"
 	"github.com/anywriter/anywriter/internal/simsupport/secret"
+	"github.com/anywriter/anywriter/internal/simsupport/serverversion"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/dedup"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -235,6 +236,7 @@ func (c Config) withDefaults() Config {
 }
 
 func (c Config) validate() error {
+	notOfDSQL := serverversion.CheckDSQL(c.ServerVersion, c.option("ServerVersion", "--server-version"), c.option("DSQL", "--dsql"))
 	switch {
 	case len(c.Programs) < 1 || len(c.Programs) > MaxCopies:
 		return fmt.Errorf("the number of programs must be between 1 and %d, got %d", MaxCopies, len(c.Programs))
@@ -246,8 +248,8 @@ func (c Config) validate() error {
 		return fmt.Errorf("%s can't be used with %s: it needs the simulated storage", c.option("DSQL", "--dsql"), c.option("Postgres", "--postgres"))
 	case c.ServerVersion != 0 && c.Postgres != "":
 		return fmt.Errorf("%s can't be used with %s: that server has its own version", c.option("ServerVersion", "--server-version"), c.option("Postgres", "--postgres"))
-	case c.DSQL && c.ServerVersion != 0 && c.ServerVersion != 16:
-		return fmt.Errorf("%s is %d, but %s has version 16", c.option("ServerVersion", "--server-version"), c.ServerVersion, c.option("DSQL", "--dsql"))
+	case c.DSQL && notOfDSQL != nil:
+		return notOfDSQL
 	case c.Database != "" && c.Postgres != "":
 		return fmt.Errorf("%s can't be used with %s: each run's database has another name there", c.option("Database", "--database"), c.option("Postgres", "--postgres"))
 	case c.DSQL && c.Database != "" && c.Database != "postgres":

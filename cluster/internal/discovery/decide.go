@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/sliceset"
 )
 
 // debouncer holds back a list that has lost most nodes until the next answer confirms the loss.
@@ -17,20 +18,16 @@ type debouncer struct {
 // observe returns the state after an answer. An answer that is empty, or lacks more than
 // half of the nodes, is unconfirmed unless the previous answer lacked those nodes too.
 func (d debouncer) observe(answer []string) debouncer {
-	missing := without(d.nodes, answer)
+	missing := sliceset.Without(d.nodes, answer)
 	suspicious := len(answer) == 0 || 2*len(missing) > len(d.nodes)
 	if len(d.nodes) == 0 { // seeds are often other names of the nodes, so only their number counts
 		suspicious = suspicious || 2*len(answer) < d.seeds
 	}
-	if repeated := d.unconfirmed && len(without(missing, d.missing)) == 0; suspicious && !repeated {
+	if repeated := d.unconfirmed && len(sliceset.Without(missing, d.missing)) == 0; suspicious && !repeated {
 		d.unconfirmed, d.missing = true, missing
 		return d
 	}
 	return debouncer{seeds: d.seeds, nodes: answer}
-}
-
-func without(all, some []string) []string {
-	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(some, s) })
 }
 
 // activeEntries returns the prefix of a list, which is sorted by priority, up to the first

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/sliceset"
 )
 
 // gracePeriod is how long a change waits for new nodes that neither answer nor fail. It is
@@ -144,7 +145,7 @@ func (r *reconciler) apply(list []entry) {
 // expect has the topology probe a part of the list. The topology publishes a view, which wakes run.
 func (r *reconciler) expect(part []entry) {
 	// A running grace period isn't extended, or a growing list would delay every change.
-	if len(without(addrs(part), r.expected)) > 0 && time.Since(r.graceStart) >= gracePeriod {
+	if len(sliceset.Without(addrs(part), r.expected)) > 0 && time.Since(r.graceStart) >= gracePeriod {
 		r.graceStart = time.Now()
 	}
 	r.expected = addrs(part)

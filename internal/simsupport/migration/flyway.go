@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/jackc/pgx/v5"
 )
 
 // Flyway ignores letter case in a file's suffix, but not in its prefix.
@@ -221,9 +223,9 @@ func flywaySchemaCommands(settings settingList) (commands []string) {
 	if !settings.is("createSchemas", "false") {
 		commands = createSchemas(schemas...)
 	}
-	quoted := []string{quoteIdentifier(schemas[0])}
+	quoted := []string{pgx.Identifier{schemas[0]}.Sanitize()}
 	for _, name := range searchPath {
-		quoted = appendNew(quoted, quoteIdentifier(name))
+		quoted = appendNew(quoted, pgx.Identifier{name}.Sanitize())
 	}
 	if len(searchPath) == 0 {
 		quoted = append(quoted, `"$user"`, "public")

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/jackc/pgx/v5"
 )
 
 // flywayConfig has Flyway's settings by their own names, whichever file has them.
@@ -150,7 +152,7 @@ func applicationsConnection(app, flyway settingList) (found settingList) {
 			continue
 		}
 		if s.id = normalize(alias[1]); alias[0] == pool+"schema" {
-			s.values = []string{quoteIdentifier(s.value())}
+			s.values = []string{pgx.Identifier{s.value()}.Sanitize()}
 		}
 		found = append(found, s)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/internal/plural"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -125,23 +126,16 @@ func (p *Plan) Summary() string {
 	const maxNames = 3
 	details := slices.Clone(p.Skipped[:min(len(p.Skipped), maxNames)])
 	if more := len(p.Skipped) - maxNames; more > 0 {
-		details = append(details, count(more, "other file"))
+		details = append(details, plural.Count(more, "other file"))
 	}
 	if p.DownMigrations > 0 {
-		details = append(details, count(p.DownMigrations, "down migration"))
+		details = append(details, plural.Count(p.DownMigrations, "down migration"))
 	}
-	line := fmt.Sprintf("%s, %s applied, %d skipped", strings.Join(p.Tools, " and "), count(len(p.Applied), "file"), len(p.Skipped)+p.DownMigrations)
+	line := fmt.Sprintf("%s, %s applied, %d skipped", strings.Join(p.Tools, " and "), plural.Count(len(p.Applied), "file"), len(p.Skipped)+p.DownMigrations)
 	if len(details) > 0 {
 		line += " (" + strings.Join(details, ", ") + ")"
 	}
 	return strings.Join(append([]string{line}, p.Warnings...), "; ")
-}
-
-func count(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
 }
 
 // RunTheTool returns the advice for a project that the real tool may load and this package can't.

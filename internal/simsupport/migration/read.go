@@ -255,7 +255,7 @@ func (r *reader) apply(t *tool, f *folder, names ...string) error {
 		if t.prepareFirst != nil && !f.prepared {
 			all[0].Prepare, f.prepared = t.prepareFirst(f), true
 		}
-		if t.createsVersionSchema && versions.needsSchema(t.versions, all) {
+		if t.createsVersionSchema && versions.loaderCreatesSchema(t.versions, all) {
 			all[0].Prepare = append(all[0].Prepare, createSchemas(versions.Schema)...)
 		}
 		all[0].Prepare = append(all[0].Prepare, versions.commands(t.versions.columns, all)...)

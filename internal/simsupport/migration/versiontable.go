@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/jackc/pgx/v5"
 )
 
 // tableSpec is the table in which a tool records the migrations that it has applied.
@@ -34,11 +36,14 @@ func (v *VersionTable) rename(name string) {
 	}
 }
 
-// needsSchema reports whether the loader creates the table's schema, for a tool that does. The tool's default
-// schema is left out unless a migration mentions it. A migration that insists on creating the schema may do so,
-// because a program that calls the tool's library needn't use the configuration file.
-func (v VersionTable) needsSchema(defaults tableSpec, steps []Step) bool {
-	name := regexp.QuoteMeta(quoteIdentifier(v.Schema))
+// loaderCreatesSchema reports whether the loader creates the schema of the version table. Some tools create that
+// schema before the first migration, so a migration may use it without creating it.
+//
+// The loader leaves out the tool's default schema unless a migration mentions it. It also leaves out a schema
+// that a migration insists on creating, because a program that calls the tool's library needn't use the
+// configuration file that names the schema.
+func (v VersionTable) loaderCreatesSchema(defaults tableSpec, steps []Step) bool {
+	name := regexp.QuoteMeta(pgx.Identifier{v.Schema}.Sanitize())
 	if v.Schema == strings.ToLower(v.Schema) {
 		name += `|(?i:` + regexp.QuoteMeta(v.Schema) + `)([^\w$]|$)`
 	}
@@ -80,16 +85,14 @@ func (v VersionTable) commands(columns string, steps []Step) []string {
 	}
 	const create = "create table if not exists "
 	if v.Schema == "" {
-		return []string{create + quoteIdentifier(v.Name) + " (" + columns + ")"}
+		return []string{create + pgx.Identifier{v.Name}.Sanitize() + " (" + columns + ")"}
 	}
-	return append(createSchemas(v.Schema), create+quoteIdentifier(v.Schema)+"."+quoteIdentifier(v.Name)+" ("+columns+")")
+	return append(createSchemas(v.Schema), create+pgx.Identifier{v.Schema}.Sanitize()+"."+pgx.Identifier{v.Name}.Sanitize()+" ("+columns+")")
 }
-
-func quoteIdentifier(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
 func createSchemas(names ...string) (commands []string) {
 	for _, name := range names {
-		commands = appendNew(commands, "create schema if not exists "+quoteIdentifier(name))
+		commands = appendNew(commands, "create schema if not exists "+pgx.Identifier{name}.Sanitize())
 	}
 	return commands
 }

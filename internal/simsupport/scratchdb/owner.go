@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/internal/connecterr"
@@ -205,7 +205,7 @@ func (o *Owner) Create(ctx context.Context, template string) (name string, err e
 		case !alive:
 			return errLockLost
 		}
-		if err := conn.Exec(ctx, "create database "+name+" template "+quote(template)).Close(); err != nil {
+		if err := conn.Exec(ctx, "create database "+name+" template "+pgx.Identifier{template}.Sanitize()).Close(); err != nil {
 			return err
 		}
 		if err := copySettings(ctx, conn, template, name); err != nil {
@@ -229,8 +229,6 @@ func (o *Owner) nextName() string {
 	o.count++
 	return databaseName(o.purpose, o.key, o.count)
 }
-
-func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
 // Inherit lets the copies of another Owner's template use what was created with that template. template
 // may be nil.
@@ -319,10 +317,10 @@ func (o *Owner) Drop(ctx context.Context, name string) error {
 }
 
 func drop(ctx context.Context, conn *pgconn.PgConn, name string) error {
-	err := conn.Exec(ctx, "drop database if exists "+quote(name)+" with (force)").Close()
+	err := conn.Exec(ctx, "drop database if exists "+pgx.Identifier{name}.Sanitize()+" with (force)").Close()
 	if refusal := (*pgconn.PgError)(nil); errors.As(err, &refusal) && refusal.Code == sqlstate.InsufficientPrivilege {
 		// The role may not end one of the sessions. Without FORCE the server waits five seconds for them.
-		return conn.Exec(ctx, "drop database if exists "+quote(name)).Close()
+		return conn.Exec(ctx, "drop database if exists "+pgx.Identifier{name}.Sanitize()).Close()
 	}
 	return err
 }
@@ -334,7 +332,7 @@ func dropByOID(ctx context.Context, conn *pgconn.PgConn, oid uint32) error {
 		return err
 	}
 	if found[0].shared {
-		err = conn.Exec(ctx, "alter database "+quote(found[0].name)+" is_template false").Close()
+		err = conn.Exec(ctx, "alter database "+pgx.Identifier{found[0].name}.Sanitize()+" is_template false").Close()
 	}
 	return errors.Join(err, drop(ctx, conn, found[0].name))
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/anywriter/anywriter/internal/plural"
 )
 
 // Harmless is a difference that a rule has accepted as probably harmless. It is no finding. A report has
@@ -40,7 +42,7 @@ func (h Harmless) Line() string {
 		line += ", in " + strings.Join(h.Routes[:min(len(h.Routes), harmlessRoutes)], ", ")
 	}
 	if more := len(h.Routes) - harmlessRoutes; more > 0 {
-		line += " and " + count(more, "more route")
+		line += " and " + plural.Count(more, "more route")
 	}
 	return line
 }
@@ -50,7 +52,7 @@ func (r *Report) writeHarmless(b *strings.Builder) {
 	if len(r.Harmless) == 0 {
 		return
 	}
-	fmt.Fprintf(b, "Probably harmless (%s, no finding):\n", count(len(r.Harmless), "difference"))
+	fmt.Fprintf(b, "Probably harmless (%s, no finding):\n", plural.Count(len(r.Harmless), "difference"))
 	for i, first := range r.Harmless {
 		if slices.IndexFunc(r.Harmless, func(h Harmless) bool { return h.Rule == first.Rule }) < i {
 			continue

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/anywriter/anywriter/internal/plural"
 )
 
 // Route is the coverage of one route of an API, when each request is explored.
@@ -35,7 +37,7 @@ type Route struct {
 func (r Route) Covered() string {
 	switch {
 	case r.Explored > 0:
-		return fmt.Sprintf("%d of %s, %s, %s", r.PointsTried, count(r.Points, "fault"), count(r.Orders, "order"), count(r.Pairs, "pair"))
+		return fmt.Sprintf("%d of %s, %s, %s", r.PointsTried, plural.Count(r.Points, "fault"), plural.Count(r.Orders, "order"), plural.Count(r.Pairs, "pair"))
 	case len(r.Left)+len(r.NotExplored) > 0:
 		return "not explored"
 	default:
@@ -119,7 +121,7 @@ func (f *Finding) otherRoutes() string {
 	if len(f.Effects) == 0 || len(f.Routes()) <= len(f.Effects[0].Routes) {
 		return ""
 	}
-	return " (also in " + count(len(f.Routes())-len(f.Effects[0].Routes), "other route") + ")"
+	return " (also in " + plural.Count(len(f.Routes())-len(f.Effects[0].Routes), "other route") + ")"
 }
 
 // writeEffects lists the effects of a finding that has several.

@@ -3,6 +3,8 @@ package report
 import (
 	"fmt"
 	"strings"
+
+	"github.com/anywriter/anywriter/internal/plural"
 )
 
 // Incomplete is the End of a search that has nothing left to try, but had to leave something out. The
@@ -15,19 +17,19 @@ const Incomplete End = "incomplete"
 func (r *Report) Summary() string {
 	text := r.verdict()
 	if n := len(r.Accepted); n > 0 {
-		text += " The baseline accepts " + count(n, "finding") + "."
+		text += " The baseline accepts " + plural.Count(n, "finding") + "."
 	}
 	if n := len(r.Advisory); n > 0 {
-		text += " Advisory, by rules that are newer than the baseline: " + count(n, "finding") + "."
+		text += " Advisory, by rules that are newer than the baseline: " + plural.Count(n, "finding") + "."
 	}
 	if n := len(r.Harmless); n > 0 {
-		text += " Probably harmless: " + count(n, "difference") + "."
+		text += " Probably harmless: " + plural.Count(n, "difference") + "."
 	}
 	if len(r.Routes) == 0 {
 		return text
 	}
 	whole, inPart := r.unexplored()
-	text += fmt.Sprintf(" Not explored: %d of %s", len(whole), count(len(r.Routes), "route"))
+	text += fmt.Sprintf(" Not explored: %d of %s", len(whole), plural.Count(len(r.Routes), "route"))
 	if len(inPart) > 0 {
 		text += fmt.Sprintf(", and parts of %d more", len(inPart))
 	}
@@ -90,7 +92,7 @@ func (r *Report) writeOverview(b *strings.Builder) {
 		line(fmt.Sprintf("%3d. %s", i+1, heading(requests, f.Title)), f.otherRoutes())
 	}
 	if len(findings) > overviewFindings {
-		b.WriteString("     ... and " + count(len(findings)-overviewFindings, "more finding") + "\n")
+		b.WriteString("     ... and " + plural.Count(len(findings)-overviewFindings, "more finding") + "\n")
 	}
 	whole, inPart := r.unexplored()
 	if whole != nil {
@@ -102,7 +104,7 @@ func (r *Report) writeOverview(b *strings.Builder) {
 }
 
 func (r *Report) verdict() string {
-	runs := count(r.Runs, "run") + r.coverage()
+	runs := plural.Count(r.Runs, "run") + r.coverage()
 	switch {
 	case r.End == Replayed && r.Finding != nil:
 		return "Replayed in " + runs + "."
@@ -115,7 +117,7 @@ func (r *Report) verdict() string {
 	}
 	result := "No finding"
 	if r.Finding != nil {
-		result = count(max(len(r.Findings), 1), "finding")
+		result = plural.Count(max(len(r.Findings), 1), "finding")
 	}
 	switch r.End {
 	case Complete:
@@ -134,12 +136,12 @@ func (r *Report) coverage() string {
 	var parts []string
 	switch {
 	case r.Points > 0:
-		parts = append(parts, fmt.Sprintf("%d of %s", r.PointsTried, count(r.Points, "failure point")))
+		parts = append(parts, fmt.Sprintf("%d of %s", r.PointsTried, plural.Count(r.Points, "failure point")))
 	case r.Faults > 0: // the JSON of an earlier release has no points
 		parts = append(parts, fmt.Sprintf("%d with faults", r.Faults))
 	}
 	if r.Points > 0 || r.Orders > 1 {
-		parts = append(parts, count(r.Orders, "order"))
+		parts = append(parts, plural.Count(r.Orders, "order"))
 	}
 	if parts == nil {
 		return ""

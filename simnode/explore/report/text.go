@@ -9,6 +9,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/anywriter/anywriter/internal/plural"
 )
 
 // Limits of the text form. The JSON form has the rest.
@@ -117,13 +119,6 @@ func (f *Finding) writeCommands(b *strings.Builder) {
 	}
 }
 
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return strconv.Itoa(n) + " " + noun + "s"
-}
-
 // writeSteps writes about limit steps, in a column for each copy. runes limits each statement.
 func (f *Finding) writeSteps(b *strings.Builder, limit, runes int) {
 	width := max(32, lineWidth/max(1, len(f.Copies))-2)
@@ -154,7 +149,7 @@ func (f *Finding) writeSteps(b *strings.Builder, limit, runes int) {
 			continue
 		}
 		if skipped > 0 {
-			cell(step.Copy, "... "+count(skipped, "statement"))
+			cell(step.Copy, "... "+plural.Count(skipped, "statement"))
 		}
 		if step.Round > round {
 			b.WriteString("  -- the clock jumps forward, and the worker is restarted\n")
@@ -169,7 +164,7 @@ func (f *Finding) writeSteps(b *strings.Builder, limit, runes int) {
 		}
 	}
 	if skipped > 0 {
-		cell(f.Steps[len(f.Steps)-1].Copy, "... "+count(skipped, "statement"))
+		cell(f.Steps[len(f.Steps)-1].Copy, "... "+plural.Count(skipped, "statement"))
 	}
 	for _, c := range f.Copies {
 		cell(c.Number, "=> "+shortenTo(c.text(f.Output), 2*runes))
@@ -272,7 +267,7 @@ func (f *Finding) writeOutput(b *strings.Builder) {
 	b.WriteString("Error:\n")
 	writeLines(b, lines[:min(len(lines), shownOutputLines)])
 	if len(lines) > shownOutputLines {
-		b.WriteString("  ... " + count(len(lines)-shownOutputLines, "more line") + "\n")
+		b.WriteString("  ... " + plural.Count(len(lines)-shownOutputLines, "more line") + "\n")
 	}
 	b.WriteString("\n")
 }

@@ -2,6 +2,8 @@ package role
 
 import (
 	"slices"
+
+	"github.com/anywriter/anywriter/internal/sliceset"
 )
 
 // Assignment is the role that a node is given. It is comparable.
@@ -56,7 +58,7 @@ func (c SelfReport) Supersedes(old SelfReport) bool {
 // sharesHistory reports whether two servers are physical copies of one server, and haven't become
 // separate databases by logical replication.
 func (c SelfReport) sharesHistory(other SelfReport) bool {
-	ours, theirs := without(c.feeds(), other.feeds()), without(other.feeds(), c.feeds())
+	ours, theirs := sliceset.Without(c.feeds(), other.feeds()), sliceset.Without(other.feeds(), c.feeds())
 	mesh := len(ours) > 0 && len(theirs) > 0
 	return c.System != "" && c.System == other.System && !mesh && !overlap(ours, other.slots()) && !overlap(theirs, c.slots())
 }

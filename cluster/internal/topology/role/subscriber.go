@@ -3,6 +3,8 @@ package role
 import (
 	"slices"
 	"strings"
+
+	"github.com/anywriter/anywriter/internal/sliceset"
 )
 
 // Logical replication forms a graph: changes flow from the server that has a slot to the
@@ -48,7 +50,7 @@ func absentMembers(selfReports []SelfReport) SelfReport {
 		slots, feeds := c.slots(), c.feeds()
 		for k, other := range selfReports {
 			if k != i {
-				slots, feeds = without(slots, other.feeds()), without(feeds, other.slots())
+				slots, feeds = sliceset.Without(slots, other.feeds()), sliceset.Without(feeds, other.slots())
 			}
 		}
 		unread, unprovided = append(unread, slots...), append(unprovided, feeds...)
@@ -87,9 +89,4 @@ func isComma(r rune) bool { return r == ',' }
 
 func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(name string) bool { return slices.Contains(b, name) })
-}
-
-// without removes the names of b from a, in place.
-func without(a, b []string) []string {
-	return slices.DeleteFunc(a, func(name string) bool { return slices.Contains(b, name) })
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/anywriter/anywriter/internal/plural"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
@@ -31,7 +32,7 @@ type Page struct {
 // Write writes the page.
 func Write(w io.Writer, p Page) error {
 	t, err := template.New("page").Funcs(template.FuncMap{
-		"text": visible, "count": count, "next": func(i int) int { return i + 1 }, "suffix": idSuffix,
+		"text": visible, "count": plural.CountAs, "next": func(i int) int { return i + 1 }, "suffix": idSuffix,
 		"withAdvisory": func(r *report.Report) []*report.Finding { return slices.Concat(r.All(), r.Advisory) },
 		"previous":     func(i int) int { return i - 1 },
 		"runOf": func(steps []report.Step, copies []report.Copy) *report.Finding {
@@ -67,11 +68,4 @@ func visible(text string) string {
 		fmt.Fprintf(&out, "… (%d more characters)", left)
 	}
 	return out.String()
-}
-
-func count(n int, one, several string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprint(n, " ", several)
 }

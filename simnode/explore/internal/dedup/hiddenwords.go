@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/anywriter/anywriter/internal/simsupport/secret"
+	"github.com/anywriter/anywriter/internal/sliceset"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
@@ -74,7 +75,7 @@ func (b *Baseline) findHiddenWords(ids []string, reports []*report.Report) {
 // setHiddenWords puts the longest words first, because one may contain another. It omits "password",
 // which no version has hidden in a name.
 func (b *Baseline) setHiddenWords(words []string) {
-	b.hiddenWords = without(union(words, nil), []string{"password"})
+	b.hiddenWords = sliceset.Without(union(words, nil), []string{"password"})
 	slices.SortStableFunc(b.hiddenWords, func(a, b string) int { return len(b) - len(a) })
 }
 

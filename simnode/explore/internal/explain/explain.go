@@ -197,13 +197,6 @@ func firstLine(text string) string {
 	return line
 }
 
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
 // Doubt says why a run can't be judged, and what the user can do about it. asFlags selects the wording
 // for the command.
 func Doubt(run *record.Run, v oracle.Verdict, ranges []mask.Range, asFlags bool) string {

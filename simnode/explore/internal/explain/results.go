@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/anywriter/anywriter/internal/plural"
 )
 
 // shortResults is the combined length up to which two results are shown whole.
@@ -20,7 +22,7 @@ func (a anomaly) summarizeResult(number, limit int, p printer) string {
 	got, want := a.results(number, p)
 	switch differences := resultDifferences(got, want); {
 	case len(differences) > limit:
-		return fmt.Sprintf("in the result, %s (and %s)", strings.Join(differences[:limit], "; "), count(len(differences)-limit, "more difference"))
+		return fmt.Sprintf("in the result, %s (and %s)", strings.Join(differences[:limit], "; "), plural.Count(len(differences)-limit, "more difference"))
 	case len(differences) > 0:
 		return "in the result, " + strings.Join(differences, "; ")
 	case got.text == want.text:

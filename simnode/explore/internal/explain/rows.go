@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/internal/plural"
 	"github.com/anywriter/anywriter/internal/simsupport/secret"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
@@ -265,7 +266,7 @@ func summarizeCalls(changes []record.Change, d mask.Difference, run, ref *record
 	case sent == 2 && expected == 1:
 		return request + " was sent twice"
 	case sent > 0 && expected > 0 && sent != expected:
-		return fmt.Sprintf("%s was sent %s instead of %d", request, count(sent, "time"), expected)
+		return fmt.Sprintf("%s was sent %s instead of %d", request, plural.Count(sent, "time"), expected)
 	case c.New == nil:
 		return request + " wasn't sent"
 	default:
@@ -278,9 +279,9 @@ func summarizeTable(table string, changes []record.Change) string {
 	first := slices.IndexFunc(changes, func(c record.Change) bool { return len(c.Columns) > 0 })
 	switch {
 	case surplus > 0:
-		return fmt.Sprintf("%s has %s too many", table, count(surplus, "row"))
+		return fmt.Sprintf("%s has %s too many", table, plural.Count(surplus, "row"))
 	case surplus < 0:
-		return fmt.Sprintf("%s lacks %s", table, count(-surplus, "row"))
+		return fmt.Sprintf("%s lacks %s", table, plural.Count(-surplus, "row"))
 	case first < 0:
 		return table + " has different rows"
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/internal/plural"
 	"github.com/anywriter/anywriter/internal/simsupport/secret"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
@@ -150,7 +151,7 @@ func outcomeOf(st *record.Statement) string {
 	case st.Role == record.Setup, st.Role == record.RollsBack, st.Tag == "COMMIT" && st.Role == record.Commits:
 		outcome = "" // the tag would repeat the statement
 	case strings.HasPrefix(st.Tag, "SELECT "):
-		outcome = count(st.Rows, "row")
+		outcome = plural.Count(st.Rows, "row")
 	}
 	switch {
 	case st.Waited && (!st.Ended || outcome == ""):

@@ -12,7 +12,7 @@ import (
 func ExceedsLimit(run, ref *record.Run, changes []record.Change) bool {
 	tables := race{run: run, changes: changes, got: historyOf(run)}.duplicatedTables()
 	for _, table := range tables {
-		checksKey := func(read *record.Statement) bool { return !checksLimit(run, ref, read, table) }
+		checksKey := func(read *record.Statement) bool { return !isSumOrCountOfLimit(run, ref, read, table) }
 		if slices.ContainsFunc(differingReads(run, ref, table), checksKey) {
 			return false
 		}
@@ -20,9 +20,11 @@ func ExceedsLimit(run, ref *record.Run, changes []record.Change) bool {
 	return len(tables) > 0
 }
 
-// checksLimit reports whether a lookup in a table is a sum, or a count before rows with different values. A count
-// before equal rows checks their key. A lookup of rows that the service adds up or counts is like a count.
-func checksLimit(run, ref *record.Run, read *record.Statement, table string) bool {
+// isSumOrCountOfLimit reports whether a read of a table checks a limit, and not that a key is new. A service that
+// sums the withdrawals before it inserts another checks a limit, and so does one that counts the booked seats before
+// it books another. One that counts the users with an address before it inserts that address checks a key: both
+// copies then insert equal rows. A lookup of rows that the service itself adds up or counts is like a count.
+func isSumOrCountOfLimit(run, ref *record.Run, read *record.Statement, table string) bool {
 	words := record.Words(read.SQL)
 	// The check of a key passes only if it finds no row. This one has passed with some, and not with more.
 	listsRows := read.Rows > 0 && counterpart(ref, read).Rows > read.Rows

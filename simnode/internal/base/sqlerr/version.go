@@ -12,9 +12,11 @@ func (e *Error) Since(version int, feature string) *Error {
 	return e.withVersion(feature, fmt.Sprintf("came with PostgreSQL %d and isn't simulated", version), RealServerAdvice)
 }
 
-// SinceOrMissing refuses a feature of a later version that isn't simulated. e is the error of the versions before.
-// If the reported version has the feature, the statement is right, so an error for unsupported SQL replaces e.
-func (e *Error) SinceOrMissing(reported, version int, feature string) *Error {
+// RefuseUnsimulated returns the error for a feature that came with a later version, and that the simulator lacks
+// in every version. e is what an older server answers, such as a syntax error for AT LOCAL. A simulator that
+// reports an older version keeps e. One that reports a version with the feature answers 0A000 instead,
+// because the statement is valid there.
+func (e *Error) RefuseUnsimulated(reported, version int, feature string) *Error {
 	if reported >= version {
 		e = Unsupported(feature).At(e.Position)
 	}

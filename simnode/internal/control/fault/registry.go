@@ -2,7 +2,6 @@ package fault
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"sync"
 
@@ -131,12 +130,4 @@ func (r *Registry) List() []Injection {
 		list[i] = e.Injection
 	}
 	return list
-}
-
-// Plural returns a count with its noun, such as "1 hit" or "2 hits", for the texts about faults.
-func Plural(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, many)
 }

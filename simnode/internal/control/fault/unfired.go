@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/anywriter/anywriter/internal/plural"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
@@ -116,9 +117,9 @@ func (r *rule) reasons() (lines []string) {
 	}
 	addIf(m.nodes != nil, "It matched, but on another node: %s. The method of Sim with the same name acts on whichever node.", strings.Join(m.nodes, ", "))
 	addIf(m.sessions != nil, "It matched, but in another session: %s.", strings.Join(m.sessions, ", "))
-	addIf(r.matched > 0 && r.matched < r.first(), "It matched only %s, and waits for match %d.", Plural(r.matched, "time", "times"), r.first())
-	addIf(m.preempted > 0, "Another fault came first at %s.", Plural(m.preempted, "match", "matches"))
-	addIf(m.notSampled > 0, "Chance spared %s.", Plural(m.notSampled, "match", "matches"))
+	addIf(r.matched > 0 && r.matched < r.first(), "It matched only %s, and waits for match %d.", plural.Count(r.matched, "time"), r.first())
+	addIf(m.preempted > 0, "Another fault came first at %s.", plural.CountAs(m.preempted, "match", "matches"))
+	addIf(m.notSampled > 0, "Chance spared %s.", plural.CountAs(m.notSampled, "match", "matches"))
 	addIf(m.probes > 0 && lines == nil, "It matched only a driver's probes, which don't count.")
 	addIf(r.commits && r.pattern == nil && lines == nil, "No transaction that wrote or locked something committed.")
 	addIf(r.commits && m.texts > 0 && lines == nil, "A statement matched, but its transaction wrote nothing or didn't commit.")

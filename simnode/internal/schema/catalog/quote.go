@@ -3,6 +3,8 @@ package catalog
 import (
 	"strings"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 )
 
@@ -32,7 +34,7 @@ func QuoteIdentifier(name string) string {
 	if plain && !strings.Contains(keywords, " "+name+" ") && !strings.Contains(keywords, " "+name+"\n") {
 		return name
 	}
-	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+	return pgx.Identifier{name}.Sanitize()
 }
 
 // laterKeywords are the words that later versions add to keywords.

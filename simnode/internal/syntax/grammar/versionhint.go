@@ -38,7 +38,7 @@ func withVersionHint(err *sqlerr.Error, text string, v pgdata.Version) *sqlerr.E
 		switch {
 		case !form.pattern.MatchString(before + " @" + after + " "):
 		case form.name != virtualColumn:
-			return err.SinceOrMissing(int(v), 18, form.name)
+			return err.RefuseUnsimulated(int(v), 18, form.name)
 		case v < pgdata.V18:
 			return err.SimulatedSince(18, form.name)
 		}

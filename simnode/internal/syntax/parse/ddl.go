@@ -2,7 +2,6 @@ package parse
 
 import (
 	"cmp"
-	"strings"
 
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
@@ -71,7 +70,7 @@ func (t *translator) entryCommand(n *pgquery.Node) ast.Node {
 		}
 		for _, e := range s.Exprs {
 			key := e.GetStatsElem()
-			out.Keys = append(out.Keys, cmp.Or(t.sql(key.GetExpr()), `"`+strings.ReplaceAll(key.GetName(), `"`, `""`)+`"`))
+			out.Keys = append(out.Keys, cmp.Or(t.sql(key.GetExpr()), quotedName(key.GetName())))
 		}
 		return out
 	}

@@ -160,7 +160,7 @@ func (t *translator) merge(s *pgquery.MergeStmt) *ast.Merge {
 			Cond:    t.optional(w.GetCondition()), Override: override(w.GetOverride()),
 		}
 		if w.GetMatchKind() == pgquery.MergeMatchKind_MERGE_WHEN_NOT_MATCHED_BY_SOURCE {
-			t.fail(sqlerr.New("42601", "syntax error at or near \"BY\"").SinceOrMissing(int(t.release), 17, "WHEN NOT MATCHED BY SOURCE"))
+			t.fail(sqlerr.New("42601", "syntax error at or near \"BY\"").RefuseUnsimulated(int(t.release), 17, "WHEN NOT MATCHED BY SOURCE"))
 		}
 		switch w.GetCommandType() {
 		case pgquery.CmdType_CMD_INSERT:

@@ -3,6 +3,7 @@ package parse
 import (
 	"strings"
 
+	"github.com/jackc/pgx/v5"
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
@@ -54,9 +55,4 @@ func (t *translator) textSearch(verb string, kind ast.ObjectKind, name, options 
 	return out
 }
 
-func quotedName(parts ...string) string {
-	for i, part := range parts {
-		parts[i] = `"` + strings.ReplaceAll(part, `"`, `""`) + `"`
-	}
-	return strings.Join(parts, ".")
-}
+func quotedName(parts ...string) string { return pgx.Identifier(parts).Sanitize() }

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -62,7 +63,7 @@ func addTextMeasures(r *Registry) {
 		sum := md5.Sum([]byte(s))
 		return hex.EncodeToString(sum[:])
 	})
-	r.textToText("quote_ident", quoteIdent)
+	r.textToText("quote_ident", catalog.QuoteIdentifier)
 	r.textToText("quote_literal", quoteLiteral)
 	find := func(_ *Context, args []types.Datum) (types.Datum, error) {
 		s := args[0].(string)
@@ -223,18 +224,6 @@ func initcap(s string) string {
 		inside = unicode.IsLetter(c) || unicode.IsDigit(c)
 	}
 	return out.String()
-}
-
-func quoteIdent(s string) string {
-	plain := s != "" && (s[0] == '_' || s[0] >= 'a' && s[0] <= 'z')
-	for i := range len(s) {
-		c := s[i]
-		plain = plain && (c == '_' || c >= 'a' && c <= 'z' || c >= '0' && c <= '9')
-	}
-	if plain {
-		return s
-	}
-	return `"` + strings.ReplaceAll(s, `"`, `""`) + `"`
 }
 
 func quoteLiteral(s string) string {

@@ -259,8 +259,9 @@ func kindOfGeneration(virtual bool) string {
 	return "STORED"
 }
 
-// errOtherKind is for a generated column whose parent's column is of the other kind.
-func errOtherKind(code string, parent *catalog.Column) error {
+// errStoredVirtualMismatch is the error for a child table whose generated column is stored while its
+// parent's is virtual, or the reverse.
+func errStoredVirtualMismatch(code string, parent *catalog.Column) error {
 	return sqlerr.New(code, "column \"%s\" inherits from generated column of different kind", parent.Name).
 		WithDetail("Parent column is %s, child column is %s.", kindOfGeneration(parent.Virtual), kindOfGeneration(!parent.Virtual))
 }
@@ -281,7 +282,7 @@ func checkDeclaredChild(parent, child *catalog.Column) error {
 	case child.Default != "" || child.Serial != 0:
 		return sqlerr.New("42611", "column \"%s\" inherits from generated column but specifies default", parent.Name)
 	case child.Generated != "" && child.Virtual != parent.Virtual:
-		return errOtherKind("42611", parent)
+		return errStoredVirtualMismatch("42611", parent)
 	}
 	return nil
 }
@@ -304,7 +305,7 @@ func (c *Command) checkJoiningChild(child, parent *catalog.Table) error {
 		case theirs.Generated == "" && own.Generated != "":
 			return sqlerr.New("42804", "column \"%s\" in child table must not be a generated column", own.Name)
 		case theirs.Virtual != own.Virtual:
-			return errOtherKind("42804", theirs)
+			return errStoredVirtualMismatch("42804", theirs)
 		}
 	}
 	return nil

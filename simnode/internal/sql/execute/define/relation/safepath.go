@@ -88,12 +88,12 @@ func (c *Command) probeIndexes(t *catalog.Table, indexes []catalog.Index, rows r
 
 func (c *Command) newIndexProbe(t *catalog.Table, ix *catalog.Index) (p indexProbe, err error) {
 	if ix.Where != "" {
-		if p.where, err = c.compileSafely(t, ix.Where); err != nil {
+		if p.where, err = c.compileIndexExprInOwnPath(t, ix.Where); err != nil {
 			return p, err
 		}
 	}
 	for _, text := range ix.Exprs {
-		key, err := c.compileSafely(t, text)
+		key, err := c.compileIndexExprInOwnPath(t, text)
 		if err != nil {
 			return p, err
 		}
@@ -102,8 +102,10 @@ func (c *Command) newIndexProbe(t *catalog.Table, ix *catalog.Index) (p indexPro
 	return p, nil
 }
 
-// compileSafely compiles an expression of an index while the safe path is set. The expression's own names keep their meaning.
-func (c *Command) compileSafely(t *catalog.Table, text string) (func(types.Row) (types.Datum, error), error) {
+// compileIndexExprInOwnPath compiles an expression of an index for a maintenance command. Since version 17, such a
+// command runs with the safe search path, in which the functions that the index names wouldn't be found. So those
+// names are resolved in the table's schema and in public, and only the functions' bodies see the safe path.
+func (c *Command) compileIndexExprInOwnPath(t *catalog.Table, text string) (func(types.Row) (types.Datum, error), error) {
 	restore := c.Env.PrepareIn(catalog.NewPath(t.Schema, catalog.SchemaPublic))
 	x, slots, err := (&draft{Command: c, Table: t}).analyzeOverRow(text, analyze.InIndex)
 	restore()
