@@ -27,6 +27,9 @@ func TestChangeOf(t *testing.T) {
 		"set work_mem from current":               {Names: []string{"work_mem"}, Opaque: true},
 		"reset app.tenant":                        {Names: []string{"app.tenant"}, ToDefault: true},
 		"reset time zone":                         {Names: []string{"timezone"}, ToDefault: true},
+		"set work_mem to default":                 {Names: []string{"work_mem"}, ToDefault: true},
+		"set role none":                           {Names: []string{"role"}, ToDefault: true},
+		"set session authorization default":       {Names: []string{"session_authorization", "role"}, ToDefault: true},
 		"reset all":                               {All: true, ToDefault: true},
 		"discard all":                             {Names: []string{"session_authorization", "role"}, All: true, ToDefault: true},
 

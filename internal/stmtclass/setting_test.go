@@ -46,3 +46,32 @@ func TestIsSetting(t *testing.T) {
 		assert.Equal(t, want, IsSetting(command), command)
 	}
 }
+
+func TestOnlyChangesSettings(t *testing.T) {
+	for sql, want := range map[string]bool{
+		"set a = 1; reset b; discard all;":                               true,
+		"select set_config('a', lower($1), false), current_setting('a')": true,
+		"set a = 1; select 1":                                            false,
+		"select set_config('a', '1', false), version()":                  false,
+		"select set_config('a', name, false) from t":                     false,
+	} {
+		assert.Equal(t, want, OnlyChangesSettings(sql), sql)
+	}
+}
+
+func TestLeavesUnusedObject(t *testing.T) {
+	for sql, want := range map[string]bool{
+		"create temp table t (n int)":                           true,
+		"select 1 into temp t":                                  true,
+		"select 1; listen news; set a = 1":                      true,
+		"create temp table t (n int); insert into t values (1)": false,
+		"set a = 1; select 1; create temp table t (n int)":      false,
+		"select * from pg_temp.t":                               false,
+		"insert into temp values (1)":                           false,
+		"select 1 into temp from t":                             false,
+		"select 1 into temp.t":                                  false,
+		"unlisten *":                                            false,
+	} {
+		assert.Equal(t, want, LeavesUnusedObject(sql), sql)
+	}
+}

@@ -40,8 +40,8 @@ func TestGoose(t *testing.T) {
 	require.Equal(t, 1, found)
 }
 
-// goose.Up sends each statement of a NO TRANSACTION file to the DB, which resets the session in
-// between. The provider runs the file on one sql.Conn.
+// goose.Up sends each statement of a NO TRANSACTION file to the DB, which keeps the setting. The
+// provider runs the file on one sql.Conn.
 func TestGooseSettingWithoutTransaction(t *testing.T) {
 	migrations := fstest.MapFS{"1_index.sql": {Data: []byte(`-- +goose NO TRANSACTION
 -- +goose Up
@@ -57,9 +57,9 @@ create index concurrently on seen (lock_timeout);
 	goose.SetBaseFS(migrations)
 	defer goose.SetBaseFS(nil)
 	require.NoError(t, goose.Up(db, "."))
-	require.Equal(t, "0", seen(db))
+	require.Equal(t, "3s", seen(db))
 
-	_, err := db.Exec("drop table seen, goose_db_version")
+	_, err := db.Exec("drop table seen, goose_db_version; reset lock_timeout")
 	require.NoError(t, err)
 	require.NoError(t, migrateByProvider(t.Context(), db, migrations))
 	require.Equal(t, "3s", seen(db))

@@ -59,7 +59,7 @@ func TestErrorOfCommittedWorkIsNeverBare(t *testing.T) {
 	})
 }
 
-func TestUseLastsForItsCheckout(t *testing.T) {
+func TestUseOnAConnLastsForItsCheckout(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		server, warnings := &drivertest.Splitter{}, make(chan string, 10)
 		db := server.OpenAs(t, splitterDSN+"&max_conns_per_node=1", func(c *driver.Config) {
@@ -75,10 +75,10 @@ func TestUseLastsForItsCheckout(t *testing.T) {
 		for _, text := range []string{"insert b", "use other", "insert c"} {
 			require.NoError(t, errorOnly(db.Exec(text)))
 		}
-		require.Equal(t, []string{"other: insert a", "insert b", "insert c"}, server.Rows())
+		require.Equal(t, []string{"other: insert a", "insert b", "other: insert c"}, server.Rows())
 		virtualtime.Sleep(time.Millisecond)
 		require.Len(t, warnings, 1)
-		require.Contains(t, <-warnings, "a SET has had no effect")
+		require.Contains(t, <-warnings, "holds for only one of its connections")
 	})
 }
 

@@ -389,7 +389,7 @@ func TestDSQLSessionReset(t *testing.T) {
 			}
 		})
 		setZone := func() {
-			_, err := db.Exec("set timezone = 'Asia/Tokyo'")
+			err := execOnConn(t, db, "set timezone = 'Asia/Tokyo'")
 			require.NoError(t, err)
 			virtualtime.Sleep(time.Second)
 			var zone string
@@ -529,7 +529,7 @@ func (s *dsqlStandIn) direct(t *testing.T, sql string) (n int) {
 	t.Helper()
 	db := drivertest.OpenSim(t, s.sim, true)
 	defer db.Close()
-	require.NoError(t, db.QueryRow(sql).Scan(&n))
+	require.NoError(t, db.QueryRow(sql, pgx.QueryExecModeSimpleProtocol).Scan(&n))
 	return n
 }
 

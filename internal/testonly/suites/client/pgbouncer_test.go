@@ -301,8 +301,7 @@ func TestNeighboursNamesStay(t *testing.T) {
 		for _, mode := range drivertest.ExecModes {
 			db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "default_query_exec_mode="+mode))
 			for _, text := range []string{"prepare by_hand as select 1", "deallocate by_hand", "set work_mem = '1MB'"} {
-				_, err := db.Exec(text)
-				require.NoError(t, err, "%s: %s", mode, text)
+				require.NoError(t, execOnConn(t, db, text), "%s: %s", mode, text)
 				drivertest.CheckIdle(t, db) // after the session's reset
 				check()
 			}
@@ -418,7 +417,7 @@ func TestAnswerLostWithQuestion(t *testing.T) {
 		}
 
 		// The first statement of a checkout isn't run again.
-		const text = "insert into questioned select $1::int from pg_advisory_lock_shared(9)"
+		const text = "insert into questioned select $1::int from pg_advisory_xact_lock_shared(9)"
 		_, err = db.Exec(text, -1)
 		require.NoError(t, err)
 		drivertest.CheckIdle(t, db)

@@ -7,6 +7,7 @@ import (
 	"context"
 	"database/sql"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -144,7 +145,7 @@ func TestResetImposesNoSettingsOfANeighbour(t *testing.T) {
 	b := startSettingPooler(t, unreportedCommands)
 	drivertest.WithShared(t, func(t *testing.T) {
 		db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), oneQuietConn, "search_path=mine&role=pg_read_all_data&statement_timeout=90&app.tenant=ACME"))
-		onConn(t, db, "set work_mem = '1MB'")
+		onConn(t, db, "reset all")
 		require.Equal(t, `"$user", public|postgres|0|on||read committed`, valueIn[string](t, db, unreportedSettings))
 	})
 }
@@ -282,9 +283,72 @@ func TestRawUseKeepsTheConnectQuery(t *testing.T) {
 	})
 }
 
+func TestNamedSettingsAndLocksKeepTheConnectQuery(t *testing.T) {
+	b := startConnectQueryBouncer(t)
+	drivertest.WithShared(t, func(t *testing.T) {
+		dsn := drivertest.WithParams(b.DSN(), oneQuietConn)
+		db, neighbour := drivertest.OpenDSN(t, dsn), drivertest.OpenDSN(t, dsn)
+		const leftovers = `select current_setting('lock_timeout') || coalesce(current_setting('app.tenant', true), '') ||
+			(select count(*) from pg_locks where locktype = 'advisory' and pid = pg_backend_pid())`
+		for _, text := range []string{
+			"set lock_timeout = 900", "select pg_advisory_lock(89)", `set "App".tenant = 'a'; select set_config('lock_timeout', '900', false)`,
+		} {
+			onConn(t, db, text)
+			require.Equal(t, connectQueryState, valueIn[string](t, neighbour, pathAndRole), text)
+			require.Equal(t, "00", valueIn[string](t, neighbour, leftovers), text)
+		}
+	})
+}
+
+// A reset of only the named parameters would leave these settings to the pooler's other clients.
+func TestHiddenSettingGetsTheFullResetBehindBouncer(t *testing.T) {
+	execOK(t, drivertest.OpenPgx(t), `create or replace function public.hide_setting() returns text
+		language sql as $$ select set_config('lock_timeout', '900', false) $$`)
+	hide := func(c *driver.Config) {
+		done := false
+		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+			if done {
+				return nil
+			}
+			done = true
+			return conn.PgConn().Exec(ctx, "set lock_timeout = 900").Close()
+		}
+	}
+	const named = "set work_mem = '1MB'"
+	for name, c := range map[string]struct {
+		texts  []string
+		change func(*driver.Config)
+	}{
+		"by a function":           {texts: []string{named, "select public.hide_setting()"}},
+		"by a login hook":         {texts: []string{named}, change: hide},
+		"beside a misspelled SET": {texts: []string{"set lock_timeout = 900", "set no_such_setting = 1"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := startConnectQueryBouncer(t)
+			drivertest.WithShared(t, func(t *testing.T) {
+				dsn := drivertest.WithParams(b.DSN(), oneQuietConn)
+				db := drivertest.OpenWith(t, dsn, func(config *driver.Config) {
+					if c.change != nil {
+						c.change(config)
+					}
+				})
+				conn, err := db.Conn(t.Context())
+				require.NoError(t, err)
+				for _, text := range c.texts {
+					_, err := conn.ExecContext(t.Context(), text)
+					require.Equal(t, strings.Contains(text, "no_such"), err != nil, "%s: %v", text, err)
+				}
+				require.NoError(t, conn.Close())
+				synctest.Wait()
+				require.Equal(t, "0", valueIn[string](t, drivertest.OpenDSN(t, dsn), "show lock_timeout"))
+			})
+		})
+	}
+}
+
 // A setting must not reach the pooler's other clients, even if that undoes the connect_query.
 func TestVisibleSettingGetsTheFullResetBehindBouncer(t *testing.T) {
-	const set = "set search_path = other"
+	const set = "select set_config('search' || '_path', 'other', false)" // the text doesn't show the name
 	nothing := func(*pgx.Conn) {}
 	for name, c := range map[string]struct {
 		param string
@@ -304,7 +368,7 @@ func TestVisibleSettingGetsTheFullResetBehindBouncer(t *testing.T) {
 			require.NoError(t, tx.Commit(t.Context()))
 		}},
 		"strict":          {param: "session_reset=strict", use: func(t *testing.T, db *sql.DB) { rawByAcquire(t, db, nothing) }},
-		"without raw use": {use: func(t *testing.T, db *sql.DB) { onConn(t, db, "select pg_advisory_lock_shared(89)") }},
+		"without raw use": {use: func(t *testing.T, db *sql.DB) { onConn(t, db, set) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := startConnectQueryBouncer(t)

@@ -226,9 +226,8 @@ func TestHandMadeTransaction(t *testing.T) {
 		_, err = conn.ExecContext(ctx, "insert into hand values (2)")
 		require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "%v", err)
 		require.NoError(t, conn.Close())
-		// Left open, it is thrown away with its connection.
 		_, err = db.Exec("begin")
-		require.NoError(t, err)
+		require.ErrorContains(t, err, "can't outlast a call on the DB or Pool")
 		_, err = db.Exec("insert into hand values (3)")
 		require.NoError(t, err)
 		var n int
@@ -441,6 +440,18 @@ func TestNoNeedlessReset(t *testing.T) {
 	}
 }
 
+// execOnConn runs a text on a sql.Conn, whose end resets the session.
+func execOnConn(t *testing.T, db *sql.DB, text string) error {
+	conn, err := db.Conn(t.Context())
+	require.NoError(t, err)
+	return errors.Join(errorOnly(conn.ExecContext(t.Context(), text)), conn.Close())
+}
+
+// execAcquired is execOnConn for a pool.
+func execAcquired(t *testing.T, p *anyPool, text string) {
+	require.NoError(t, p.acquireFunc(t.Context(), func(c poolConn) error { return errorOnly(c.Exec(t.Context(), text)) }))
+}
+
 // What AfterConnect has set outlives the reset of the session.
 func TestAfterConnectSettingsStay(t *testing.T) {
 	drivertest.WithShared(t, func(t *testing.T) {
@@ -458,7 +469,7 @@ func TestAfterConnectSettingsStay(t *testing.T) {
 			var path string
 			require.NoError(t, db.QueryRow("show search_path").Scan(&path))
 			require.Equal(t, "pg_temp, public", path)
-			_, err := db.Exec("set search_path = nowhere")
+			err := execOnConn(t, db, "set search_path = nowhere")
 			require.NoError(t, err)
 		}
 		require.Equal(t, before, drivertest.BackendPID(t, db))
@@ -785,7 +796,7 @@ func TestResetKeepsSessionWithLoginHook(t *testing.T) {
 					"set work_mem = '2MB'", "set work_mem = '3MB'", "deallocate all", "listen other", "discard all",
 					"prepare other as select 1", "create temp table other ()", "discard plans", "reset all",
 				} {
-					mustExec(t, p, request)
+					execAcquired(t, p, request)
 					require.Equal(t, 42, scanned[int](t, p, setup.check), request)
 					require.Equal(t, pid, scanned[int](t, p, backendPID), request)
 				}
@@ -800,7 +811,7 @@ func TestResetKeepsDriverStatementsWithLoginHook(t *testing.T) {
 		defer p.close()
 		const preparedAt = "select prepare_time::text from pg_prepared_statements where statement = current_query()"
 		before := scanned[string](t, p, preparedAt)
-		mustExec(t, p, "set work_mem = '2MB'")
+		execAcquired(t, p, "set work_mem = '2MB'")
 		require.Equal(t, before, scanned[string](t, p, preparedAt))
 	})
 }
@@ -811,7 +822,7 @@ func TestResetKeepsSimulatedSessionWithLoginHook(t *testing.T) {
 		p := openOurPool(t, sim.DSN(), sessionSetups["PREPARE"].install, func(c *cluster.Config) { c.DialFunc = sim.Dial })
 		defer p.close()
 		for range 20 {
-			mustExec(t, p, "set application_name = 'request'")
+			execAcquired(t, p, "set application_name = 'request'")
 			require.Equal(t, 42, scanned[int](t, p, executeTwice))
 		}
 		require.EqualValues(t, 1, p.stat().NewConnsCount())
@@ -826,7 +837,7 @@ func TestLoginHookPreparesBehindSessionPooler(t *testing.T) {
 		p := openOurPool(t, bouncer.DSN(), sessionSetups["PREPARE"].install)
 		defer p.close()
 		for range 5 {
-			mustExec(t, p, "set work_mem = '2MB'")
+			execAcquired(t, p, "set work_mem = '2MB'")
 			require.Equal(t, 42, scanned[int](t, p, executeTwice))
 		}
 	})
