@@ -264,7 +264,7 @@ func (e *examination) node(ctx context.Context, n status.Node) []Finding {
 	if _, n.Stats.Err = e.observer.Ask(ctx, n.Addr, "select 1"); n.Stats.Err != nil {
 		return []Finding{e.failure(ctx, n.Stats)}
 	}
-	return slices.Concat(out, e.replication(ctx, n), e.keepalives(ctx, n), e.pooler(n), e.settings(ctx, n))
+	return slices.Concat(out, e.replication(ctx, n), e.keepalives(ctx, n), e.pooler(n), e.stateOnDB(n), e.settings(ctx, n))
 }
 
 // pooler mentions the key with which the server behind a pooler can reuse its plans.
@@ -276,6 +276,17 @@ func (e *examination) pooler(n status.Node) []Finding {
 		Level: Note, What: "Behind a pooler, the server parses and plans each statement again.",
 		Remedy: "If the pooler keeps prepared statements, as PgBouncer does in session mode and by default since 1.24, " +
 			"consider pooler_statements=named. The guide to poolers says what that costs.",
+	}}
+}
+
+// stateOnDB mentions the calls that fail because the driver can't keep their session state.
+func (e *examination) stateOnDB(n status.Node) []Finding {
+	if !n.Pooler || e.config.Settings.SessionReset == dsn.ResetOff {
+		return nil
+	}
+	return []Finding{{
+		Level: Note, What: "Behind a pooler, a SET or an advisory lock that runs directly on the DB or Pool fails.",
+		Remedy: "Use SET LOCAL and pg_advisory_xact_lock in a transaction. In session mode, a sql.Conn works too.",
 	}}
 }
 
