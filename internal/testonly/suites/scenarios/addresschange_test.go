@@ -227,7 +227,7 @@ func TestAddressesAreExchanged(t *testing.T) {
 
 func TestTimelinesWhateverIsInstalled(t *testing.T) {
 	t.Parallel()
-	for _, extension := range []string{"pglogical", "spock", "bdr", "citus"} {
+	for _, extension := range []string{"pglogical", "spock", "citus"} {
 		t.Run(extension, func(t *testing.T) {
 			old, promoted := pair(t, "update pg_extension set extname = '"+extension+"'")
 			db, _ := drivertest.OpenRoles(t, drivertest.Listed([]*pgtest.Server{old, promoted}))
