@@ -239,6 +239,10 @@ func (e *events) RoleChanged(node string, to role.Role, why string) {
 	})
 }
 
+func (e *events) WriterChanged(node, why string) {
+	e.log.Load().Info("anywriter: new writer", "node", node, "why", why)
+}
+
 func (e *events) NodesChanged(in, out []string) {
 	e.log.Load().Info("anywriter: nodes changed", "added", in, "removed", out)
 	e.notify("NodesChanged", func(l *EventListener) {

@@ -13,9 +13,14 @@ import (
 type routing struct {
 	// target is the value of target_session_attrs that a changed ValidateConnect stands for, or "".
 	target string
-	// reserve is set if the program has added fallbacks at other addresses to a single host.
+	// reserve is set if the program has added fallbacks at other addresses to a single host, and the
+	// name doesn't describe the cluster.
 	reserve bool
 }
+
+// ImpliesMesh reports whether engine=mesh only stands for the program's fallbacks. The servers may be
+// unrelated then, and the work must leave a host that fails although nothing elects a writer.
+func (n Node) ImpliesMesh() bool { return n.impliesMesh }
 
 // targetOf returns the value of target_session_attrs for which pgconn installs a validator. It returns ""
 // for a program's own function.
@@ -38,7 +43,7 @@ func targetOf(validate pgconn.ValidateConnectFunc) string {
 // keys returns the given keys of a name, with those that the routing stands for.
 func (r routing) keys(given map[string]string) (map[string]string, error) {
 	b := builder{given: maps.Clone(given)}
-	if r.reserve && !describesCluster(given) {
+	if r.reserve {
 		// Only a mesh may have unrelated servers and also keeps its work on a writer that is slow or full.
 		maps.Copy(b.given, map[string]string{"engine": "mesh", "writer_order": "listed", "max_writers": "1"})
 	}

@@ -44,3 +44,10 @@ func (p *Profile) HasDedicatedSessions() bool { return p.Name == "dsql" }
 // MayPassForPostgres reports whether the engine's logins can look like PostgreSQL's. A server that isn't
 // known to have such an engine may so need a query that tells.
 func (p *Profile) MayPassForPostgres() bool { return p.Name == "dsql" }
+
+// CanRecordWriter reports whether the engine's servers are PostgreSQL, and each decides its own commits. Only
+// they can keep the records by which a mesh elects its writer.
+func (p *Profile) CanRecordWriter() bool { return (p.HasPostgresCatalog() || p.Mesh) && !p.Quorum }
+
+// AlwaysReplicatesBothWays reports whether the engine is a mesh although its servers show no subscriptions.
+func (p *Profile) AlwaysReplicatesBothWays() bool { return p.Name == "pgactive" || p.Name == "pgd" }

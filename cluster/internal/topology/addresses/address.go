@@ -134,7 +134,8 @@ func leadToOneServer(known map[string]*address) bool {
 }
 
 var (
-	errSuperseded     = errors.New("another server of this host name belongs to another cluster, or has replaced this old primary; " + role.OldPrimaryRemedy)
+	errSuperseded = errors.New("another server of this host name belongs to another cluster, or has replaced this old primary; " +
+		role.OldPrimaryRemedy + "; " + role.PromotedMemberRemedy)
 	errReadOnly       = errors.New("the server is read-only, and another server of this host name is writable")
 	errUnknownAddress = errors.New("the connection's address isn't among those of the host name")
 )

@@ -10,6 +10,7 @@
 // Where to look:
 //
 //   - reconcile.go: how the nodes of a list are known to belong together
+//   - elected.go: where package election chooses the one writer instead of the tenures
 //   - tenure.go: whether a writer keeps its position in the order of the writers; contact.go has the
 //     evidence, and pinning.go chooses the one writer from it
 //   - catchup.go: how long a writer that lags or has returned waits before it gets writes again

@@ -161,7 +161,7 @@ func TestMeshWithoutTimelinesOutlastsOwnTrouble(t *testing.T) {
 	c.review(0, identified(t, "", "a/1"), Probed{SelfReport: role.SelfReport{Role: role.Writer, RunID: "1", UpstreamSlots: "ba", Slots: "ab"}}, up)
 	c.review(1, identified(t, "", "b/2"), Probed{SelfReport: role.SelfReport{Role: role.Writer, RunID: "2", UpstreamSlots: "ab", Slots: "ba"}}, up)
 	c.review(0, ProbeEnded{Err: io.EOF}, down, loginRefused("53300"))
-	require.Equal(t, "a", c.oneWriter())
+	require.Equal(t, []int{0, 1}, NewRanker(c.nodes, c.policy).Electorate)
 }
 
 func TestWriterMissingInDNSIsAskedEachSecond(t *testing.T) {

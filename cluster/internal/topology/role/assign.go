@@ -27,7 +27,7 @@ type Assignment struct {
 // while the new one is down, and a subscriber stays read-only while its provider is.
 func Assign(selfReports []SelfReport, i int) Assignment {
 	c := selfReports[i]
-	if by := supersededBy(selfReports, c); by >= 0 {
+	if by := supersededBy(selfReports, i); by >= 0 {
 		return Assignment{
 			Role: Superseded, Reason: ReasonTimeline, Successor: by,
 			Timeline: c.Timeline, NewTimeline: selfReports[by].Timeline,
@@ -39,15 +39,28 @@ func Assign(selfReports []SelfReport, i int) Assignment {
 	return Assignment{Role: c.Role, Reason: c.Reason, ClientReadOnly: c.ClientReadOnly}
 }
 
-// supersededBy returns the index of the first node on the highest timeline that supersedes c, or -1.
-func supersededBy(selfReports []SelfReport, c SelfReport) int {
+// supersededBy returns the index of the first node on the highest timeline that supersedes node old, or -1.
+// A promoted copy of a mesh's member, such as a restored backup, replaces it only once the copy has joined.
+func supersededBy(selfReports []SelfReport, old int) int {
+	c := selfReports[old]
 	best, highest := -1, c.Timeline
 	for i, other := range selfReports {
-		if other.Supersedes(c) && other.Timeline > highest {
+		if other.Supersedes(c) && other.Timeline > highest && (isInMesh(selfReports, i) || !isInMesh(selfReports, old)) {
 			best, highest = i, other.Timeline
 		}
 	}
 	return best
+}
+
+// isInMesh reports whether node i and another node subscribe to each other.
+func isInMesh(selfReports []SelfReport, i int) bool {
+	c := selfReports[i]
+	for k, other := range selfReports {
+		if k != i && overlap(c.feeds(), other.slots()) && overlap(other.feeds(), c.slots()) && !c.sharesHistory(other) {
+			return true
+		}
+	}
+	return false
 }
 
 // Supersedes reports whether c proves that old is the self-report of a former primary.
@@ -85,3 +98,7 @@ func IndependentWriters(selfReports []SelfReport) (int, int) {
 func (c SelfReport) IsRivalOf(other SelfReport) bool {
 	return c.Role == Writer && other.Role == Writer && c.sharesHistory(other)
 }
+
+// PromotedMemberRemedy follows OldPrimaryRemedy where one address has led to both servers. Subscriptions
+// can't tell a mesh from a failover there.
+const PromotedMemberRemedy = "if the servers are a mesh, of which one began as a promoted copy, set engine=mesh"

@@ -26,7 +26,8 @@
 // long two nodes get their writes. service_test.go generates them, with the faults of serviceincident_test.go.
 // servicerun_test.go runs them on the fake servers, which fakereplication_test.go turns into writers, and
 // serviceexpectation_test.go says what an instance may do about each fault. pgx has no part in this test.
-// servicelag_test.go has fixed services whose writers lag.
+// A mesh elects its writer: fakerecord_test.go has its table, servicemesh_test.go its rules, and
+// servicelag_test.go fixed services whose writers lag.
 //
 // TestDifferentialQuiet, in quietoracle_test.go, runs programs with few sessions through faults that hit only
 // new connections. quiet_test.go generates them, quietrun_test.go runs them on the fake servers, and

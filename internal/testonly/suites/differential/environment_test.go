@@ -224,8 +224,12 @@ func newEnvironment(t *testing.T, s setup) *environment {
 	}
 	for i := range s.servers {
 		standby := i > 0 && s.engine == "" && s.replication == ""
-		e.servers = append(e.servers, &fakeServer{number: i, running: true, standby: standby, system: 7000, timeline: 1, sessions: map[net.Conn]bool{}})
+		e.servers = append(e.servers, &fakeServer{
+			number: i, running: true, standby: standby, system: 7000, timeline: 1,
+			sessions: map[net.Conn]bool{}, transactions: map[*fakeSession]time.Time{},
+		})
 	}
+	e.recordWriter(0)
 	e.primary = e.servers[0]
 	for i, target := range s.targets {
 		a := &address{host: fmt.Sprintf("db%d", i), target: target, distance: s.distance(i), backends: map[net.Conn]*fakeServer{}}

@@ -71,10 +71,9 @@ func (k replicationKind) identity(s *fakeServer, asked engine.Profile) []any {
 	return row
 }
 
-// meshProgress describes a server that subscribes to all others, as they do to it.
-func (s *fakeSession) meshProgress() []any {
+// meshLinks describes a server that subscribes to all others, as they do to it.
+func (s *fakeSession) meshLinks() (feedList, slotList string, streaming int) {
 	var feeds, slots []string
-	streaming := 0
 	for _, peer := range s.env.servers {
 		if peer == s.server {
 			continue
@@ -86,13 +85,18 @@ func (s *fakeSession) meshProgress() []any {
 			streaming++
 		}
 	}
-	disconnected := streaming < len(feeds)
+	return strings.Join(feeds, ","), strings.Join(slots, ","), streaming
+}
+
+func (s *fakeSession) meshProgress() []any {
+	feeds, slots, streaming := s.meshLinks()
+	disconnected := streaming < len(s.env.servers)-1
 	if s.env.setup.replication == pglogicalMesh {
 		disconnected = streaming == 0
 	}
 	return []any{
 		s.server.startTime(), walPosition(time.Now()), nil, nil, s.server.uptime(),
-		strings.Join(feeds, ","), strings.Join(slots, ","), "f", boolText(disconnected), s.server.lastStart(),
+		feeds, slots, "f", boolText(disconnected), s.server.lastStart(),
 	}
 }
 

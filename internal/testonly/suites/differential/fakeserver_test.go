@@ -46,6 +46,10 @@ type fakeServer struct {
 	// sessions has the connection of each session.
 	sessions map[net.Conn]bool
 	usage    usage
+	// transactions has when each open transaction began. Its session may have ended.
+	transactions map[*fakeSession]time.Time
+	// record is the server's row in the table of a mesh's election, or "".
+	record string
 }
 
 // endSessions ends all sessions, as pg_terminate_backend does.

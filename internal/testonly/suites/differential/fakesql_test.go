@@ -81,7 +81,7 @@ func query(columns int, row func(*fakeSession) []any) *fakeStatement {
 func (e *environment) parse(sql string) *fakeStatement {
 	if e.statements[sql] == nil {
 		text := strings.TrimSpace(strings.TrimSuffix(sql, stmtclass.HousekeepingSuffix))
-		e.statements[sql] = cmp.Or(workloadStatement(text), quietStatement(text), settingStatement(text), fenceStatement(text),
+		e.statements[sql] = cmp.Or(workloadStatement(text), quietStatement(text), settingStatement(text), fenceStatement(text), recordStatement(text),
 			e.setup.replication.statement(text), profileStatement(text), sessionStatement(strings.ToLower(text)))
 		if statement := e.statements[sql]; statement != nil {
 			statement.readsControlFile = strings.Contains(text, "pg_control_")
@@ -162,6 +162,7 @@ func (s *fakeSession) commit() {
 
 func (s *fakeSession) rollback() {
 	s.status, s.txReadOnly = 'I', ""
+	delete(s.server.transactions, s)
 	s.txSettings = hookSettings{}
 	s.inserted, s.fenceRows = nil, nil
 }
@@ -371,6 +372,7 @@ func sessionStatement(sql string) *fakeStatement {
 
 func (s *fakeSession) begin(sql string) (code string) {
 	s.status = 'T'
+	s.server.transactions[s] = time.Now()
 	if match := isolationPattern.FindStringSubmatch(sql); match != nil {
 		s.txSettings.isolation = match[1]
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -159,9 +160,9 @@ func TestCloseDoesntWaitForALookup(t *testing.T) {
 }
 
 // occupy opens a pool, and runs a transaction with a long read on each session that it may have on its first server.
-func (l *lossyNames) occupy(length time.Duration) (wait func() error) {
+func (l *lossyNames) occupy(length time.Duration, keys ...string) (wait func() error) {
 	const conns = 2
-	l.open(fmt.Sprint("max_conns_per_node=", conns))
+	l.open(fmt.Sprint("max_conns_per_node=", conns, " ", strings.Join(keys, " ")))
 	require.NoError(l.t, l.write(l.t.Context()))
 	errs := make([]error, conns)
 	var calls sync.WaitGroup
@@ -209,7 +210,7 @@ func TestSilentNameServerIsNoFreeze(t *testing.T) {
 func TestFreezeIsFoundWithoutTheNameServer(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		l := newLossyNames(t, setup{servers: 2, replication: pglogicalMesh})
-		wait := l.occupy(time.Minute)
+		wait := l.occupy(time.Minute, fmt.Sprint("failover_delay=", defaultFailoverDelay))
 		l.lose(loseAll)
 		l.env.apply(func(e *environment) { e.addresses[0].stall(time.Hour) })
 		began := time.Now()

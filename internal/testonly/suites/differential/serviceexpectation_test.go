@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// This file says what an instance may do about an incident, and by when.
+// This file says what an instance may do about an incident, and by when, unless it elects its writer.
 
 const (
 	// identityRoundTrips are a dial, a login, and the queries for a server's identity, role and progress.
@@ -18,8 +18,6 @@ const (
 	firstProbeTimeout = 2 * time.Second
 	// redialTime is the longest pause between a prober's logins at a node that is down or full, with its jitter.
 	redialTime = 1500 * time.Millisecond
-	// caughtUpLag is the lag below which a writer may get its place back: a second, and the age of two probes.
-	caughtUpLag = time.Second + 2*probeInterval
 )
 
 // expectation is what one instance may do about one incident. A nil period never comes.
@@ -119,15 +117,7 @@ func (x exposure) backAt() time.Duration {
 	if x.kind.readOnly {
 		return x.to + goneDetectionTime + x.identityTime()
 	}
-	return max(x.recoveredAt()+returnTime, x.to+x.catchUpTime+goneDetectionTime+x.identityTime())
-}
-
-// caughtUpAt returns when the server may get its place back at the earliest.
-func (x exposure) caughtUpAt() time.Duration {
-	if x.catchUpTime == 0 {
-		return x.to
-	}
-	return x.to + time.Duration(float64(x.catchUpTime)*(1-caughtUpLag.Seconds()/x.length().Seconds()))
+	return x.recoveredAt() + returnTime
 }
 
 // delayEndsAt returns when failover_delay has passed at the earliest. It may count from the last answer.
@@ -235,7 +225,7 @@ func (x exposure) ofLostWriter() expectation {
 		e.holdUps = []holdUp{{period: period{x.from, x.recoveredAt()}, mayFail: true}}
 	} else {
 		e.holdUps = []holdUp{{period: period{x.from, x.givenUpAt()}, mayFail: true}}
-		e.mustLeave = &period{x.givenUpAt(), x.caughtUpAt()}
+		e.mustLeave = &period{x.givenUpAt(), x.to}
 	}
 	if x.kind.restarts && x.service.order == uptimeOrder {
 		e.mayLeave, e.mustLeave, e.mayPrecede = nil, nil, nil // the order itself changes

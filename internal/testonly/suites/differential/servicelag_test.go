@@ -12,7 +12,7 @@ import (
 )
 
 // TestLaggingWriter runs an old instance, one that sleeps between its calls, and a new one on a mesh
-// whose first writer is db0. They may disagree only between the periods that a case names.
+// whose first writer is db0. They never disagree, and wait only between the periods that a case names.
 func TestLaggingWriter(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	const s = time.Second
@@ -51,39 +51,31 @@ func TestLaggingWriter(t *testing.T) {
 	}{
 		"the backlog shrinks for 45 s": {
 			incidents: catchingUpIn(45 * s), newAt: 20 * s,
-			writers: map[period]int{{6 * s, 88 * s}: 1, {91 * s, 96 * s}: 0},
-		},
-		"the backlog shrinks for more than a minute": {
-			incidents: catchingUpIn(80 * s), newAt: 20 * s,
-			writers: map[period]int{{6 * s, 121 * s}: 1, {126 * s, 131 * s}: 0},
+			writers: map[period]int{{7 * s, 88 * s}: 1, {95 * s, 100 * s}: 0},
 		},
 		"a pool sleeps through the outage": {
 			incidents: catchingUpIn(20 * s), newAt: 20 * s, unused: period{4 * s, 50 * s},
-			writers: map[period]int{{6 * s, 63 * s}: 1, {66 * s, 71 * s}: 0},
+			writers: map[period]int{{7 * s, 63 * s}: 1, {70 * s, 75 * s}: 0},
+		},
+		"an instance starts while the backlog shrinks": {
+			incidents: catchingUpIn(20 * s), newAt: 50 * s,
+			writers: map[period]int{{7 * s, 63 * s}: 1, {70 * s, 75 * s}: 0},
 		},
 		"an instance starts while the backlog shrinks, with writer_order=uptime": {
 			incidents: catchingUpIn(20 * s), order: uptimeOrder, newAt: 50 * s,
-			writers: map[period]int{{6 * s, 71 * s}: 1},
-		},
-		"a steady lag of 2 s": {
-			incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(2 * s)}, newAt: 107 * s,
-			writers: map[period]int{{6 * s, 102 * s}: 1, {106 * s, 115 * s}: 0},
+			writers: map[period]int{{7 * s, 75 * s}: 1},
 		},
 		"a steady lag of 10 s": {
 			incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(10 * s)}, newAt: 107 * s,
-			writers: map[period]int{{6 * s, 102 * s}: 1, {106 * s, 125 * s}: 0},
+			writers: map[period]int{{7 * s, 125 * s}: 1},
 		},
-		"a steady lag of 40 s, which a new instance needs 30 s to measure": {
-			incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(40 * s)}, newAt: 120 * s,
-			writers: map[period]int{{6 * s, 119 * s}: 1, {151 * s, 165 * s}: 1},
-		},
-		"the lag is unknown, because the subscriptions don't start": {
+		"the subscriptions of a restarted writer don't start": {
 			incidents: []incident{outage}, lags: map[int]lagScript{0: stopped}, newAt: 107 * s,
-			writers: map[period]int{{6 * s, 102 * s}: 1, {106 * s, 115 * s}: 0},
+			writers: map[period]int{{7 * s, 115 * s}: 1},
 		},
 		"the writer returns with writer_order=uptime": {
 			incidents: []incident{sharedIncident(0, "is killed", period{5 * s, 10 * s})}, order: uptimeOrder, newAt: 11 * s,
-			writers: map[period]int{{0, 5 * s}: 0, {6 * s, 20 * s}: 1},
+			writers: map[period]int{{0, 5 * s}: 0, {7 * s, 20 * s}: 1},
 		},
 		"a node in reserve restarts with max_lag": {
 			incidents: []incident{sharedIncident(2, "is killed", period{5 * s, 20 * s})}, limitsLag: true, newAt: 21 * s,
@@ -93,10 +85,6 @@ func TestLaggingWriter(t *testing.T) {
 			incidents: []incident{sharedIncident(2, "is killed", period{5 * s, 20 * s})}, limitsLag: true, newAt: 33 * s,
 			reconnectDelays: map[int]time.Duration{0: 30 * s, 1: 20 * s},
 			writers:         map[period]int{{0, 55 * s}: 0},
-		},
-		"the subscriptions of a restarted writer don't start, with max_lag": {
-			incidents: []incident{outage}, lags: map[int]lagScript{0: stopped}, limitsLag: true, newAt: 107 * s,
-			writers: map[period]int{{6 * s, 120 * s}: 1},
 		},
 		"a node in reserve freezes with max_lag": {
 			incidents: []incident{sharedIncident(2, "freezes", period{5 * s, 20 * s})}, lags: map[int]lagScript{2: frozenUntil(21 * s)},
@@ -116,6 +104,10 @@ func TestLaggingWriter(t *testing.T) {
 			lags: map[int]lagScript{0: stopped}, newAt: 20 * s,
 			writers: map[period]int{{0, 60 * s}: 0},
 		},
+		"the subscriptions of the writer stop, with max_lag": {
+			lags: map[int]lagScript{0: stopped}, limitsLag: true, newAt: 30 * s,
+			writers: map[period]int{{0, 45 * s}: 0},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			servers := []int{0, 1, 2}[:cmp.Or(c.servers, 3)]
@@ -133,6 +125,7 @@ func TestLaggingWriter(t *testing.T) {
 			late.life.from = c.newAt
 			mesh.instances = []instance{old, sleeping, late}
 			h := mesh.run(t)
+			require.Zero(t, splitTime(h.writes), "%v", h)
 			for p, writer := range c.writers {
 				isStray := func(w sentWrite) bool { return p.contains(w.at) && w.server != writer }
 				hasFailed := func(c *instanceCall) bool { return p.contains(c.from) && c.err != nil }

@@ -15,7 +15,7 @@ import (
 
 // TestInstancesAgree runs generated services of two to eight instances. Two nodes may get writes only
 // for a moment when the writer changes, and only evidence that all instances share may change it. The
-// writes must also move once there is such evidence.
+// writes must also move once there is such evidence. On a mesh, two nodes never get writes.
 func TestInstancesAgree(t *testing.T) {
 	first, last := seedRange(longtest.Count(t, 2, 40, 500))
 	seedsByRule := map[string][]uint64{}
@@ -51,7 +51,7 @@ func TestInstancesAgree(t *testing.T) {
 func TestServiceOracleFindsPlantedFaults(t *testing.T) {
 	const second = time.Second
 	s := &service{
-		seed: 1, replication: pglogicalMesh, byIdentity: []int{0, 1}, byUptime: []int{0, 1},
+		seed: 1, replication: multimasterNodes, byIdentity: []int{0, 1}, byUptime: []int{0, 1},
 		order: identityOrder, failoverDelay: defaultFailoverDelay, length: 18 * second,
 		incidents: []incident{sharedIncident(0, "freezes", period{2 * second, 10 * second})},
 	}
@@ -100,6 +100,10 @@ type serviceOracle struct {
 func judgeService(h *serviceHistory) *serviceOracle {
 	s := h.service
 	o := &serviceOracle{service: s, history: h, expectations: make([][]expectation, len(s.instances)), broken: map[string]string{}}
+	if s.replication.isMesh() {
+		o.judgeMesh()
+		return o
+	}
 	for _, i := range s.incidents {
 		for _, in := range s.instances {
 			if i.hits(in) {

@@ -166,6 +166,7 @@ func (r *serviceRun) startServers() {
 		}
 	}
 	virtualtime.Sleep(time.Hour)
+	r.env.recordWriter(s.orderAt(0)[0])
 	for _, in := range s.instances {
 		var addresses []*address
 		for _, server := range in.hosts {

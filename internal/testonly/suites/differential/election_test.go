@@ -1,0 +1,156 @@
+package differential_test
+
+import (
+	"context"
+	"database/sql"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
+)
+
+// meshProgram is one instance on a mesh of two fake servers, of which db0 is the writer at first.
+type meshProgram struct {
+	t      *testing.T
+	env    *environment
+	db     *sql.DB
+	lastID int64
+}
+
+func onMesh(t *testing.T, keys string, test func(*meshProgram)) {
+	virtualtime.Test(t, func(t *testing.T) {
+		env := newEnvironment(t, setup{servers: 2, targets: []target{0, 1}, front: noPooler, replication: pglogicalMesh})
+		config, err := cluster.ParseConfig(env.dsn() + " " + keys)
+		require.NoError(t, err)
+		config.DialFunc = env.dial
+		p := &meshProgram{t: t, env: env, db: sql.OpenDB(driver.NewConnector(config))}
+		t.Cleanup(func() { require.NoError(t, p.db.Close()) })
+		test(p)
+	})
+}
+
+type execer interface {
+	ExecContext(context.Context, string, ...any) (sql.Result, error)
+}
+
+// write returns the number of the server that has taken a write.
+func (p *meshProgram) write(on execer, timeout time.Duration) (server int, err error) {
+	ctx, cancel := context.WithTimeout(p.t.Context(), timeout)
+	defer cancel()
+	p.lastID++
+	_, err = on.ExecContext(ctx, insertSQL, p.lastID)
+	return p.env.sessionOf(p.lastID).serverNumber, err
+}
+
+func (p *meshProgram) writesGoTo(want int, on execer) {
+	p.t.Helper()
+	server, err := p.write(on, 2*electionTime)
+	require.NoError(p.t, err)
+	require.Equal(p.t, want, server)
+}
+
+func (p *meshProgram) setFirstReadOnly(readOnly bool) {
+	p.env.apply(func(e *environment) { e.servers[0].readOnlyDefault = readOnly })
+	virtualtime.Sleep(goneDetectionTime)
+}
+
+// holdOnSecond moves the writes to db1, and returns a connection that has written there.
+func (p *meshProgram) holdOnSecond() *sql.Conn {
+	p.writesGoTo(0, p.db)
+	p.setFirstReadOnly(true)
+	held, err := p.db.Conn(p.t.Context())
+	require.NoError(p.t, err)
+	p.t.Cleanup(func() { require.NoError(p.t, held.Close()) })
+	p.writesGoTo(1, held)
+	return held
+}
+
+func (p *meshProgram) records() (records []string) {
+	p.env.locked(func() {
+		for _, server := range p.env.servers {
+			records = append(records, server.record)
+		}
+	})
+	return records
+}
+
+func TestHeldConnFollowsTheElectedWriter(t *testing.T) {
+	for _, keys := range []string{"", "max_writers=1"} {
+		t.Run(keys, func(t *testing.T) {
+			onMesh(t, keys, func(p *meshProgram) {
+				held := p.holdOnSecond()
+				p.setFirstReadOnly(false)
+				virtualtime.Sleep(handBackTime)
+				p.writesGoTo(0, held)
+			})
+		})
+	}
+}
+
+// The probes are too rare to notice another instance's handover.
+func TestWriteReadsAStaleRecordAnew(t *testing.T) {
+	onMesh(t, "probe_interval=10s", func(p *meshProgram) {
+		p.writesGoTo(0, p.db)
+		virtualtime.Sleep(2 * time.Second)
+		p.env.apply(func(e *environment) { e.recordWriter(1) })
+		virtualtime.Sleep(time.Second)
+		p.writesGoTo(1, p.db)
+	})
+}
+
+func TestConnWithStateDoesNotWriteOnAFormerWriter(t *testing.T) {
+	for _, keys := range []string{"", "max_writers=1"} {
+		onMesh(t, keys, func(p *meshProgram) {
+			held := p.holdOnSecond()
+			_, err := held.ExecContext(p.t.Context(), setPathSQL)
+			require.NoError(p.t, err)
+			p.writesGoTo(1, held)
+			p.setFirstReadOnly(false)
+			virtualtime.Sleep(handBackTime)
+			p.writesGoTo(1, p.db)
+			virtualtime.Sleep(time.Minute + handBackTime)
+			_, err = p.write(held, time.Second)
+			require.ErrorContains(p.t, err, "the one writer is db0:5432, but the session has state on db1:5432", keys)
+			require.Equal(p.t, cluster.NotSent, cluster.OutcomeOf(err))
+		})
+	}
+}
+
+func TestWriteThatWaitsForAHandoverSaysSo(t *testing.T) {
+	onMesh(t, "", func(p *meshProgram) {
+		held := p.holdOnSecond()
+		tx, err := p.db.Begin()
+		require.NoError(p.t, err)
+		defer func() { require.NoError(p.t, tx.Commit()) }()
+		p.writesGoTo(1, tx)
+		p.setFirstReadOnly(false)
+		for began := time.Now(); err == nil && time.Since(began) < handBackTime; virtualtime.Sleep(probeInterval) {
+			_, err = p.write(held, probeInterval)
+		}
+		_, ofPool := p.write(p.db, probeInterval)
+		for _, err := range []error{err, ofPool} {
+			require.ErrorIs(p.t, err, context.DeadlineExceeded)
+			require.ErrorIs(p.t, err, cluster.ErrNoNode)
+			require.ErrorContains(p.t, err, "that are open on db1:5432 must end first")
+		}
+	})
+}
+
+func TestReadsElectNoWriter(t *testing.T) {
+	onMesh(t, "", func(p *meshProgram) {
+		before := p.records()
+		p.setFirstReadOnly(true)
+		for range 5 {
+			var count int
+			require.NoError(p.t, p.db.QueryRow(readSQL, 1, 2).Scan(&count))
+			require.NoError(p.t, p.db.Ping())
+			virtualtime.Sleep(time.Second)
+		}
+		require.Equal(p.t, before, p.records())
+		p.writesGoTo(1, p.db)
+	})
+}
