@@ -126,6 +126,19 @@ func TestReadThatFailsOnTheStandbyLeavesTheOutcomeUnknown(t *testing.T) {
 	r.requireAttached(t)
 }
 
+// The login shows only PgBouncer, and the text shows no write.
+func TestWriteOfAFunctionBehindBouncerAndPgpool(t *testing.T) {
+	parallel(t)
+	r := startRigThatAlwaysBalances(t)
+	queryValue(t, r.first.Addr(), "create function add_entry() returns void language sql as '"+insertEntry+"'")
+	bouncer := r.first.Bouncer(t, pgtest.BouncerOptions{Backend: r.Addr()})
+	for _, read := range []string{readWithConflict, readWithDivision} {
+		err := sendBatch(t.Context(), drivertest.ClusterOf(t, open(t, bouncer.Addr(), oneConn)), "select add_entry()", read)
+		require.Equal(t, "1", takeEntries(t, r.first), "%v", err)
+		require.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%v", err)
+	}
+}
+
 // A standby that is listed by itself has got the whole batch, so its conflict shows that nothing was written.
 func TestConflictWithRecoveryOnAListedStandbyProvesNoSplit(t *testing.T) {
 	parallel(t)

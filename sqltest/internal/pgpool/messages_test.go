@@ -5,6 +5,7 @@ package pgpool
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -53,7 +54,10 @@ func TestStatementsAfterADuplicateKey(t *testing.T) {
 func TestDeferredKeyInAnExecWithoutArguments(t *testing.T) {
 	parallel(t)
 	r := startRig(t, streaming)
-	queryValue(t, r.first.Addr(), "create table deferred (id int unique deferrable initially deferred); insert into deferred values (1)")
+	const insert = "insert into deferred values (1)"
+	queryValue(t, r.first.Addr(), "create table deferred (id int unique deferrable initially deferred); "+insert+
+		"; create procedure add_deferred() language sql as '"+insert+"'")
+	writes := []string{insert, "do 'begin " + insert + "; end'", "call add_deferred()", "explain analyze " + insert}
 	for name, addr := range map[string]string{
 		"reads on the standby": r.Addr(),
 		"reads on either":      pgtest.StartPgpool(t, pgtest.PgpoolOptions{}, r.first, r.second).Addr(),
@@ -65,8 +69,9 @@ func TestDeferredKeyInAnExecWithoutArguments(t *testing.T) {
 				defer cancel()
 				for range 3 { // each session draws its server for reads
 					db := open(t, addr, "default_query_exec_mode="+mode)
-					for range 3 {
-						_, err := db.ExecContext(ctx, "insert into deferred values (1)")
+					for _, write := range slices.Repeat(writes, 3) {
+						_, err := db.ExecContext(ctx, write)
+						require.Error(t, err, write)
 						drivertest.RequireState(t, err, "23505")
 					}
 					require.NoError(t, db.Close())
