@@ -68,6 +68,8 @@ var (
 		"whose primary still commits after a read has failed on a standby")
 	errHidesWrite = errors.New("it looks like a read, but writes, and an earlier run may have been committed; " +
 		"the driver has made this run read-only")
+	errCommittedElsewhere = errors.New("the statement isn't repeated, because no rollback undoes a write of dblink_exec; " +
+		"if that may run twice, use WithIdempotent")
 	errCommittedInSteps   = errors.New("the statement runs in several transactions, and what it did in those before stands")
 	errCommittedInBatches = errors.New("the server commits a COPY in batches, so some of its rows may be stored; " +
 		"run it in a transaction to store all rows or none")
@@ -111,6 +113,9 @@ func (f *failure) toError(d decision.Decision, attempts int, earlier []Attempt) 
 		note = errPartlyCommitted
 	case decision.CommittedDespiteError:
 		note = errSchemaChangeFailed
+	}
+	if note == nil && d.Repeat == decision.RepeatWork && decision.MayHaveCommittedElsewhere(&f.facts) {
+		note = errCommittedElsewhere
 	}
 	if d.Kind == sqlstate.NotWritable && f.bound {
 		err = fmt.Errorf("%w: %w", errBound, err)

@@ -33,3 +33,15 @@ func First(script string, backslashEscapes bool) (start, end int) {
 	}
 	return start, len(script)
 }
+
+// OnlyReadsAfterFirst reports whether each command of a text but the first is a read that leaves no session state.
+func (v Version) OnlyReadsAfterFirst(sql string) bool {
+	isFirst := true
+	for command := range Commands(sql) {
+		if info := v.Classify(command); !isFirst && (info.Class != Read || info.Dirties(true)) {
+			return false
+		}
+		isFirst = false
+	}
+	return true
+}

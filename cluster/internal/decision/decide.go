@@ -28,6 +28,7 @@ func decideFrom(f *Facts, verdict sqlstate.Verdict, reason Reason) Decision {
 	if d.Repeat == RepeatNothing {
 		d.Retry = sqlstate.RetryNever
 	}
+	d.OnlyAfterShutdown = d.Repeat == RepeatStatement && mayBeTerminated(f)
 	return d
 }
 
@@ -39,6 +40,9 @@ type Decision struct {
 	Reason Reason
 	// Repeat says what may run again, and Advice.Retry says where.
 	Repeat Repeat
+	// OnlyAfterShutdown is set if the statement may be repeated only if its server has stopped or takes no more
+	// writes. A shutdown sends the same error as pg_terminate_backend.
+	OnlyAfterShutdown bool
 	Advice
 }
 

@@ -160,3 +160,33 @@ func TestEveryReasonHasText(t *testing.T) {
 		assert.NotEmpty(t, reason.String(), "reason %d", reason)
 	}
 }
+
+func TestStatementsThatMustNotRunAgain(t *testing.T) {
+	var (
+		first    = Request{Kind: Write, Scope: FirstInTx, Progress: Sent}
+		dblink   = Request{Kind: Write, Commit: CommitAtEnd, Progress: Sent, CommitsElsewhere: true}
+		plain    = Session{PlainTx: true}
+		shutdown = Response{Failure: ServerError, Error: &pgconn.PgError{Code: "57P01", Severity: "FATAL"}}
+		conflict = Response{Failure: ServerError, Conn: ConnIdle, Error: &pgconn.PgError{Code: "40001"}}
+	)
+	for name, c := range map[string]struct {
+		request           Request
+		response          Response
+		session           Session
+		repeat            Repeat
+		onlyAfterShutdown bool
+	}{
+		"a terminated first write":    {first, shutdown, plain, RepeatStatement, true},
+		"the same in RunTx":           {first, shutdown, Session{}, RepeatWork, false},
+		"a terminated first read":     {Request{Kind: Read, Scope: FirstInTx, Progress: Sent}, shutdown, plain, RepeatStatement, false},
+		"a session that had ended":    {first, Response{Failure: ServerError, Error: shutdown.Error, AtBegin: true}, plain, RepeatStatement, false},
+		"a lost first write":          {first, Response{}, plain, RepeatStatement, false},
+		"a conflict of dblink_exec":   {dblink, conflict, Session{}, RepeatWork, false},
+		"an idempotent dblink_exec":   {dblink, conflict, Session{Idempotent: true}, RepeatStatement, false},
+		"a dblink_exec that's unsent": {Request{Kind: Write, CommitsElsewhere: true}, Response{}, Session{}, RepeatStatement, false},
+	} {
+		d := Decide(&Facts{Profile: new(engine.Profile), Request: c.request, Response: c.response, Session: c.session})
+		assert.Equal(t, c.repeat, d.Repeat, name)
+		assert.Equal(t, c.onlyAfterShutdown, d.OnlyAfterShutdown, name)
+	}
+}

@@ -231,6 +231,71 @@ func TestHiddenWriteInFunctionThatRunsAgain(t *testing.T) {
 	}
 }
 
+func TestHiddenWriteThatHasSucceededInRetry(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	runScript(t, server, hiddenWriteSchema)
+	pool := drivertest.ClusterOf(t, drivertest.OpenDSN(t, drivertest.WithParams(server.DSN(), "conflict_affinity=off")))
+	for way, read := range map[string]func(ctx context.Context, view string) error{
+		"autocommit": func(ctx context.Context, view string) error { return errorOnly(pool.Exec(ctx, "table "+view)) },
+		"a transaction": func(ctx context.Context, view string) error {
+			return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return errorOnly(tx.Exec(ctx, "table "+view)) })
+		},
+	} {
+		// readAndWrite has a conflict in its first call.
+		readAndWrite := func(view string) error {
+			calls := 0
+			return pool.Retry(t.Context(), nil, func(ctx context.Context) error {
+				if err := read(ctx, view); err != nil {
+					return err
+				}
+				if calls++; calls == 1 {
+					return conflictingTx(ctx, pool)
+				}
+				return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+					if _, err := tx.Exec(ctx, "table visits"); err != nil {
+						return err
+					}
+					return errorOnly(tx.Exec(ctx, "insert into visits default values"))
+				})
+			})
+		}
+		err := readAndWrite("visit")
+		assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%s: %v", way, err)
+		assert.Equal(t, "1", takeVisits(t, server), way)
+
+		assert.NoError(t, readAndWrite("no_visit"), way)
+		assert.Equal(t, "1", takeVisits(t, server), way)
+	}
+}
+
+// No rollback undoes what dblink_exec has committed on its own connection.
+func TestStatementWithDblinkExecIsNotRepeated(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{}).NeedContrib(t, "dblink")
+	runScript(t, server, hiddenWriteSchema+`; create extension dblink; create sequence runs;
+		create function conflict_once(text) returns int language plpgsql as
+			'begin if nextval(''runs'') % 2 = 1 then raise serialization_failure; end if; return 1; end'`)
+	ctx, pool := t.Context(), drivertest.ClusterOf(t, drivertest.OpenDSN(t, server.DSN()))
+	text := "select conflict_once(dblink_exec('" + server.DSN() + "', 'insert into visits default values'))"
+	var batch pgx.Batch
+	batch.Queue("select 1")
+	batch.Queue(text)
+	for way, run := range map[string]func() error{
+		"Exec":    func() error { return errorOnly(pool.Exec(ctx, text)) },
+		"a batch": func() error { return pool.SendBatch(ctx, &batch).Close() },
+	} {
+		runScript(t, server, "alter sequence runs restart")
+		assert.ErrorContains(t, run(), "no rollback undoes", way)
+		assert.Equal(t, "1", takeVisits(t, server), way)
+	}
+	runScript(t, server, "alter sequence runs restart")
+	require.NoError(t, errorOnly(pool.Exec(driver.WithIdempotent(ctx), text)))
+	require.Equal(t, "2", takeVisits(t, server))
+}
+
 func TestHiddenWriteOfAnotherGoroutine(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()

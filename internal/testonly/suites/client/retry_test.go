@@ -654,3 +654,53 @@ func TestPlainTransactionOutlastsAPromotion(t *testing.T) {
 	require.NoError(t, <-done)
 	require.Equal(t, "1", drivertest.Control(t, standby, "select count(*) from items"))
 }
+
+// A shutdown ends a session with the same error as pg_terminate_backend does.
+func TestTerminatedFirstWriteIsNotRepeated(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	runScript(t, server, "create table items (n int); create sequence runs")
+	db := drivertest.OpenDSN(t, server.DSN())
+	// Only the first run after a restart of the sequence sleeps.
+	const write = "insert into items select 1 from pg_sleep(case when nextval('runs') = 1 then $1::int else 0 end)"
+	sleepsFor := func(seconds int) func(*sql.Tx) error {
+		return func(tx *sql.Tx) error { return errorOnly(tx.Exec(write, seconds)) }
+	}
+	plain := func() error { return inPlainTx(t.Context(), db, sleepsFor(60)) }
+	terminate := func(condition string) {
+		drivertest.Control(t, server, "select count(pg_terminate_backend(pid, 60000)) from pg_stat_activity where pid <> pg_backend_pid() and "+condition)
+	}
+	terminateSleeper := func() { terminate("wait_event = 'PgSleep'") }
+	interrupted := func(work func() error, interrupt func()) (rows string, err error) {
+		runScript(t, server, "truncate items; alter sequence runs restart")
+		done := make(chan error, 1)
+		go func() { done <- work() }() // ends with the transaction
+		drivertest.Replicated(t, server, "select count(*) from pg_stat_activity where wait_event = 'PgSleep'", "1")
+		interrupt()
+		err = <-done
+		return drivertest.Control(t, server, "select count(*) from items"), err
+	}
+
+	rows, err := interrupted(plain, terminateSleeper)
+	require.Equal(t, "0", rows)
+	drivertest.RequireState(t, err, sqlstate.AdminShutdown)
+
+	rows, err = interrupted(func() error {
+		return driver.RunTx(t.Context(), db, nil, func(_ context.Context, tx *sql.Tx) error { return sleepsFor(60)(tx) })
+	}, terminateSleeper)
+	require.NoError(t, err, "RunTx")
+	require.Equal(t, "1", rows)
+
+	require.NoError(t, inPlainTx(t.Context(), db, sleepsFor(0)))
+	terminate("backend_type = 'client backend' and query = 'commit'")
+	require.NoError(t, inPlainTx(t.Context(), db, sleepsFor(0)), "the session was ended while it was idle")
+
+	rows, err = interrupted(func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		return inPlainTx(ctx, db, func(tx *sql.Tx) error { return errorOnly(tx.ExecContext(ctx, write, 60)) })
+	}, func() { require.NoError(t, server.Restart()) })
+	require.NoError(t, err, "a restart")
+	require.Equal(t, "1", rows)
+}

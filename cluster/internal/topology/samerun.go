@@ -1,0 +1,29 @@
+package topology
+
+import (
+	"context"
+	"strings"
+	"time"
+)
+
+// sameRunTimeout bounds the delay that StillTakesWrites adds to a failover.
+const sameRunTimeout = time.Second
+
+// StillTakesWrites reports whether a new login reaches the same run of the node's server, and that takes writes.
+// A server refuses logins before it ends its sessions for a shutdown. The result is false without an answer.
+func (n *Node) StillTakesWrites(ctx context.Context) bool {
+	if !n.Profile().Processes {
+		return false
+	}
+	server := n.state().Identity.Server
+	ctx, cancel := context.WithTimeout(ctx, sameRunTimeout)
+	defer cancel()
+	conn, err := n.pool.connector.Connect(ctx, n.pool.config, nil)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = conn.Close(ctx) }() // the answer is known
+	results, err := conn.Exec(ctx, runQuery+" where pg_catalog.current_setting('transaction_read_only') = 'off'").ReadAll()
+	run := onlyRow(results, 0)
+	return err == nil && len(run) == 1 && strings.HasSuffix(server, string(run[0]))
+}
