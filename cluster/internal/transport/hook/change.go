@@ -22,6 +22,21 @@ const (
 	ignoredExecMode ignoredChange = "DefaultQueryExecMode and the caches' capacities (set default_query_exec_mode in the data source name)"
 )
 
+// checkServer returns an error if a change would lead pgx to a server that the driver doesn't use. host and port
+// are the address that the hook has left. A listed one is harmless: a hook that parses the data source name
+// again sets the first host for each node.
+func (h Hooks) checkServer(changes []ignoredChange, host string, port uint16) error {
+	if h.Listed == nil {
+		return nil
+	}
+	for _, c := range changes {
+		if c == ignoredDialer || c == ignoredLookup || c == ignoredAddress && !h.Listed(host, port) {
+			return errors.New("it can't change " + string(c))
+		}
+	}
+	return nil
+}
+
 // warnOf tells the application of the changes that have no effect.
 func (h Hooks) warnOf(changes []ignoredChange) {
 	if len(changes) == 0 || h.Warn == nil {
