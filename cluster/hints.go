@@ -94,12 +94,18 @@ func WithKey(ctx context.Context, key string) context.Context {
 
 // WithIdempotent declares that running an autocommit statement twice does no harm. The driver
 // then retries the statement even if it may already have taken effect. The hint has no effect
-// inside a transaction.
+// on the statements of a transaction.
+//
+// For a CopyFrom inside RunTx or [Retry], it declares that each call of the function reads all
+// the rows anew, so that the function may be called again. For RunTx or Retry itself, it declares
+// that of all the function's input, also on a *pgconn.PgConn.
 func WithIdempotent(ctx context.Context) context.Context {
 	h := *hintsOf(ctx)
 	h.idempotent = true
 	return context.WithValue(ctx, hintsKey{}, &h)
 }
+
+func isIdempotent(ctx context.Context) bool { return hintsOf(ctx).idempotent }
 
 // WithReadOnly declares that a statement changes nothing, although its text doesn't show that. An
 // example is a SELECT that calls one of the application's functions. The driver then retries the

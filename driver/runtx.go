@@ -80,8 +80,9 @@ func (o *TxOptions) retry() *cluster.RetryOptions {
 // not keep tx or leave a goroutine that uses it.
 //
 // Create any input that can be read only once inside fn, so that each attempt gets a new one.
-// Examples are a Valuer that reads a stream, and the source of a COPY. If fn calls CopyFrom on a
-// *pgx.Conn, the driver can't detect that an earlier attempt has consumed the source.
+// Examples are a Valuer that reads a stream, and the source of a COPY. RunTx doesn't call fn again
+// after a CopyFrom on the *pgx.Conn, or after any call on its PgConn, because that may have read a
+// stream. If each call of fn reads all its input anew, say so by [WithIdempotent].
 //
 // fn should return the error of a statement, wrapped or not. If fn hides the error, RunTx still
 // sees it: it retries if the transaction's first error allows that, and never reports a failed

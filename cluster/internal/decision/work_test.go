@@ -20,6 +20,8 @@ func TestDecideRerun(t *testing.T) {
 		"the program's own error":   {RunFacts{Err: ErrorFacts{Failed: true}, SessionLost: true}, RerunNever},
 		"a retryable error":         {RunFacts{Err: retryable(NoObstacle)}, RerunAfterBackoff},
 		"the session is lost":       {RunFacts{Err: retryable(TurnTimeout), SessionLost: true}, RerunNeedsSession},
+		"a stream was read":         {RunFacts{Err: retryable(TurnTimeout), StreamRead: true}, RerunNeedsInput},
+		"its own error after that":  {RunFacts{Err: ErrorFacts{Failed: true}, StreamRead: true}, RerunNever},
 		"AttemptTimeout":            {RunFacts{Err: timeout(outcome.DefinitelyAborted), TimedOut: true}, RerunAfterBackoff},
 		"AttemptTimeout at COMMIT":  {RunFacts{Err: timeout(outcome.CommitSent), TimedOut: true}, RerunNever},
 		"another timeout":           {RunFacts{Err: timeout(outcome.DefinitelyAborted)}, RerunNever},

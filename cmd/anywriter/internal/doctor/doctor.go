@@ -207,6 +207,8 @@ func (e *examination) whole(r status.Report) []Finding {
 		out = append(out, Finding{Level: OK, What: fmt.Sprintf("Writes can go to %d of %d nodes, reads to %d.", writersInUse(r), len(r.Nodes), readersInUse(r))})
 	case slices.ContainsFunc(r.Nodes, func(n status.Node) bool { return errors.As(n.Stats.Err, new(*cluster.FenceError)) }):
 		out = append(out, problem("No node gets writes.", "Solve the problem of the commit fence above."))
+	case slices.ContainsFunc(r.Nodes, isUnchecked):
+		out = append(out, uncheckedWriters)
 	case len(r.Reads) > 0:
 		out = append(out, problem(fmt.Sprintf("No node takes writes. Reads can go to %d of %d nodes.", len(r.Reads), len(r.Nodes)),
 			"If the program writes, bring a writer back or add it to the list. "+standbysRemedy+promotion))
@@ -264,7 +266,7 @@ func (e *examination) node(ctx context.Context, n status.Node) []Finding {
 	if _, n.Stats.Err = e.observer.Ask(ctx, n.Addr, "select 1"); n.Stats.Err != nil {
 		return []Finding{e.failure(ctx, n.Stats)}
 	}
-	return slices.Concat(out, e.replication(ctx, n), e.keepalives(ctx, n), e.pooler(n), e.stateOnDB(n), e.settings(ctx, n))
+	return slices.Concat(out, e.privileges(ctx, n), e.replication(ctx, n), e.keepalives(ctx, n), e.pooler(n), e.stateOnDB(n), e.settings(ctx, n))
 }
 
 // pooler mentions the key with which the server behind a pooler can reuse its plans.
@@ -281,7 +283,7 @@ func (e *examination) pooler(n status.Node) []Finding {
 
 // stateOnDB mentions the calls that fail because the driver can't keep their session state.
 func (e *examination) stateOnDB(n status.Node) []Finding {
-	if !n.Pooler || e.config.Settings.SessionReset == dsn.ResetOff {
+	if !n.Pooler || e.config.Settings.SessionReset == cluster.ResetOff {
 		return nil
 	}
 	return []Finding{{

@@ -321,7 +321,7 @@ func TestCopyFromASourceOfAnEarlierAttempt(t *testing.T) {
 				_, err = sim.Fail(simnode.Statements("select 1234"), sqlstate.SerializationFailure, 1)
 				require.NoError(t, err)
 				err = run(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
-					if _, err := tx.CopyFrom(ctx, pgx.Identifier{"copied"}, []string{"n"}, source()); err != nil {
+					if _, err := tx.CopyFrom(cluster.WithIdempotent(ctx), pgx.Identifier{"copied"}, []string{"n"}, source()); err != nil {
 						return err
 					}
 					return errorOnly(tx.Exec(ctx, "select 1234"))

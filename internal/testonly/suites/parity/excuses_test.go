@@ -63,7 +63,10 @@ func outcomeExcuses() []excuse {
 		},
 		{
 			name: "Query of several commands", substitute: (*run).doBySimpleProtocol,
-			applies: func(e event) bool { return e.api == sqlAPI && e.shape == script && len(e.args) == 0 && !e.raw },
+			applies: func(e event) bool {
+				isAccepted := e.call == callExec || e.sql == twoReads
+				return e.api == sqlAPI && e.shape == script && isAccepted && len(e.args) == 0 && !e.raw
+			},
 		},
 		{
 			name: "batch entry of several commands", aspect: aspectError,

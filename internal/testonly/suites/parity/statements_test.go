@@ -192,6 +192,7 @@ func subjects() []subject {
 		{
 			statements: []statement{
 				{"insert into items (n) values (8); update items set n = 9", script, nil},
+				{twoReads, script, nil},
 				{"insert into items (code) values ($1); update items set n = $2", script, [][]any{codes, codes}},
 				{"create or replace function twice(int) returns int language sql as $$ select $1 * 2 $$", utility, nil},
 				{"do $$ begin insert into items (n) values (4); end $$", utility, nil},
@@ -230,3 +231,6 @@ func (s statement) mayCommit() bool {
 func (s statement) hasNamedArgs() bool { return strings.Contains(s.sql, "@code") }
 
 func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
+
+// twoReads is the only script that a Query of database/sql accepts in every mode.
+const twoReads = "select count(*) from items; select 2"

@@ -21,6 +21,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
@@ -246,29 +247,69 @@ func TestCacheCapacitiesOfBeforeConnect(t *testing.T) {
 	}
 }
 
-func TestIgnoredChangesOfBeforeConnectGetOneWarning(t *testing.T) {
+// With pgx, such a hook leads the login to another server.
+func TestLoginFailsIfBeforeConnectLeadsElsewhere(t *testing.T) {
 	dial := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("the hook's dialer") }
 	lookup := func(context.Context, string) ([]string, error) { return nil, errors.New("the hook's lookup") }
+	for name, c := range map[string]struct {
+		change func(*pgx.ConnConfig)
+		remedy string
+	}{
+		"host":   {func(c *pgx.ConnConfig) { c.Host = "elsewhere" }, "SetNodes"},
+		"port":   {func(c *pgx.ConnConfig) { c.Port = 1 }, "SetNodes"},
+		"dialer": {func(c *pgx.ConnConfig) { c.DialFunc = dial }, "Config.DialFunc"},
+		"lookup": {func(c *pgx.ConnConfig) { c.LookupFunc = lookup }, "Config.Resolver"},
+	} {
+		runWithoutStalls(t, name, func(t *testing.T) {
+			db := openHooked(t, startRows(t), "", func(cfg *driver.Config) { cfg.BeforeConnect = changing(c.change) })
+			defer db.Close()
+			_, err := db.ExecContext(within(t, time.Minute), "delete from rows")
+			require.ErrorAs(t, err, new(*cluster.HookError))
+			require.ErrorContains(t, err, c.remedy)
+		})
+	}
+}
+
+// The hook sets the first host of the present list, as one does that parses the data source name again.
+func TestBeforeConnectMaySetAnAddressOfSetNodes(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
+		var first atomic.Int64
+		first.Store(1)
+		db := drivertest.OpenWith(t, listSim(sim, "", 1), func(cfg *driver.Config) {
+			cfg.DialFunc, cfg.Events.Warned = sim.Dial, func(string) {}
+			cfg.BeforeConnect = func(ctx context.Context, c *pgx.ConnConfig) error {
+				return parsingAgain(listSim(sim, "", int(first.Load())))(ctx, c)
+			}
+		})
+		require.NoError(t, db.Ping())
+		first.Store(2)
+		require.NoError(t, drivertest.ClusterOf(t, db).SetNodes(within(t, time.Minute), drivertest.Config(t, drivertest.Patient(listSim(sim, "", 2, 3)))))
+		drivertest.Hold(t, db, sim.Node(3), 2)()
+	})
+}
+
+func TestIgnoredChangesOfBeforeConnectGetOneWarning(t *testing.T) {
+	firstHost := func(dsn string) func(context.Context, *pgx.ConnConfig) error {
+		first, _ := pgx.ParseConfig(dsn)
+		return changing(func(c *pgx.ConnConfig) { c.Host, c.Port = first.Host, first.Port })
+	}
 	shuffling := func(dsn string) func(context.Context, *pgx.ConnConfig) error {
 		return func(ctx context.Context, c *pgx.ConnConfig) error {
 			return errors.Join(parsingAgain(dsn)(ctx, c), stdlib.RandomizeHostOrderFunc(ctx, c))
 		}
 	}
-	remedies := []string{"SetNodes", "Config.DialFunc", "Config.Resolver", "default_query_exec_mode"}
+	remedies := []string{"SetNodes", "default_query_exec_mode"}
 	for name, c := range map[string]struct {
 		change   func(*pgx.ConnConfig)
 		fromDSN  func(string) func(context.Context, *pgx.ConnConfig) error
 		remedies []string
 	}{
-		"host":              {change: func(c *pgx.ConnConfig) { c.Host = "elsewhere" }, remedies: remedies[:1]},
-		"port":              {change: func(c *pgx.ConnConfig) { c.Port = 1 }, remedies: remedies[:1]},
-		"dialer":            {change: func(c *pgx.ConnConfig) { c.DialFunc = dial }, remedies: remedies[1:2]},
-		"lookup":            {change: func(c *pgx.ConnConfig) { c.LookupFunc = lookup }, remedies: remedies[2:3]},
-		"dialer and lookup": {change: func(c *pgx.ConnConfig) { c.DialFunc, c.LookupFunc = dial, lookup }, remedies: remedies[1:3]},
-		"exec mode":         {change: func(c *pgx.ConnConfig) { c.DefaultQueryExecMode = pgx.QueryExecModeExec }, remedies: remedies[3:]},
-		"password":          {change: func(c *pgx.ConnConfig) { c.Password = "secret" }},
-		"parsed again":      {fromDSN: parsingAgain},
-		"shuffled":          {fromDSN: shuffling},
+		"a listed host": {fromDSN: firstHost, remedies: remedies[:1]},
+		"exec mode":     {change: func(c *pgx.ConnConfig) { c.DefaultQueryExecMode = pgx.QueryExecModeExec }, remedies: remedies[1:]},
+		"password":      {change: func(c *pgx.ConnConfig) { c.Password = "secret" }},
+		"parsed again":  {fromDSN: parsingAgain},
+		"shuffled":      {fromDSN: shuffling},
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {

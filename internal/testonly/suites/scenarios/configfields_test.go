@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"database/sql"
-	"errors"
 	"io"
 	"maps"
 	"net"
@@ -36,6 +35,8 @@ const (
 	// appliedToStatements is for a field that matters only on connections that run the program's statements.
 	// TestTracerOfBeforeConnect and TestCacheCapacitiesOfBeforeConnect check these.
 	appliedToStatements
+	// failsLogin is for a change that leads elsewhere; see TestLoginFailsIfBeforeConnectLeadsElsewhere.
+	failsLogin
 	ignored
 )
 
@@ -51,7 +52,8 @@ var fieldEffects = map[string]fieldEffect{
 
 	"Tracer": appliedToStatements, "StatementCacheCapacity": appliedToStatements, "DescriptionCacheCapacity": appliedToStatements,
 
-	"Host": ignored, "Port": ignored, "DialFunc": ignored, "LookupFunc": ignored,
+	"Host": failsLogin, "Port": failsLogin, "DialFunc": failsLogin, "LookupFunc": failsLogin,
+
 	"DefaultQueryExecMode": ignored,                             // see TestCacheCapacitiesOfBeforeConnect
 	"Connect2String":       ignored, "Connect2Options": ignored, // pgx ignores them too
 }
@@ -80,10 +82,9 @@ func (l *markedLogin) saw(field string) {
 	l.effective[field] = true
 }
 
-// mark changes each field of pgconn's configuration. A function has an effect if it is called, and
+// mark changes each field of pgconn's configuration that a hook may change. A function has an effect if it is called, and
 // another value if pgx logs in with it.
 func (l *markedLogin) mark(c *pgx.ConnConfig) {
-	c.Host, c.Port = "elsewhere", 1
 	c.Database, c.User, c.Password, c.ConnectTimeout = "postgres", "postgres", "marked", 77*time.Second
 	c.RuntimeParams["application_name"] = "marked"
 	c.TLSConfig, c.Fallbacks = &tls.Config{ServerName: "marked"}, []*pgconn.FallbackConfig{{Host: c.Host, Port: c.Port}}
@@ -92,10 +93,6 @@ func (l *markedLogin) mark(c *pgx.ConnConfig) {
 	c.MinProtocolVersion, c.MaxProtocolVersion, c.MaxProtocolMessageBodyLen = "3.0", "latest", 1<<20
 	values := c.Config.Copy()
 
-	c.DialFunc = func(context.Context, string, string) (net.Conn, error) {
-		return nil, errors.New("the hook's dialer")
-	}
-	c.LookupFunc = func(context.Context, string) ([]string, error) { return nil, errors.New("the hook's lookup") }
 	c.OAuthTokenProvider = func(context.Context) (string, error) { l.saw("OAuthTokenProvider"); return "", nil }
 	c.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
 		l.saw("BuildFrontend")
@@ -122,7 +119,7 @@ func (l *markedLogin) mark(c *pgx.ConnConfig) {
 func (l *markedLogin) compare(set, used *pgconn.Config) {
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[pgconn.Config]()) {
 		value := func(c *pgconn.Config) any { return reflect.ValueOf(*c).FieldByIndex(field.Index).Interface() }
-		if field.IsExported() && reflect.DeepEqual(value(set), value(used)) && !reflect.ValueOf(value(set)).IsZero() {
+		if field.IsExported() && fieldEffects[field.Name] != failsLogin && reflect.DeepEqual(value(set), value(used)) && !reflect.ValueOf(value(set)).IsZero() {
 			l.saw(field.Name)
 		}
 	}
