@@ -44,7 +44,7 @@ func failures() []failing {
 		{name: "duplicate column", state: "42701", query: "create table %t_x (a int, a int)"},
 		{name: "unknown type", state: "42704", query: "create table %t_x (a no_such_type)"},
 		{name: "negative limit", state: "2201W", query: "select 1 limit -1"},
-		{name: "unknown setting", state: "42704", query: "set no_such_setting_here = 1", dsqlLacks: "this SQLSTATE for settings"},
+		{name: "unknown setting", state: "42704", query: "set local no_such_setting_here = 1", dsqlLacks: "this SQLSTATE for settings"},
 		{name: "savepoint outside a transaction", state: "25P01", query: "savepoint a", dsqlLacks: "savepoints"},
 		{name: "cast that does not exist", state: "42846", query: "select true::date"},
 	}
