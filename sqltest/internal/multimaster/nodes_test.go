@@ -168,7 +168,7 @@ func TestSessionIsReset(t *testing.T) {
 		const state = "select concat_ws(' ', pg_backend_pid(), current_user, current_setting('work_mem'), $1::int)"
 		fresh := value(t, db, state, 1)
 		for _, change := range []string{"set work_mem = '77MB'", "set role app"} {
-			_, err := db.Exec(change)
+			_, err := db.Exec(change + "; select 1")
 			require.NoError(t, err)
 			assert.Equal(t, fresh, value(t, db, state, 1))
 		}

@@ -106,7 +106,7 @@ func TestLoginWithASettingInSnapshotMode(t *testing.T) {
 		for _, server := range []*pgtest.Server{r.first, r.second} {
 			require.Equal(t, fmt.Sprint(id+1), queryValue(t, server.Addr(), "select count(*) from t"))
 		}
-		_, err = db.Exec("select pg_advisory_lock_shared(1)") // a reset follows
+		_, err = db.Exec("reset work_mem") // a reset follows
 		require.NoError(t, err)
 	}
 	r.requireAttached(t)

@@ -223,8 +223,7 @@ func TestIdleSessionTimeout(t *testing.T) {
 	defer watch.Close()
 	for range 3 {
 		before := drivertest.BackendPID(t, db)
-		_, err := db.Exec("create temp table if not exists idle (v int)")
-		require.NoError(t, err)
+		require.NoError(t, execOnConn(t, db, "create temp table if not exists idle (v int)"))
 		require.Eventually(t, func() bool {
 			var n int
 			err := watch.QueryRow("select count(*) from pg_stat_activity where pid = $1", before).Scan(&n)

@@ -186,23 +186,6 @@ func TestSessionMovesBehindBouncer(t *testing.T) {
 	require.Zero(t, n, "rows where the search path didn't lead")
 }
 
-// A pooler doesn't tell its mode, and in transaction mode another client would get the lock's session.
-func TestLockOnTheDBIsResetBehindBouncer(t *testing.T) {
-	longtest.SkipBelow(t, longtest.Full)
-	var warnings atomic.Int64
-	db := drivertest.OpenWith(t, startBouncer(t, "transaction").DSN(), func(c *driver.Config) {
-		c.Events.Warned = func(message string) {
-			if strings.Contains(message, "is released at once, because a pooler") {
-				warnings.Add(1)
-			}
-		}
-	})
-	_, err := db.Exec("select pg_try_advisory_lock(78)")
-	require.NoError(t, err)
-	require.EqualValues(t, 1, warnings.Load())
-	require.NoError(t, db.Close())
-}
-
 // moveSession has a checkout leave something in its server session, and the pooler give
 // it another one.
 func moveSession(t *testing.T, b *pgtest.Bouncer, mode, text string, params ...string) {

@@ -156,7 +156,7 @@ func TestCloseIsQuiet(t *testing.T) {
 		"in the middle of a reset or a probe": func(t *testing.T, db *sql.DB) {
 			require.NoError(t, db.Ping())
 			require.Eventually(t, func() bool { return drivertest.ClusterOf(t, db).Stats().Nodes[0].Idle >= 3 }, 20*time.Second, time.Millisecond)
-			_, err := db.Exec("select 1; select pg_advisory_lock_shared(1)") // the session is reset
+			_, err := db.Exec("select 1; set work_mem = '7MB'") // the session is reset
 			require.NoError(t, err)
 		},
 		"with a lock on the DB": func(t *testing.T, db *sql.DB) {

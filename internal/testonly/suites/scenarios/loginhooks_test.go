@@ -54,7 +54,7 @@ func requireLimited(t *testing.T, db *sql.DB) {
 	t.Helper()
 	pool := drivertest.ClusterOf(t, db)
 	for _, sql := range []string{
-		"select set_config('app.tenant', 'a', true)", "set app.tenant = 'a'", "reset role", "discard all", "prepare mine as select 1",
+		"select set_config('app.tenant', 'a', true)", "set app.tenant = 'a'; select 1", "reset role", "discard all", "prepare mine as select 1",
 	} {
 		for _, exec := range []func() error{
 			func() error { _, err := db.ExecContext(t.Context(), sql); return err },
