@@ -122,6 +122,37 @@ func TestExecWithoutArgumentsReadsItsLiteralsEachTime(t *testing.T) {
 	})
 }
 
+func TestLongLiteralIsParsedOnce(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t, oneQuietConn)
+		execOK(t, db, "drop table if exists literal_once; create table literal_once (n int, s text)")
+		require.Zero(t, namedStatements(t, db, "insert%"))
+		for i := range 3 {
+			execOK(t, db, literalInsert("literal_once", i, 100))
+			require.Equal(t, 1, namedStatements(t, db, "insert%"), "only the last one is left")
+		}
+	})
+}
+
+func TestLongLiteralHasTheTimeOfItsTransaction(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t, oneQuietConn)
+		execOK(t, db, "drop table if exists literal_stamps; create table literal_stamps (at timestamptz, created timestamptz default now())")
+		execOK(t, db, "insert into literal_stamps (at) values "+strings.Repeat("('NOW()'), ", 200)+"('NOW()')")
+		require.Zero(t, valueIn[int](t, db, "select count(*) from literal_stamps where at <> created"))
+	})
+}
+
+func TestLongLiteralKeepsItsNameBesideTheReceiptQuery(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		execOK(t, drivertest.OpenShared(t), "drop table if exists literal_fenced; create table literal_fenced (n int, s text)")
+		db := drivertest.OpenShared(t, oneQuietConn, "commit_fence=xid")
+		require.Zero(t, namedStatements(t, db, "insert%"))
+		inCommittedTx(t, db, func(tx execer) { execOK(t, tx, literalInsert("literal_fenced", 0, 100)) })
+		require.Equal(t, 1, namedStatements(t, db, "insert%"), "after a lost name, the connection would name nothing")
+	})
+}
+
 // As in pgx, the failure also ends the statement of an earlier Query, whose literals are frozen.
 func TestFailedExecWithoutArgumentsDropsItsCachedText(t *testing.T) {
 	const insert = "insert into literal_times values ('now') returning at = now()"
