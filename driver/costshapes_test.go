@@ -29,6 +29,7 @@ type shapePool interface {
 	QueryRow(context.Context, string, ...any) pgx.Row
 	SendBatch(context.Context, *pgx.Batch) pgx.BatchResults
 	Begin(context.Context) (pgx.Tx, error)
+	Ping(context.Context) error
 }
 
 // client has both interfaces of this driver, or of pgx.
@@ -193,6 +194,9 @@ func processorShapes() (shapes []shape) {
 				return c.pool.QueryRow(ctx, readOneRow, 3).Scan(new(int))
 			}})
 	}
+	shapes = append(shapes,
+		shape{"Ping, DB", 1, 200, func(ctx context.Context, c client) error { return c.db.PingContext(ctx) }},
+		shape{"Ping, pool", 1, 200, func(ctx context.Context, c client) error { return c.pool.Ping(ctx) }})
 	var placeholders, literals []string
 	var args []any
 	for i := range 1000 {
@@ -213,7 +217,7 @@ func processorShapes() (shapes []shape) {
 // benchShapes measures the shapes against PostgreSQL. Only server-ratio counts the processor time of its sessions.
 // It misses that of a session which ends meanwhile, as the first ones of a DB do:
 //
-//	go test ./driver -run '^$' -bench 'Cost$/shapes/(Conn|Raw|Prepare|callers|1000_)' -benchtime 60x
+//	go test ./driver -run '^$' -bench 'Cost$/shapes/(Conn|Raw|Prepare|callers|Ping|1000_)' -benchtime 60x
 //	go test ./driver -run '^$' -bench 'Cost$/shapes/(batch_of|large)' -benchtime 1x
 func benchShapes(b *testing.B) {
 	server := drivertest.Shared(b)

@@ -115,6 +115,7 @@ const (
 	tightExec tightWork = iota
 	tightRead
 	tightTx
+	tightPing
 )
 
 // tightClient makes one call whose statement sleeps. atCommit is set if the call's last step may have committed.
@@ -215,6 +216,8 @@ func tightClientOfDB(b *testing.B, db *sql.DB) tightClient {
 			return true, err
 		case tightRead:
 			return false, db.QueryRowContext(ctx, sleepingRead, seconds).Scan(new(int))
+		case tightPing:
+			return false, db.PingContext(ctx)
 		}
 		tx, err := db.BeginTx(ctx, nil)
 		if err != nil {
@@ -232,6 +235,7 @@ func tightClientOfPool(b *testing.B, pool interface {
 	Exec(context.Context, string, ...any) (pgconn.CommandTag, error)
 	QueryRow(context.Context, string, ...any) pgx.Row
 	Begin(context.Context) (pgx.Tx, error)
+	Ping(context.Context) error
 	Close()
 },
 ) tightClient {
@@ -243,6 +247,8 @@ func tightClientOfPool(b *testing.B, pool interface {
 			return true, err
 		case tightRead:
 			return false, pool.QueryRow(ctx, sleepingRead, seconds).Scan(new(int))
+		case tightPing:
+			return false, pool.Ping(ctx)
 		}
 		tx, err := pool.Begin(ctx)
 		if err != nil {
@@ -321,10 +327,12 @@ func (r *tightResult) add(possible bool, lateness time.Duration, atCommit bool, 
 	}
 }
 
+func (r *tightResult) percentInTime() float64 { return 100 * float64(r.inTime) / float64(r.possible) }
+
 func (r *tightResult) report(b *testing.B) {
 	slices.Sort(r.lateness)
 	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(100*float64(r.inTime)/float64(r.possible), "%-in-time")
+	b.ReportMetric(r.percentInTime(), "%-in-time")
 	b.ReportMetric(float64(r.unknown)/float64(b.N), "unknown")
 	b.ReportMetric(r.lateness[len(r.lateness)/2].Seconds()*1e3, "median-ms-late")
 	b.ReportMetric(r.lateness[len(r.lateness)*99/100].Seconds()*1e3, "p99-ms-late")

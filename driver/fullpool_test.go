@@ -31,6 +31,8 @@ type fullPoolLoad struct {
 	sigma float64
 	// stall is how long all statements hang, from fullPoolStallAt on.
 	stall time.Duration
+	// work is what each call does. Reads and Pings are quick.
+	work tightWork
 }
 
 // benchFullPool offers each load to each client without a key. A call is possible if it would have met
@@ -54,12 +56,46 @@ func benchFullPool(b *testing.B, dsn string) {
 			}
 		})
 	}
+	b.Run("quick beside slow", func(b *testing.B) { benchQuickBesideSlow(b, dsn) })
+}
+
+// The quick calls of benchQuickBesideSlow, which together need a few percent of the connections.
+const (
+	quickReadsPerSecond = 200
+	pingsPerSecond      = 50
+)
+
+// benchQuickBesideSlow offers transactions at twice the pool's capacity, and beside them reads and Pings
+// that take no time on the server.
+func benchQuickBesideSlow(b *testing.B, dsn string) {
+	slow := fullPoolLoad{share: 2, sigma: 0.5, work: tightTx}
+	perSecond := slow.share * slow.poolCapacity(b, dsn)
+	for _, c := range tightClients {
+		if c.grace != 0 {
+			continue
+		}
+		b.Run(c.name, func(b *testing.B) {
+			var reads, pings tightResult
+			c.measure(b, dsn, tightTx, func(client tightClient, transactions *tightResult) {
+				var quick sync.WaitGroup
+				quick.Go(func() { fullPoolLoad{work: tightRead}.offer(b, client, quickReadsPerSecond, &reads) }) // ends with its load
+				quick.Go(func() { fullPoolLoad{work: tightPing}.offer(b, client, pingsPerSecond, &pings) })      // ends with its load
+				slow.offer(b, client, perSecond, transactions)
+				quick.Wait()
+			})
+			b.ReportMetric(reads.percentInTime(), "%-of-reads")
+			b.ReportMetric(pings.percentInTime(), "%-of-Pings")
+		})
+	}
 }
 
 // statements returns the times of the load's first statements, which are the same for each client.
 func (l fullPoolLoad) statements(n int) []time.Duration {
 	random := rand.New(rand.NewPCG(1, 1))
 	statements := make([]time.Duration, n)
+	if l.work == tightRead || l.work == tightPing {
+		return statements
+	}
 	for i := range statements {
 		statements[i] = time.Duration(float64(medianStatement) * math.Exp(l.sigma*random.NormFloat64()))
 	}
@@ -70,13 +106,13 @@ func (l fullPoolLoad) statements(n int) []time.Duration {
 // no call has a deadline.
 func (l fullPoolLoad) poolCapacity(b *testing.B, dsn string) float64 {
 	client := openTightPgxpool(b, dsn, 0, new(atomic.Int64))
-	fillPool(b, client, tightExec)
+	fillPool(b, client, l.work)
 	const callsPerConn = 400
 	statements := l.statements(tightConns * callsPerConn)
 	var begun, busyNanos atomic.Int64
 	all := gang{tightConns, func(ctx context.Context) error {
 		began := time.Now()
-		_, err := client(ctx, tightExec, statements[begun.Add(1)-1].Seconds())
+		_, err := client(ctx, l.work, statements[begun.Add(1)-1].Seconds())
 		busyNanos.Add(int64(time.Since(began)))
 		return err
 	}}
@@ -99,7 +135,7 @@ func (l fullPoolLoad) offer(b *testing.B, client tightClient, perSecond float64,
 			deadline := time.Now().Add(fullPoolDeadline)
 			ctx, cancel := context.WithDeadline(context.Background(), deadline)
 			defer cancel()
-			atCommit, err := client(ctx, tightExec, statement.Seconds())
+			atCommit, err := client(ctx, l.work, statement.Seconds())
 			result.add(statement < fullPoolDeadline, time.Since(deadline), atCommit, err)
 		})
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -260,4 +261,30 @@ func TestOnlyAFailedCallChangesTheOrder(t *testing.T) {
 			})
 		})
 	}
+}
+
+// At twice the capacity, the Pool has room for all quick calls and for almost half of the slow ones.
+const minShareOfQuickCalls, minShareOfSlowCalls = 0.98, 0.4
+
+func TestFullPoolKeepsQuickCallsBesideSlowOnes(t *testing.T) {
+	t.Parallel()
+	const duration, slowTimes, quickGap = 8 * time.Second, 3, 20 * time.Millisecond
+	virtualtime.Test(t, func(t *testing.T) {
+		p := openFullPool(t, simnode.Config{Nodes: 1})
+		var quick sync.WaitGroup
+		for name, call := range map[string]func(context.Context, time.Duration) error{
+			"read": func(ctx context.Context, _ time.Duration) error { return p.QueryRow(ctx, "select 1").Scan(new(int)) },
+			"Ping": func(ctx context.Context, _ time.Duration) error { return p.Ping(ctx) },
+		} {
+			quick.Go(func() { assert.GreaterOrEqual(t, p.offer(quickGap, duration, call), minShareOfQuickCalls, name) }) // ends with its calls
+		}
+		share := p.offer(slowTimes*fullPoolGap/2, duration, func(ctx context.Context, d time.Duration) error {
+			return pgx.BeginFunc(ctx, p, func(tx pgx.Tx) error {
+				_, err := tx.Exec(ctx, "select pg_sleep($1)", slowTimes*d.Seconds())
+				return err
+			})
+		})
+		assert.GreaterOrEqual(t, share, minShareOfSlowCalls)
+		quick.Wait()
+	})
 }
