@@ -1189,3 +1189,15 @@ func TestPurgeUnderLoadOnSimulator(t *testing.T) {
 		drivertest.CheckIdle(t, l.db)
 	})
 }
+
+// Users have this table since release 1435241.
+func TestFenceTableOfVersion1(t *testing.T) {
+	drivertest.WithShared(t, func(t *testing.T) {
+		execOK(t, drivertest.OpenShared(t), `drop schema if exists fence_v1 cascade; create schema fence_v1;
+			create table fence_v1.fence (id uuid primary key, aborted boolean not null, created_at timestamptz not null default clock_timestamp());
+			create table fence_v1.work (n int)`)
+		db := drivertest.OpenShared(t, drivertest.FenceParams("fence_v1.fence")...)
+		execOK(t, db, "insert into fence_v1.work values (1)")
+		require.Equal(t, 1, valueIn[int](t, db, "select count(*) from fence_v1.fence where not aborted"))
+	})
+}

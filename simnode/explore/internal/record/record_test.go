@@ -27,6 +27,23 @@ func TestTokenV2(t *testing.T) {
 	require.Equal(t, token, plan.Token())
 }
 
+func TestTokenV3(t *testing.T) {
+	const token = "v3.a1.a-57014-0000002a-2"
+	plan, err := ParseToken(token, 1)
+	require.NoError(t, err)
+	require.Equal(t, []Fault{{Timeout, Point{1, 42, 2}, Reset}}, plan.Faults)
+	require.Equal(t, token, plan.Token())
+}
+
+func TestTokenV5(t *testing.T) {
+	const token = "v5.idle"
+	plan, err := ParseToken(token, 1)
+	require.NoError(t, err)
+	require.True(t, plan.ClosesIdle)
+	require.Empty(t, plan.Faults)
+	require.Equal(t, token, plan.Token())
+}
+
 func TestBadTokens(t *testing.T) {
 	for token, want := range map[string]string{
 		"":                            "doesn't begin with v1",
