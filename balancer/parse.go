@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// DefaultName names the default picker. P2C needs no configuration and
+// defaultName names the default picker. P2C needs no configuration and
 // considers both load and latency.
 const defaultName = "p2c"
 

@@ -14,7 +14,7 @@ import (
 	"github.com/anywriter/anywriter/simnode"
 )
 
-// A transaction without database/sql, on a session of its own.
+// A transaction without database/sql.
 func ExampleCluster_RunTx() {
 	ctx := context.Background()
 	sim, err := simnode.Start(ctx, simnode.Config{Nodes: 3}) // in place of your cluster

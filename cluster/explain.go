@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -127,7 +128,7 @@ func (x Explanation) String() string {
 		line("candidate: %v", c)
 	}
 	if x.Node != "" {
-		line("node: %s, %s; waited %v", x.Node, orDefault(x.Choice, "reason not recorded"), short(x.Waited))
+		line("node: %s, %s; waited %v", x.Node, cmp.Or(x.Choice, "reason not recorded"), short(x.Waited))
 	}
 	if x.Placement != "" {
 		line("placement: %s", x.Placement)
@@ -147,7 +148,7 @@ func (x Explanation) String() string {
 	if x.Stop != StopUnknown {
 		line("no further attempt: %s", x.Stop.explanation())
 	}
-	line("outcome: %v, because %s", x.Outcome, orDefault(x.Reason, "no reason was recorded"))
+	line("outcome: %v, because %s", x.Outcome, cmp.Or(x.Reason, "no reason was recorded"))
 	for _, limit := range x.Limits {
 		line("limit: %s", limit)
 	}
@@ -155,13 +156,6 @@ func (x Explanation) String() string {
 		line("session: %s", x.Session)
 	}
 	return strings.TrimSuffix(b.String(), "\n")
-}
-
-func orDefault(s, or string) string {
-	if s == "" {
-		return or
-	}
-	return s
 }
 
 // Outcome is what is known about the effect of a statement or a transaction. [OutcomeOf] returns

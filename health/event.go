@@ -26,10 +26,10 @@ const (
 	EventProbeFailed
 	// EventProbeTimeout reports a probe that was aborted without a response.
 	EventProbeTimeout
-	// EventLate reports a probe that takes longer than expected.
-	EventLate
-	// EventFrozen reports that the node hasn't responded for so long that it must be cut off.
-	EventFrozen
+	// eventLate reports a probe that takes longer than expected.
+	eventLate
+	// eventFrozen reports that the node hasn't responded for so long that it must be cut off.
+	eventFrozen
 	// EventRefused reports that the node refused a new connection for a probe or an operation.
 	EventRefused
 	// EventReset reports a broken connection (RST, EOF) of a probe or an operation.
@@ -46,18 +46,18 @@ const (
 	// rate of logins (53400). The node is healthy, but the client should open new connections less
 	// often.
 	EventFull
-	// EventBreakerOpen reports that the circuit breaker opened.
-	EventBreakerOpen
-	// EventBreakerClosed reports that the circuit breaker is half-open or closed again.
-	EventBreakerClosed
-	// EventRampEnd reports that the slow start of a Recovering node is over, so that the node
+	// eventBreakerOpen reports that the circuit breaker opened.
+	eventBreakerOpen
+	// eventBreakerClosed reports that the circuit breaker is half-open or closed again.
+	eventBreakerClosed
+	// eventRampEnd reports that the slow start of a Recovering node is over, so that the node
 	// becomes Up.
-	EventRampEnd
+	eventRampEnd
 	// EventRole reports that the node's role may have changed. It only triggers a probe.
 	EventRole
-	// EventBusy reports that a probe is late although a liveness check succeeded. So the node is
+	// eventBusy reports that a probe is late although a liveness check succeeded. So the node is
 	// alive, but its work is queued.
-	EventBusy
+	eventBusy
 	// EventNoServer reports SQLSTATE 08P01, which a pooler sends if it has no server connection.
 	EventNoServer
 	// EventAnswered reports that the node's response to an operation contradicts the result of its

@@ -84,7 +84,7 @@ func (c *livenessChecker) calibrationDue(now time.Time) bool {
 	return trials == 0 || trials < maxCalibrationChecks && now.Sub(c.ended) >= calibrationPause
 }
 
-// state returns the node's Liveness. Time before epoch does not count towards the timeout.
+// state returns the result of the check. Time before epoch does not count towards the timeout.
 func (c *livenessChecker) state(now, epoch time.Time, timeout time.Duration) livenessResult {
 	switch {
 	case !c.unansweredSince.IsZero() && now.Sub(later(c.unansweredSince, epoch)) >= timeout:

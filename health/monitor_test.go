@@ -655,7 +655,7 @@ func TestObserveIgnoresProbeEvents(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		for range 10 {
-			for _, k := range []Kind{EventProbeFailed, EventProbeOK, EventLate, EventFrozen, EventRampEnd, EventFull, EventNone} {
+			for _, k := range []Kind{EventProbeFailed, EventProbeOK, eventLate, eventFrozen, eventRampEnd, EventFull, EventNone} {
 				r.monitor.Observe(0, k, time.Now())
 			}
 		}

@@ -34,7 +34,7 @@ const (
 
 // phiDetector is a phi-accrual failure detector that models the round-trip times of
 // probes as a normal distribution (N. Hayashibara et al., "The φ Accrual Failure
-// phiDetector", SRDS 2004). It is a plain value. The zero value has no samples and uses
+// Detector", SRDS 2004). It is a plain value. The zero value has no samples and uses
 // suspectFloor and CutFloor.
 type phiDetector struct {
 	// samples is a ring buffer with count valid entries. next is the index to write.

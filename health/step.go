@@ -57,7 +57,7 @@ type stateMachine struct {
 	// start. It is the zero time if that never happened.
 	RampSince time.Time
 
-	// breakerOpen is true between EventBreakerOpen and EventBreakerClosed.
+	// breakerOpen is true between eventBreakerOpen and eventBreakerClosed.
 	breakerOpen bool
 	failures    failureHistory
 	ejection    ejectionState
@@ -102,15 +102,15 @@ func transition(m stateMachine, ev nodeEvent, now time.Time) (stateMachine, []si
 	switch ev.Kind {
 	case EventProbeOK:
 		return m.onProbeOK(ev, now)
-	case EventProbeFailed, EventProbeTimeout, EventFrozen, EventRefused, EventReset, EventDialTimeout, EventNotReady, EventNoServer:
+	case EventProbeFailed, EventProbeTimeout, eventFrozen, EventRefused, EventReset, EventDialTimeout, EventNotReady, EventNoServer:
 		return m.onFailure(ev, now)
 	case EventDrain:
 		return m.onDrain(now)
-	case EventLate:
+	case eventLate:
 		if m.State.Serving() {
 			return m.to(Suspect, ReasonLate, now), nil
 		}
-	case EventBusy:
+	case eventBusy:
 		if m.State.Serving() || m.is(Suspect, ReasonLate) {
 			return m.to(Suspect, ReasonBusy, now), nil
 		}
@@ -120,17 +120,17 @@ func transition(m stateMachine, ev nodeEvent, now time.Time) (stateMachine, []si
 		if m.State != Down {
 			return m, []sideEffect{actionProbe}
 		}
-	case EventBreakerOpen:
+	case eventBreakerOpen:
 		m.breakerOpen = true
 		if m.State.Serving() {
 			return m.to(Suspect, ReasonBreaker, now), []sideEffect{actionProbe}
 		}
-	case EventBreakerClosed:
+	case eventBreakerClosed:
 		m.breakerOpen = false
 		if m.is(Suspect, ReasonBreaker) {
 			return m.restore(now), nil
 		}
-	case EventRampEnd:
+	case eventRampEnd:
 		if m.State == Recovering {
 			return m.to(Up, ReasonNone, now), nil
 		}
@@ -227,7 +227,7 @@ func (m stateMachine) onProbeOK(ev nodeEvent, now time.Time) (stateMachine, []si
 func (m stateMachine) onFailure(ev nodeEvent, now time.Time) (stateMachine, []sideEffect) {
 	m.ejection.successes = 0
 	switch ev.Kind {
-	case EventFrozen:
+	case eventFrozen:
 		return m.markDown(ReasonFrozen, true, now)
 	case EventProbeTimeout:
 		return m.onProbeTimeout(ev, now)

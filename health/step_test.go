@@ -33,7 +33,7 @@ const ms = time.Millisecond
 
 func TestStep(t *testing.T) {
 	up := []at{ev(0, EventProbeOK)}
-	down := append(up, ev(10*ms, EventFrozen))
+	down := append(up, ev(10*ms, eventFrozen))
 	for name, c := range map[string]struct {
 		script  []at
 		state   State
@@ -47,12 +47,12 @@ func TestStep(t *testing.T) {
 		"unknown and timed out":         {[]at{ev(0, EventProbeTimeout)}, Down, ReasonLate, nil},
 		"unknown and not ready":         {[]at{ev(0, EventNotReady)}, Down, ReasonNotReady, nil},
 		"unknown and hung up on":        {[]at{probe(0, EventReset)}, Down, ReasonReset, []sideEffect{actionCut}},
-		"unknown and frozen":            {[]at{ev(0, EventFrozen)}, Down, ReasonFrozen, []sideEffect{actionCut}},
-		"unknown and late":              {[]at{ev(0, EventLate)}, Unknown, ReasonNone, nil},
-		"late":                          {append(up, ev(ms, EventLate)), Suspect, ReasonLate, nil},
-		"late, answered":                {append(up, ev(ms, EventLate), ev(2*ms, EventProbeOK)), Up, ReasonNone, nil},
+		"unknown and frozen":            {[]at{ev(0, eventFrozen)}, Down, ReasonFrozen, []sideEffect{actionCut}},
+		"unknown and late":              {[]at{ev(0, eventLate)}, Unknown, ReasonNone, nil},
+		"late":                          {append(up, ev(ms, eventLate)), Suspect, ReasonLate, nil},
+		"late, answered":                {append(up, ev(ms, eventLate), ev(2*ms, EventProbeOK)), Up, ReasonNone, nil},
 		"frozen":                        {down, Down, ReasonFrozen, []sideEffect{actionCut}},
-		"frozen twice cuts once":        {append(down, ev(11*ms, EventFrozen)), Down, ReasonFrozen, nil},
+		"frozen twice cuts once":        {append(down, ev(11*ms, eventFrozen)), Down, ReasonFrozen, nil},
 		"refused once":                  {append(up, ev(ms, EventRefused)), Suspect, ReasonRefused, []sideEffect{actionProbe}},
 		"refused twice":                 {append(up, ev(ms, EventRefused), ev(2*ms, EventRefused)), Down, ReasonRefused, []sideEffect{actionCut}},
 		"refused twice, far apart":      {append(up, ev(ms, EventRefused), ev(1500*ms, EventRefused)), Suspect, ReasonRefused, []sideEffect{actionProbe}},
@@ -68,11 +68,11 @@ func TestStep(t *testing.T) {
 		"hangs up, answers, hangs up":   {append(up, gone(ms), gone(2*ms), ev(3*ms, EventProbeOK), gone(4*ms)), Up, ReasonNone, nil},
 		"comes to hang up":              {append(up, gone(ms), gone(2*ms), gone(3*ms)), Down, ReasonHangsUp, nil},
 		"down, hangs up":                {append(down, gone(20*ms)), Down, ReasonHangsUp, nil},
-		"busy":                          {append(up, ev(ms, EventLate), ev(2*ms, EventBusy)), Suspect, ReasonBusy, nil},
-		"busy and late":                 {append(up, ev(ms, EventBusy), ev(2*ms, EventLate)), Suspect, ReasonBusy, nil},
-		"busy, answers":                 {append(up, ev(ms, EventBusy), ev(2*ms, EventProbeOK)), Up, ReasonNone, nil},
-		"busy, frozen":                  {append(up, ev(ms, EventBusy), ev(2*ms, EventFrozen)), Down, ReasonFrozen, []sideEffect{actionCut}},
-		"unknown and busy":              {[]at{ev(0, EventBusy)}, Unknown, ReasonNone, nil},
+		"busy":                          {append(up, ev(ms, eventLate), ev(2*ms, eventBusy)), Suspect, ReasonBusy, nil},
+		"busy and late":                 {append(up, ev(ms, eventBusy), ev(2*ms, eventLate)), Suspect, ReasonBusy, nil},
+		"busy, answers":                 {append(up, ev(ms, eventBusy), ev(2*ms, EventProbeOK)), Up, ReasonNone, nil},
+		"busy, frozen":                  {append(up, ev(ms, eventBusy), ev(2*ms, eventFrozen)), Down, ReasonFrozen, []sideEffect{actionCut}},
+		"unknown and busy":              {[]at{ev(0, eventBusy)}, Unknown, ReasonNone, nil},
 		"slow to log in":                {[]at{ev(0, EventProbeTimeout), ev(ms, EventProbeOK)}, Up, ReasonNone, []sideEffect{actionAllow}},
 		"unknown, no server":            {[]at{ev(0, EventNoServer)}, Down, ReasonNoServer, nil},
 		"no server":                     {append(up, ev(ms, EventNoServer), ev(2*ms, EventNoServer)), Suspect, ReasonNoServer, nil},
@@ -99,10 +99,10 @@ func TestStep(t *testing.T) {
 		"draining, silent":              {append(up, ev(ms, EventDrain), ev(ms, EventDrain), ev(2*ms, EventProbeTimeout)), Down, ReasonDraining, []sideEffect{actionCut}},
 		"draining, hangs up":            {append(up, ev(ms, EventDrain), ev(ms, EventDrain), probe(2*ms, EventReset), probe(3*ms, EventReset)), Draining, ReasonDraining, []sideEffect{actionProbe}},
 		"draining, hangs up for good":   {append(up, ev(ms, EventDrain), ev(ms, EventDrain), probe(2*ms, EventReset), probe(3*ms, EventReset), probe(4*ms, EventReset)), Down, ReasonReset, []sideEffect{actionCut}},
-		"breaker opens":                 {append(up, ev(ms, EventBreakerOpen)), Suspect, ReasonBreaker, []sideEffect{actionProbe}},
-		"breaker open, probe answered":  {append(up, ev(ms, EventBreakerOpen), ev(2*ms, EventProbeOK)), Suspect, ReasonBreaker, nil},
-		"breaker opens and closes":      {append(up, ev(ms, EventBreakerOpen), ev(2*ms, EventBreakerClosed)), Up, ReasonNone, nil},
-		"breaker closes while late":     {append(up, ev(ms, EventLate), ev(2*ms, EventBreakerOpen), ev(3*ms, EventBreakerClosed)), Suspect, ReasonLate, nil},
+		"breaker opens":                 {append(up, ev(ms, eventBreakerOpen)), Suspect, ReasonBreaker, []sideEffect{actionProbe}},
+		"breaker open, probe answered":  {append(up, ev(ms, eventBreakerOpen), ev(2*ms, EventProbeOK)), Suspect, ReasonBreaker, nil},
+		"breaker opens and closes":      {append(up, ev(ms, eventBreakerOpen), ev(2*ms, eventBreakerClosed)), Up, ReasonNone, nil},
+		"breaker closes while late":     {append(up, ev(ms, eventLate), ev(2*ms, eventBreakerOpen), ev(3*ms, eventBreakerClosed)), Suspect, ReasonLate, nil},
 		"down answers once":             {append(down, ev(20*ms, EventProbeOK)), Down, ReasonFrozen, nil},
 		"down answers twice":            {append(down, ev(20*ms, EventProbeOK), ev(30*ms, EventProbeOK)), Recovering, ReasonRecovered, []sideEffect{actionForget, actionAllow}},
 		"down, answers interrupted":     {append(down, ev(20*ms, EventProbeOK), ev(25*ms, EventRefused), ev(30*ms, EventProbeOK)), Down, ReasonFrozen, nil},
@@ -110,13 +110,13 @@ func TestStep(t *testing.T) {
 		"down, needed, answers once":    {append(down, short(20*ms, EventProbeOK)), Down, ReasonFrozen, nil},
 		"down drains":                   {append(down, ev(20*ms, EventDrain)), Down, ReasonFrozen, nil},
 		"recovering":                    {append(down, ev(20*ms, EventProbeOK), ev(30*ms, EventProbeOK), ev(40*ms, EventProbeOK)), Recovering, ReasonRecovered, nil},
-		"ramp ends":                     {append(down, ev(20*ms, EventProbeOK), ev(30*ms, EventProbeOK), ev(3030*ms, EventRampEnd)), Up, ReasonNone, nil},
-		"recovering, late, answers":     {append(down, ev(20*ms, EventProbeOK), ev(30*ms, EventProbeOK), ev(40*ms, EventLate), ev(50*ms, EventProbeOK)), Recovering, ReasonRecovered, nil},
-		"recovering, late for the ramp": {append(down, ev(20*ms, EventProbeOK), ev(30*ms, EventProbeOK), ev(40*ms, EventLate), ev(3050*ms, EventProbeOK)), Up, ReasonNone, nil},
+		"ramp ends":                     {append(down, ev(20*ms, EventProbeOK), ev(30*ms, EventProbeOK), ev(3030*ms, eventRampEnd)), Up, ReasonNone, nil},
+		"recovering, late, answers":     {append(down, ev(20*ms, EventProbeOK), ev(30*ms, EventProbeOK), ev(40*ms, eventLate), ev(50*ms, EventProbeOK)), Recovering, ReasonRecovered, nil},
+		"recovering, late for the ramp": {append(down, ev(20*ms, EventProbeOK), ev(30*ms, EventProbeOK), ev(40*ms, eventLate), ev(3050*ms, EventProbeOK)), Up, ReasonNone, nil},
 		"another role":                  {append(up, ev(ms, EventRole)), Up, ReasonNone, []sideEffect{actionProbe}},
 		"an answer, down":               {append(down, ev(20*ms, EventAnswered)), Down, ReasonFrozen, []sideEffect{actionProbe}},
 		"another role, down":            {append(down, ev(20*ms, EventRole)), Down, ReasonFrozen, nil},
-		"ramp end while up":             {append(up, ev(ms, EventRampEnd)), Up, ReasonNone, nil},
+		"ramp end while up":             {append(up, ev(ms, eventRampEnd)), Up, ReasonNone, nil},
 		"nothing":                       {append(up, ev(ms, EventNone)), Up, ReasonNone, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -148,11 +148,11 @@ func TestEjectionTimeGrowsAndResets(t *testing.T) {
 	step(EventProbeOK, 0)
 	var delays []time.Duration
 	for range 7 {
-		step(EventFrozen, 100*ms)
+		step(eventFrozen, 100*ms)
 		delays = append(delays, back())
 	}
 	assert.Equal(t, []time.Duration{20 * ms, 510 * ms, 1010 * ms, 2010 * ms, 4010 * ms, 4010 * ms, 4010 * ms}, delays)
-	step(EventFrozen, ejectionResetAfter)
+	step(eventFrozen, ejectionResetAfter)
 	assert.Equal(t, 20*ms, back(), "ten good seconds are a clean record")
 }
 
@@ -174,10 +174,10 @@ func TestStepInvariants(t *testing.T) {
 			if before.State == Down && m.State != Down && (e.Kind != EventProbeOK || !back) && !onlyNode {
 				t.Fatalf("left Down by %v for %v", e.Kind, m.State)
 			}
-			if e.Kind == EventFrozen && m.State != Down {
+			if e.Kind == eventFrozen && m.State != Down {
 				t.Fatalf("frozen, but %v", m.State)
 			}
-			if e.Alive && e.Kind != EventFrozen && m.State == Down && before.State != Down &&
+			if e.Alive && e.Kind != eventFrozen && m.State == Down && before.State != Down &&
 				(e.Kind == EventRefused || e.Kind == EventReset && m.Reason != ReasonHangsUp) {
 				t.Fatalf("a live node went Down by %v", e.Kind)
 			}
@@ -191,7 +191,7 @@ func TestStepInvariants(t *testing.T) {
 				}
 				cut = cut || a == actionCut
 			}
-			if e.Kind == EventFrozen && !cut {
+			if e.Kind == eventFrozen && !cut {
 				t.Fatalf("frozen, and not cut")
 			}
 		}
@@ -204,7 +204,7 @@ func TestNames(t *testing.T) {
 		{State(99).String(), "Unknown"},
 		{ReasonFrozen.String(), "frozen"},
 		{Reason(99).String(), "none"},
-		{EventRampEnd.String(), "RampEnd"},
+		{eventRampEnd.String(), "RampEnd"},
 		{EventRole.String(), "Role"},
 		{EventNoServer.String(), "NoServer"},
 		{ReasonNoServer.String(), "a pooler without a server"},

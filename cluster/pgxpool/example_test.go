@@ -93,7 +93,8 @@ func ExamplePool_RunTx() {
 		log.Fatal(err)
 	}
 	attempts := 0
-	err = pool.RunTx(ctx, nil, func(ctx context.Context, tx pgx.Tx) error {
+	opts := &pgxpool.RunOptions{Isolation: pgx.RepeatableRead}
+	err = pool.RunTx(ctx, opts, func(ctx context.Context, tx pgx.Tx) error {
 		attempts++
 		_, err := tx.Exec(ctx, "update accounts set balance = balance - $1 where id = $2", 30, 1)
 		return err

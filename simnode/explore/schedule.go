@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/sliceset"
 	"github.com/anywriter/anywriter/simnode/explore/internal/dedup"
 	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
@@ -156,7 +157,7 @@ func (s *schedule) runsToReach(trials []*trial) int {
 				runs += perSearch
 			}
 		}
-		left = slices.DeleteFunc(left, func(t *trial) bool { return slices.Contains(reached, t) })
+		left = sliceset.Without(left, reached)
 	}
 	return roundUp(runs)
 }

@@ -56,7 +56,7 @@ func supersededBy(selfReports []SelfReport, old int) int {
 func isInMesh(selfReports []SelfReport, i int) bool {
 	c := selfReports[i]
 	for k, other := range selfReports {
-		if k != i && overlap(c.feeds(), other.slots()) && overlap(other.feeds(), c.slots()) && !c.sharesHistory(other) {
+		if k != i && sliceset.Overlap(c.feeds(), other.slots()) && sliceset.Overlap(other.feeds(), c.slots()) && !c.sharesHistory(other) {
 			return true
 		}
 	}
@@ -73,7 +73,7 @@ func (c SelfReport) Supersedes(old SelfReport) bool {
 func (c SelfReport) sharesHistory(other SelfReport) bool {
 	ours, theirs := sliceset.Without(c.feeds(), other.feeds()), sliceset.Without(other.feeds(), c.feeds())
 	mesh := len(ours) > 0 && len(theirs) > 0
-	return c.System != "" && c.System == other.System && !mesh && !overlap(ours, other.slots()) && !overlap(theirs, c.slots())
+	return c.System != "" && c.System == other.System && !mesh && !sliceset.Overlap(ours, other.slots()) && !sliceset.Overlap(theirs, c.slots())
 }
 
 // IndependentWriters returns the indices of two servers that write independent WALs, or -1 twice. Standbys

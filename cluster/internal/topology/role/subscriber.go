@@ -35,7 +35,7 @@ func hasProvider(selfReports []SelfReport, i int) bool {
 		separateWriter := other.Role == Writer && other.UpstreamSlots == "" && !c.Supersedes(other)
 		suspected := other.Absence == Pending || separateWriter && other.SlotsPending() ||
 			c.Disconnected && (other.Absence == Unreachable || separateWriter)
-		if k != i && (suspected || overlap(c.feeds(), other.slots())) {
+		if k != i && (suspected || sliceset.Overlap(c.feeds(), other.slots())) {
 			return true
 		}
 	}
@@ -74,7 +74,7 @@ func reachesCycle(selfReports []SelfReport, i int, visits []visit) bool {
 	}
 	visits[i] = onPath
 	for k, other := range selfReports {
-		if k != i && overlap(selfReports[i].slots(), other.feeds()) && reachesCycle(selfReports, k, visits) {
+		if k != i && sliceset.Overlap(selfReports[i].slots(), other.feeds()) && reachesCycle(selfReports, k, visits) {
 			return true
 		}
 	}
@@ -86,7 +86,3 @@ func (c SelfReport) feeds() []string { return strings.FieldsFunc(c.UpstreamSlots
 func (c SelfReport) slots() []string { return strings.FieldsFunc(c.Slots, isComma) }
 
 func isComma(r rune) bool { return r == ',' }
-
-func overlap(a, b []string) bool {
-	return slices.ContainsFunc(a, func(name string) bool { return slices.Contains(b, name) })
-}

@@ -79,8 +79,7 @@ func entryPoints(t *testing.T, sim *simnode.Sim) map[string]func(cluster.Config)
 		return pool.Ping(t.Context())
 	}
 	return map[string]func(cluster.Config) error{
-		"Open":          func(c cluster.Config) error { return ping(cluster.Open(t.Context(), c)) },
-		"NewWithConfig": func(c cluster.Config) error { return ping(cluster.Open(t.Context(), c)) },
+		"Open": func(c cluster.Config) error { return ping(cluster.Open(t.Context(), c)) },
 		"InstallFence": func(c cluster.Config) error {
 			c.Settings.CommitFence = "table"
 			return cluster.InstallFence(t.Context(), c)

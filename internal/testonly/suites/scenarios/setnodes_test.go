@@ -217,6 +217,7 @@ func TestExchangeThatFails(t *testing.T) {
 		for want, dsn := range map[string]string{
 			"Settings.MaxConnsPerNode can't be changed from 16 to 3": listSim(sim, "&max_conns_per_node=3", 1, 2, 3),
 			"Settings.Balancer can't be changed from p2c to random":  listSim(sim, "&balancer=random", 1, 2, 3),
+			"FailoverDelay can't be changed from unset to 0":         listSim(sim, "&failover_delay=0", 1, 2, 3),
 			"default_query_exec_mode can't be changed from":          listSim(sim, "&default_query_exec_mode=exec", 1, 2, 3),
 			"default_transaction_read_only can't be changed":         listSim(sim, "&default_transaction_read_only=on", 1, 2, 3),
 		} {

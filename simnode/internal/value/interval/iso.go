@@ -1,6 +1,7 @@
 package interval
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 )
@@ -104,7 +105,7 @@ func (r *isoReader) date(n int64, f float64, next byte, width int) error {
 		return errSyntax
 	}
 	if width == 8 && next != '-' {
-		return firstError(r.add(Years, n/10000, 0), r.add(Months, n/100%100, 0), r.add(Days, n%100, f))
+		return cmp.Or(r.add(Years, n/10000, 0), r.add(Months, n/100%100, 0), r.add(Days, n%100, f))
 	}
 	if err := r.add(Years, n, f); err != nil || next != '-' {
 		return err
@@ -134,7 +135,7 @@ func (r *isoReader) clock(n int64, f float64, next byte, width int) error {
 		return errSyntax
 	}
 	if width == 6 && next == 0 {
-		return firstError(r.add(Hours, n/10000, 0), r.add(Minutes, n/100%100, 0), r.add(Seconds, n%100, 0), r.fraction(f, 1))
+		return cmp.Or(r.add(Hours, n/10000, 0), r.add(Minutes, n/100%100, 0), r.add(Seconds, n%100, 0), r.fraction(f, 1))
 	}
 	if err := r.add(Hours, n, f); err != nil || next == 0 {
 		return err
@@ -152,13 +153,4 @@ func (r *isoReader) clock(n int64, f float64, next byte, width int) error {
 		}
 	}
 	return errSyntax
-}
-
-func firstError(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -1,6 +1,7 @@
 package interval
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"strconv"
@@ -148,7 +149,7 @@ func (b *builder) add(u Unit, n int64, f float64) error {
 	default:
 		return errSyntax
 	}
-	return firstError(first, second)
+	return cmp.Or(first, second)
 }
 
 // lastUnit is what the last number means that has no unit.

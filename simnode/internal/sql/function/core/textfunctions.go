@@ -9,7 +9,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -63,7 +62,6 @@ func addTextMeasures(r *Registry) {
 		sum := md5.Sum([]byte(s))
 		return hex.EncodeToString(sum[:])
 	})
-	r.textToText("quote_ident", catalog.QuoteIdentifier)
 	r.textToText("quote_literal", quoteLiteral)
 	find := func(_ *Context, args []types.Datum) (types.Datum, error) {
 		s := args[0].(string)
