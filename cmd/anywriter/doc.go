@@ -1,4 +1,4 @@
-// Command anywriter inspects clusters, runs the simulated one and administers the commit fence.
+// Command anywriter inspects clusters, runs the simulated one and installs the driver's tables.
 //
 //	anywriter status  shows each node, and where the driver would send work
 //	anywriter doctor  explains why a data source name or a cluster doesn't work
@@ -7,6 +7,7 @@
 //	anywriter sim     runs a cluster on loopback ports, for psql and your own programs
 //	anywriter explore runs a program with faults and in different orders, and reports what goes wrong
 //	anywriter fence   creates, inspects or purges the table of the commit fence
+//	anywriter mesh    creates the table in which the servers of a mesh record their writer
 //	anywriter version prints the version
 //
 // It owns flags, output and exit codes, and nothing else: the cluster is

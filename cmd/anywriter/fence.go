@@ -37,9 +37,7 @@ func parseFence(args []string, stderr io.Writer) (action string, f fenceFlags, e
 	flags := newFlagSet("fence", fenceUsage)
 	flags.DurationVar(&f.olderThan, "older-than", 24*time.Hour, "purge: the `age` of the youngest row to delete")
 	flags.DurationVar(&f.timeout, "timeout", fencePatience, "give up after this `time`")
-	if len(args) > 0 && args[0] != "" && args[0][0] != '-' {
-		action, args = args[0], args[1:]
-	}
+	action, args = cutAction(args)
 	dsns, err := parseDSNs(flags, args, stderr)
 	if err != nil {
 		return "", f, err

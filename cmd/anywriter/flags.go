@@ -34,6 +34,14 @@ func helpOf(flags *flag.FlagSet) string {
 	return usage.String() + strings.ReplaceAll("\nflags:\n"+list.String(), "\n  -", "\n  --")
 }
 
+// cutAction returns the word that follows a command, such as "install", or "" if a flag comes first.
+func cutAction(args []string) (action string, rest []string) {
+	if len(args) > 0 && args[0] != "" && args[0][0] != '-' {
+		return args[0], args[1:]
+	}
+	return "", args
+}
+
 // parseFlags parses a command's flags and refuses what is left over.
 func parseFlags(flags *flag.FlagSet, args []string, stderr io.Writer) error {
 	if err := parseLeadingFlags(flags, args, stderr); err != nil {

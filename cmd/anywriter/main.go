@@ -32,6 +32,7 @@ commands:
   explore run a program with database faults and in different orders of its
           statements, and report what goes wrong
   fence   install, inspect or purge the table of the commit fence
+  mesh    install the table in which the servers of a mesh record their writer
   version print the version
 
 Run "anywriter help <command>" for the flags of a command.
@@ -39,7 +40,7 @@ Run "anywriter help <command>" for the flags of a command.
 
 // commandNames returns the commands that run knows, for suggestions.
 func commandNames() []string {
-	return []string{"status", "doctor", "verify", "demo", "sim", "explore", "fence", "version", "help"}
+	return []string{"status", "doctor", "verify", "demo", "sim", "explore", "fence", "mesh", "version", "help"}
 }
 
 // The exit statuses, as the flag package and most Unix commands have them.
@@ -98,6 +99,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		err = runExplore(ctx, args[1:], stdout, stderr, rawStderr)
 	case "fence":
 		err = runFence(ctx, args[1:], stdout, stderr)
+	case "mesh":
+		err = runMesh(ctx, args[1:], stdout, stderr)
 	case "help", "-h", "-help", "--help":
 		if len(args) > 1 && args[1] != "help" && !strings.HasPrefix(args[1], "-") {
 			return run(ctx, []string{args[1], "-h"}, stdout, stderr)

@@ -2,7 +2,8 @@
 //
 // Packages migration, sqlfile, migrationwatch and waiver load a schema, and scratchdb makes temporary
 // databases on a real server. Packages secret, shellword and stubserver serve Explore. Package
-// serverversion checks the choice of a version.
+// serverversion checks the choice of a version. Package meshinstall creates the table in which the
+// servers of a mesh record their writer.
 //
 // Open sqlfile first.
 package simsupport
