@@ -58,7 +58,7 @@ func Examine(ctx context.Context, config cluster.Config, limit time.Duration) Di
 	}
 	rivals := e.rivals(ctx, report)
 	all.Wait()
-	return append(d, Section{"cluster", slices.Concat(rivals, e.whole(report), placement(report), e.foreignKeys(ctx, report), limits(report))})
+	return append(d, Section{"cluster", slices.Concat(rivals, e.whole(report), meshWarnings(report), placement(report), e.foreignKeys(ctx, report), limits(report))})
 }
 
 // placement says which work the driver keeps on one writer, how to spread it, and how to choose that writer.
@@ -209,6 +209,8 @@ func (e *examination) whole(r status.Report) []Finding {
 		out = append(out, problem("No node gets writes.", "Solve the problem of the commit fence above."))
 	case slices.ContainsFunc(r.Nodes, isUnchecked):
 		out = append(out, uncheckedWriters)
+	case r.Placement.WaitsFor != "":
+		out = append(out, problem("The writes wait: "+r.Placement.WaitsFor+".", ""))
 	case len(r.Reads) > 0:
 		out = append(out, problem(fmt.Sprintf("No node takes writes. Reads can go to %d of %d nodes.", len(r.Reads), len(r.Nodes)),
 			"If the program writes, bring a writer back or add it to the list. "+standbysRemedy+promotion))
@@ -266,7 +268,7 @@ func (e *examination) node(ctx context.Context, n status.Node) []Finding {
 	if _, n.Stats.Err = e.observer.Ask(ctx, n.Addr, "select 1"); n.Stats.Err != nil {
 		return []Finding{e.failure(ctx, n.Stats)}
 	}
-	return slices.Concat(out, e.privileges(ctx, n), e.replication(ctx, n), e.keepalives(ctx, n), e.pooler(n), e.stateOnDB(n), e.settings(ctx, n))
+	return slices.Concat(out, record(n), e.privileges(ctx, n), e.replication(ctx, n), e.keepalives(ctx, n), e.pooler(n), e.stateOnDB(n), e.settings(ctx, n))
 }
 
 // pooler mentions the key with which the server behind a pooler can reuse its plans.

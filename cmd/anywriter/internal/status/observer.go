@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/meshrecord"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -169,13 +170,21 @@ func (o *Observer) reportOf(ctx context.Context, stats cluster.Stats, limit time
 	defer cancel()
 	r := Of(stats, time.Now())
 	r.Balancer = cmp.Or(o.settings.Balancer, dsn.DefaultBalancer)
+	r.Balancer = o.settings.Balancer
+	records := make([]*meshrecord.Report, len(r.Nodes))
 	var all sync.WaitGroup
 	for i := range r.Nodes {
 		if n := &r.Nodes[i]; n.Askable() {
-			all.Go(func() { o.addFigures(ctx, n) }) // ends with ctx at the latest
+			all.Go(func() { // ends with ctx at the latest
+				o.addFigures(ctx, n)
+				if r.Placement.Elected {
+					records[i] = o.readRecord(ctx, n.Addr)
+				}
+			})
 		}
 	}
 	all.Wait()
+	r.addRecords(records)
 	return r
 }
 
@@ -235,6 +244,17 @@ func (o *Observer) Sample(ctx context.Context, node, sql string) (answers [][]in
 
 // scan runs a query for one value on a node. It leaves value unchanged if there is no row.
 func (o *Observer) scan(ctx context.Context, s *cluster.Session, node, sql string, value any) error {
+	return o.query(ctx, s, node, sql, func(row *cluster.Rows) error {
+		if len(row.Fields()) != 1 || len(row.Values()) != 1 {
+			return nil
+		}
+		column := row.Fields()[0]
+		return row.TypeMap().Scan(column.DataTypeOID, column.Format, row.Values()[0], value)
+	})
+}
+
+// query runs a query on a node, and passes its first row to read, if it has any.
+func (o *Observer) query(ctx context.Context, s *cluster.Session, node, sql string, read func(*cluster.Rows) error) error {
 	if err, known := o.refused.Load(question{node, sql}); known {
 		return err.(error)
 	}
@@ -247,9 +267,8 @@ func (o *Observer) scan(ctx context.Context, s *cluster.Session, node, sql strin
 		}
 		return err
 	}
-	if rows.Next() && len(rows.Fields()) == 1 && len(rows.Values()) == 1 {
-		column := rows.Fields()[0]
-		err = rows.TypeMap().Scan(column.DataTypeOID, column.Format, rows.Values()[0], value)
+	if rows.Next() {
+		err = read(rows)
 	}
 	return errors.Join(err, rows.Close())
 }

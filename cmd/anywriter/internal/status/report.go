@@ -28,6 +28,8 @@ type Report struct {
 	WriterOrderHint string `json:"writer_order_hint,omitempty"`
 	// DiscoveryError says why the last request for the list of nodes has failed.
 	DiscoveryError string `json:"discovery_error,omitempty"`
+	// MeshWarnings says what keeps the servers of a mesh from electing another writer.
+	MeshWarnings []MeshWarning `json:"mesh_warnings,omitempty"`
 }
 
 // Node is one node of a Report.
@@ -47,6 +49,9 @@ type Node struct {
 	LagSeconds         *float64 `json:"lag_seconds"`
 	ReplicationStopped bool     `json:"replication_stopped"`
 
+	// Record is what the server of a mesh has recorded about its part, in words. It is "" elsewhere.
+	Record string `json:"record,omitempty"`
+
 	// Connections and the figures below are the server's own, for all its clients; nil if it doesn't tell them.
 	Connections    *int64 `json:"connections"`
 	MaxConnections *int64 `json:"max_connections"`
@@ -62,6 +67,8 @@ func Of(stats cluster.Stats, now time.Time) Report {
 		Placement: stats.Placement, WriterOrderHint: stats.WriterOrderHint, DiscoveryError: stats.Discovery.Error,
 	}
 	for _, n := range stats.Nodes {
+		// A pool that only reads routes to the likely writer, also while writes would wait.
+		n.GetsWrites = n.GetsWrites && stats.Placement.WaitsFor == ""
 		r.Nodes = append(r.Nodes, nodeOf(n))
 		if n.GetsWrites {
 			r.Writes = append(r.Writes, n.Addr)
@@ -137,11 +144,18 @@ func (r Report) String() string {
 	if lags {
 		header += "\tLAG"
 	}
+	records := slices.ContainsFunc(r.Nodes, func(n Node) bool { return n.Record != "" })
+	if records {
+		header += "\tRECORD"
+	}
 	_, _ = fmt.Fprintln(table, header)
 	for _, n := range r.Nodes {
 		cells := []string{n.Addr, n.State, n.Role.String(), n.Zone, n.Server(), n.roundTrip(), n.connections(), n.Gets}
 		if lags {
 			cells = append(cells, n.lag())
+		}
+		if records {
+			cells = append(cells, n.Record)
 		}
 		for i, cell := range cells {
 			cells[i] = cmp.Or(Printable(cell), "-")
@@ -155,7 +169,14 @@ func (r Report) String() string {
 	if r.DiscoveryError != "" {
 		notes.WriteString("Discovery fails: " + Printable(r.DiscoveryError) + "\n")
 	}
-	routes := r.route("write", r.Writes) + r.route("read", r.Reads)
+	for _, w := range r.MeshWarnings {
+		notes.WriteString(Printable("Warning: "+w.What+" "+w.Remedy) + "\n")
+	}
+	routes := r.route("write", r.Writes)
+	if cause := r.Placement.WaitsFor; cause != "" {
+		routes = "A write would wait: " + Printable(cause) + ".\n"
+	}
+	routes += r.route("read", r.Reads)
 	if placement := r.Placement.String(); placement != "" {
 		routes += Printable(placement) + "\n"
 	}

@@ -1,0 +1,84 @@
+package status
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/meshrecord"
+)
+
+// MeshWarning is a reason why a mesh has no failover. Both fields are sentences.
+type MeshWarning struct {
+	What   string `json:"what"`
+	Remedy string `json:"remedy"`
+}
+
+// readRecord returns nil for a standby, and for a server that doesn't answer the query.
+func (o *Observer) readRecord(ctx context.Context, node string) *meshrecord.Report {
+	report, err := meshrecord.ReadWith(func(sql string) (values [][]byte, err error) {
+		s := o.cluster.NewSession()
+		defer s.Release()
+		err = o.query(ctx, s, node, sql, func(row *cluster.Rows) error {
+			for _, value := range row.Values() {
+				values = append(values, bytes.Clone(value))
+			}
+			return nil
+		})
+		return values, err
+	})
+	if err != nil || report.Position == 0 {
+		return nil
+	}
+	return &report
+}
+
+// addRecords shows the nodes' records, and warns of what prevents a failover. records has an entry for
+// each node, which may be nil.
+func (r *Report) addRecords(records []*meshrecord.Report) {
+	where := func(holds func(*meshrecord.Report) bool) string {
+		var addrs []string
+		for i, record := range records {
+			if record != nil && holds(record) {
+				addrs = append(addrs, r.Nodes[i].Addr)
+			}
+		}
+		return strings.Join(addrs, ", ")
+	}
+	warn := func(addrs, format, remedy string) {
+		if addrs != "" {
+			r.MeshWarnings = append(r.MeshWarnings, MeshWarning{What: fmt.Sprintf(format, meshrecord.Table, addrs), Remedy: remedy})
+		}
+	}
+	for i, record := range records {
+		if record != nil {
+			r.Nodes[i].Record = describeRecord(record)
+		}
+	}
+	const install = "Run anywriter mesh install --grant ROLE, with the role of your programs."
+	warn(where(func(s *meshrecord.Report) bool { return s.Access == meshrecord.Absent }),
+		"The table %s is missing on %s, so the writes can't fail over.", install)
+	warn(where(func(s *meshrecord.Report) bool { return s.Access == meshrecord.Hidden }),
+		"This role may not read the table %s on %s, so it can't follow the writer.", install)
+	warn(where(func(s *meshrecord.Report) bool { return s.Access == meshrecord.Readable }),
+		"This role may not change the table %s on %s, so its programs can't elect a writer.", install)
+	warn(where(func(s *meshrecord.Report) bool { return s.Record.IsLater() }),
+		"A later version of the driver has written the table %s on %s, so this version can't elect a writer.", "Upgrade the driver and the command.")
+	if len(r.MeshWarnings) == 0 && where(func(s *meshrecord.Report) bool { return s.Record.Term > 0 }) == "" {
+		warn(where(func(*meshrecord.Report) bool { return true }),
+			"The table %s has no record on %s, so the writes can't fail over.", "Run anywriter mesh install while all servers answer.")
+	}
+}
+
+func describeRecord(r *meshrecord.Report) string {
+	switch r.Access {
+	case meshrecord.Absent:
+		return "no table"
+	case meshrecord.Hidden:
+		return "not readable"
+	default:
+		return r.Describe()
+	}
+}
