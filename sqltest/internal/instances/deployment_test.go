@@ -20,7 +20,12 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	if job := os.Getenv(jobVariable); job != "" {
+		os.Exit(runProcess(job))
+	}
+	goleak.VerifyTestMain(m)
+}
 
 // deployment is a group of real servers that all take writes. They have the role app.
 type deployment interface {
@@ -29,15 +34,15 @@ type deployment interface {
 	// advisedKey is the key that docs/guides/deploying.md advises for the product.
 	advisedKey() string
 	// newWorkload prepares the rows of a service.
-	newWorkload(t *testing.T) workload
+	newWorkload(t testing.TB) workload
 	// awaitReplication waits until every member has all that was committed before the call.
-	awaitReplication(t *testing.T)
+	awaitReplication(t testing.TB)
 	// denyLogins makes one server refuse new sessions of app.
-	denyLogins(t *testing.T, s *server) (allow func())
+	denyLogins(t testing.TB, s *server) (allow func())
 	// startSpare starts a server that is no member yet.
-	startSpare(t *testing.T) *server
+	startSpare(t testing.TB) *server
 	// join makes the spare server a member, with a copy of the data of source.
-	join(t *testing.T, spare, source *server)
+	join(t testing.TB, spare, source *server)
 }
 
 // onBoth runs a test on pglogical, and on multimaster if that is installed.
@@ -56,7 +61,7 @@ type server struct {
 	identity string
 }
 
-func newServer(t *testing.T, started *pgtest.Server) *server {
+func newServer(t testing.TB, started *pgtest.Server) *server {
 	admin, err := sql.Open("pgx", started.DSN()+"&statement_timeout=120000&default_transaction_read_only=off")
 	require.NoError(t, err)
 	admin.SetMaxIdleConns(0) // no session outlives a restart
@@ -64,7 +69,7 @@ func newServer(t *testing.T, started *pgtest.Server) *server {
 	t.Cleanup(func() {
 		assert.NoError(t, admin.Close())
 		if t.Failed() {
-			lines := regexp.MustCompile(`.*ERROR:.*\n`).FindAllString(s.Log(), 10)
+			lines := regexp.MustCompile(`.*\] ERROR:.*\n`).FindAllString(s.Log(), 5)
 			t.Logf("first errors of %s:\n%s", s.Addr(), strings.Join(lines, ""))
 		}
 	})
@@ -73,7 +78,7 @@ func newServer(t *testing.T, started *pgtest.Server) *server {
 	return s
 }
 
-func (s *server) readIdentity(t *testing.T) {
+func (s *server) readIdentity(t testing.TB) {
 	s.identity = value[string](t, s, "select system_identifier || '/' || inet_server_port() from pg_control_system()")
 }
 
@@ -81,7 +86,7 @@ func byIdentity(servers []*server) []*server {
 	return slices.SortedFunc(slices.Values(servers), func(a, b *server) int { return cmp.Compare(a.identity, b.identity) })
 }
 
-func byUptime(t *testing.T, servers []*server) []*server {
+func byUptime(t testing.TB, servers []*server) []*server {
 	started := func(s *server) time.Time { return value[time.Time](t, s, "select pg_postmaster_start_time()") }
 	return slices.SortedFunc(slices.Values(servers), func(a, b *server) int { return started(a).Compare(started(b)) })
 }
@@ -91,14 +96,14 @@ func without(servers []*server, s *server) []*server {
 }
 
 // authenticateBy sets the method of pg_hba.conf for app. Other roles are trusted.
-func (s *server) authenticateBy(t *testing.T, method string) {
+func (s *server) authenticateBy(t testing.TB, method string) {
 	hba := "host all app 127.0.0.1/32 " + method + "\nhost all all 127.0.0.1/32 trust\nlocal all all trust\nlocal replication all trust\n"
 	require.NoError(t, os.WriteFile(value[string](t, s, "show hba_file"), []byte(hba), 0o600))
 	s.reload(t)
 }
 
 // reload returns when the server has read its configuration again.
-func (s *server) reload(t *testing.T) {
+func (s *server) reload(t testing.TB) {
 	before := value[time.Time](t, s, "select pg_conf_load_time()")
 	s.exec(t, "select pg_reload_conf()")
 	s.await(t, "select pg_conf_load_time() > $1", before)
@@ -108,14 +113,14 @@ func (s *server) conninfo() string {
 	return fmt.Sprintf("host=127.0.0.1 port=%d dbname=postgres user=postgres sslmode=disable", s.Port())
 }
 
-func (s *server) exec(t *testing.T, statement string, args ...any) {
+func (s *server) exec(t testing.TB, statement string, args ...any) {
 	t.Helper()
 	_, err := s.admin.Exec(statement, args...)
 	require.NoError(t, err, statement)
 }
 
 // await waits until a query returns true.
-func (s *server) await(t *testing.T, query string, args ...any) {
+func (s *server) await(t testing.TB, query string, args ...any) {
 	t.Helper()
 	eventually(t, func(t *assert.CollectT) { assert.True(t, value[bool](t, s, query, args...), query) })
 }
@@ -128,7 +133,7 @@ func value[T any](t require.TestingT, s *server, query string, args ...any) (v T
 // hangTimeout ends a wait that would never end.
 const hangTimeout = 2 * time.Minute
 
-func eventually(t *testing.T, condition func(*assert.CollectT)) {
+func eventually(t testing.TB, condition func(*assert.CollectT)) {
 	t.Helper()
 	require.EventuallyWithT(t, condition, hangTimeout, 100*time.Millisecond)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
@@ -34,52 +35,49 @@ alter table updates enable replica trigger wait`
 
 // mesh is a cluster in which each server subscribes to all others.
 type mesh struct {
+	replication
 	servers []*server
-	// spare is stopped until a test needs it. It comes first in the default order. Only pglogical has one.
+	// spare is stopped until a test needs it. It comes first in the default order. It may be nil.
 	spare *server
 	runs  int
 }
 
-func startPglogical(t *testing.T) *mesh {
-	var all []*server
-	for range 4 {
-		// A subscriber that waits in the trigger answers no keepalive.
-		s := newServer(t, pgtest.StartPglogical(t, pgtest.Options{Settings: map[string]string{"wal_sender_timeout": "10min"}}))
-		s.exec(t, meshSchema)
-		s.exec(t, "select pglogical.create_node($1, $2)", fmt.Sprint("n", s.Port()), s.conninfo())
-		s.exec(t, "select pglogical.replication_set_add_all_tables('default', '{public}')")
-		s.exec(t, "grant usage on schema pglogical to app; grant select on all tables in schema pglogical to app") // for discovery
-		all = append(all, s)
+// startPglogical starts a mesh with a spare server.
+func startPglogical(t testing.TB) *mesh { return startMesh(t, pglogical{}, true) }
+
+// startMesh starts three members, which lack the table of the election.
+func startMesh(t testing.TB, r replication, withSpare bool) *mesh {
+	m := &mesh{replication: r}
+	all := []*server{m.startServer(t), m.startServer(t), m.startServer(t)}
+	if withSpare {
+		all = byIdentity(append(all, m.startServer(t)))
+		m.spare, all = all[0], all[1:]
+		require.NoError(t, m.spare.Stop())
 	}
-	all = byIdentity(all)
-	m := &mesh{spare: all[0]}
-	require.NoError(t, m.spare.Stop())
-	for _, s := range all[1:] {
+	for _, s := range all {
 		m.join(t, s, nil)
 	}
 	return m
 }
 
-// startSubscriptions starts a mesh of PostgreSQL's own logical replication.
-func startSubscriptions(t *testing.T) *mesh {
-	m := new(mesh)
-	for range 3 {
-		s := newServer(t, pgtest.Start(t, pgtest.Options{Settings: map[string]string{
-			"wal_level": "logical", "wal_retrieve_retry_interval": "200ms", "wal_receiver_status_interval": "1s",
-		}}))
-		if s.Major() < 16 {
-			t.Skipf("origin = none needs PostgreSQL 16 or newer: set %s", pgtest.BinEnv)
-		}
-		s.exec(t, meshSchema+"; create publication mesh for tables in schema public")
-		m.servers = append(m.servers, s)
+// startServer starts a server that has the schema, and no subscription. All such servers have one system identifier.
+func (m *mesh) startServer(t testing.TB) *server { return m.prepare(t, m.start(t)) }
+
+func (m *mesh) prepare(t testing.TB, started *pgtest.Server) *server {
+	s := newServer(t, started)
+	s.exec(t, meshSchema)
+	m.publish(t, s)
+	return s
+}
+
+// install creates the table of the election on the members, and on other servers.
+func (m *mesh) install(t testing.TB, others ...*server) {
+	t.Helper()
+	var listed []*pgtest.Server
+	for _, s := range append(others, m.servers...) {
+		listed = append(listed, s.Server)
 	}
-	for _, to := range m.servers {
-		for _, from := range without(m.servers, to) {
-			to.exec(t, fmt.Sprintf("create subscription %s connection '%s' publication mesh with (origin = none, copy_data = false)",
-				subscription(to, from), from.conninfo()))
-		}
-	}
-	return m
+	drivertest.InstallMesh(t, listed, "app")
 }
 
 func subscription(to, from *server) string { return fmt.Sprintf("s%d_%d", to.Port(), from.Port()) }
@@ -88,27 +86,17 @@ func (m *mesh) members() []*server { return byIdentity(m.servers) }
 
 func (*mesh) advisedKey() string { return "max_lag=10s" }
 
-func (m *mesh) startSpare(t *testing.T) *server {
+func (m *mesh) startSpare(t testing.TB) *server {
 	require.NoError(t, m.spare.Restart())
 	return m.spare
 }
 
-func (m *mesh) join(t *testing.T, spare, source *server) {
+func (m *mesh) join(t testing.TB, spare, source *server) {
 	for _, member := range m.servers {
-		subscribe(t, spare, member, member == source)
-		subscribe(t, member, spare, false)
+		m.subscribe(t, spare, member, member == source)
+		m.subscribe(t, member, spare, false)
 	}
 	m.servers = append(m.servers, spare)
-}
-
-func subscribe(t *testing.T, to, from *server, copyData bool) {
-	name := subscription(to, from)
-	to.exec(t, "select pglogical.create_subscription($1, $2, synchronize_data => $3, forward_origins => '{}')", name, from.conninfo(), copyData)
-	eventually(t, func(t *assert.CollectT) {
-		if !assert.Equal(t, "replicating", value[string](t, to, "select status from pglogical.show_subscription_status($1)", name)) {
-			wakeManager(t, to)
-		}
-	})
 }
 
 // wakeManager signals pglogical's manager, which can miss its wake-up while it starts a worker, and
@@ -120,7 +108,7 @@ func wakeManager(t *assert.CollectT, s *server) {
 // slotsBehindSQL is the check of docs/guides/one-writer.md.
 const slotsBehindSQL = "select count(*) from pg_replication_slots where not active or confirmed_flush_lsn < $1::pg_lsn"
 
-func (m *mesh) awaitReplication(t *testing.T) {
+func (m *mesh) awaitReplication(t testing.TB) {
 	for _, s := range m.servers {
 		position := value[string](t, s, "select pg_current_wal_lsn()")
 		eventually(t, func(t *assert.CollectT) {
@@ -135,16 +123,16 @@ func (m *mesh) awaitReplication(t *testing.T) {
 }
 
 // delayApply gives a server a steady lag.
-func (m *mesh) delayApply(t *testing.T, s *server, delay time.Duration) {
+func (m *mesh) delayApply(t testing.TB, s *server, delay time.Duration) {
 	s.exec(t, "update local.apply set delay = make_interval(secs => $1)", delay.Seconds())
 }
 
-func (m *mesh) denyLogins(t *testing.T, s *server) (allow func()) {
+func (m *mesh) denyLogins(t testing.TB, s *server) (allow func()) {
 	s.exec(t, "alter role app password 'new'")
 	return func() { s.exec(t, "alter role app password 'app'") }
 }
 
-func (m *mesh) newWorkload(t *testing.T) workload {
+func (m *mesh) newWorkload(t testing.TB) workload {
 	m.runs++
 	m.servers[0].exec(t, "insert into counters values ($1, 0)", m.runs)
 	m.awaitReplication(t)
@@ -164,7 +152,7 @@ func (c counter) write(ctx context.Context, db *sql.DB, instance, round int) (po
 	return port, err
 }
 
-func (c counter) damage(t *testing.T, s *server, confirmed int) (int, string) {
+func (c counter) damage(t testing.TB, s *server, confirmed int) (int, string) {
 	committed := value[int](t, s, "select count(*) from updates where run = $1", c.run)
 	assert.GreaterOrEqual(t, committed, confirmed, "rows of updates on %s", s.Addr())
 	return committed - value[int](t, s, "select n from counters where run = $1", c.run), "lost updates"

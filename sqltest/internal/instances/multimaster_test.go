@@ -44,7 +44,7 @@ func (m *multimaster) members() []*server { return byIdentity(m.servers) }
 
 func (*multimaster) advisedKey() string { return "commit_fence=table" }
 
-func (m *multimaster) awaitReplication(t *testing.T) {
+func (m *multimaster) awaitReplication(t testing.TB) {
 	for _, s := range m.servers {
 		s.await(t, "select status = 'online' and cardinality(gen_members_online) = $1 from mtm.status()", len(m.servers))
 		s.await(t, "select count(*) = 0 from pg_prepared_xacts where prepared < $1", time.Now())
@@ -52,18 +52,18 @@ func (m *multimaster) awaitReplication(t *testing.T) {
 }
 
 // denyLogins changes pg_hba.conf, because a new password would be replicated.
-func (m *multimaster) denyLogins(t *testing.T, s *server) (allow func()) {
+func (m *multimaster) denyLogins(t testing.TB, s *server) (allow func()) {
 	s.authenticateBy(t, "reject")
 	return func() { s.authenticateBy(t, "md5") }
 }
 
-func (m *multimaster) startSpare(t *testing.T) *server {
+func (m *multimaster) startSpare(t testing.TB) *server {
 	// Each member of a drivertest.Multimaster dials the others at a loopback address of its own.
 	settings := map[string]string{"listen_addresses": "127.0.0.1,127.0.44.1,127.0.44.2,127.0.44.3"}
 	return newServer(t, pgtest.StartFrom(t, drivertest.MultimasterEnv, pgtest.Options{Settings: settings}))
 }
 
-func (m *multimaster) join(t *testing.T, spare, source *server) {
+func (m *multimaster) join(t testing.TB, spare, source *server) {
 	id := value[int](t, source, "select mtm.add_node($1)", spare.conninfo())
 	for _, s := range m.servers {
 		s.await(t, "select count(*) = 2 from pg_replication_slots where slot_name like $1", fmt.Sprintf("mtm%%slot_%d", id))
@@ -86,7 +86,7 @@ func (m *multimaster) join(t *testing.T, spare, source *server) {
 // parentsPerRun is enough for five minutes of races.
 const parentsPerRun = 3000
 
-func (m *multimaster) newWorkload(t *testing.T) workload {
+func (m *multimaster) newWorkload(t testing.TB) workload {
 	m.runs++
 	m.servers[0].exec(t, "insert into parents select $1, generate_series(0, $2)", m.runs, parentsPerRun)
 	return races{run: m.runs}
@@ -109,6 +109,6 @@ func (r races) write(ctx context.Context, db *sql.DB, instance, round int) (port
 	return port, err
 }
 
-func (r races) damage(t *testing.T, s *server, _ int) (int, string) {
+func (r races) damage(t testing.TB, s *server, _ int) (int, string) {
 	return value[int](t, s, "select count(*) from (table children except table parents) orphans where run = $1", r.run), "orphans"
 }

@@ -13,18 +13,23 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 )
 
-// The tests in this file follow docs/guides/one-writer.md.
+// The tests in this file follow the recipes for multimaster in docs/guides/one-writer.md. They work on a mesh
+// without the table too.
 
 // setReadOnly makes servers read-only, and waits for the transactions that may still write.
-func setReadOnly(t *testing.T, servers ...*server) {
+func setReadOnly(t testing.TB, servers ...*server) {
 	for _, s := range servers {
-		drivertest.Control(t, s.Server, "alter system set default_transaction_read_only = on")
-		s.reload(t)
+		setReadOnlyAtOnce(t, s)
 		s.await(t, "select count(*) = 0 from pg_stat_activity where usename = 'app' and xact_start < $1", time.Now())
 	}
 }
 
-func setWritable(t *testing.T, servers ...*server) {
+func setReadOnlyAtOnce(t testing.TB, s *server) {
+	drivertest.Control(t, s.Server, "alter system set default_transaction_read_only = on")
+	s.reload(t)
+}
+
+func setWritable(t testing.TB, servers ...*server) {
 	for _, s := range servers {
 		drivertest.Control(t, s.Server, "alter system reset default_transaction_read_only")
 		s.reload(t)

@@ -17,6 +17,7 @@ func TestWriterReturnsBehind(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Long)
 	t.Parallel()
 	m := startPglogical(t)
+	m.install(t)
 	first, second := m.members()[0], m.members()[1]
 	s := startService(t, m, first, dsn(m.members()))
 	m.delayApply(t, first, lag)

@@ -28,7 +28,7 @@ type workload interface {
 	// write returns the port of the server that has confirmed the write.
 	write(ctx context.Context, db *sql.DB, instance, round int) (port int, err error)
 	// damage counts and names what is wrong on a server after some confirmed writes.
-	damage(t *testing.T, s *server, confirmed int) (count int, unit string)
+	damage(t testing.TB, s *server, confirmed int) (count int, unit string)
 }
 
 // service is the instances of a program. They write until the test calls finish.

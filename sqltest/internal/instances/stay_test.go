@@ -40,7 +40,7 @@ func TestWritesStay(t *testing.T) {
 func TestWritesStayOnSubscriptions(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	onePathStalls(t, startSubscriptions(t))
+	onePathStalls(t, startMesh(t, subscriptions{}, false))
 }
 
 // silenceDSN is the DSN for a test in which the writer is silent for less than the default
@@ -56,7 +56,7 @@ func silenceDSN(t *testing.T, c deployment) string {
 }
 
 // proxyFor starts a proxy for one server, and puts it in that server's place in a DSN.
-func proxyFor(t *testing.T, s *server, dsn string) (*faultproxy.Proxy, string) {
+func proxyFor(t testing.TB, s *server, dsn string) (*faultproxy.Proxy, string) {
 	config, err := faultproxy.TCP(s.Addr())
 	require.NoError(t, err)
 	proxy, err := faultproxy.Start(config)
@@ -89,12 +89,16 @@ func onePathStalls(t *testing.T, c deployment) {
 	s.finish(t).assertUnharmed(t)
 }
 
+// withSlowLogins returns a DSN whose logins on one server are delayed.
+func withSlowLogins(t testing.TB, s *server, dsn string, delay time.Duration) string {
+	path, proxied := proxyFor(t, s, dsn)
+	path.MustAdd(faultproxy.Rule{Direction: faultproxy.ToServer, Type: faultproxy.Startup, Times: -1, Action: faultproxy.Delay, Delay: delay})
+	return proxied
+}
+
 func newInstanceLogsInSlowly(t *testing.T, c deployment) {
 	writer := c.members()[0]
-	path, proxied := proxyFor(t, writer, silenceDSN(t, c))
-	path.MustAdd(faultproxy.Rule{
-		Direction: faultproxy.ToServer, Type: faultproxy.Startup, Times: -1, Action: faultproxy.Delay, Delay: 1100 * time.Millisecond,
-	})
+	proxied := withSlowLogins(t, writer, silenceDSN(t, c), 1100*time.Millisecond)
 	s := startService(t, c, writer, silenceDSN(t, c))
 	s.start(t, 0, proxied)
 	s.finish(t).assertUnharmed(t)

@@ -42,6 +42,7 @@ func TestThawedWriter(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Long)
 	t.Parallel()
 	m := startPglogical(t)
+	m.install(t)
 	first, second := m.members()[0], m.members()[1]
 	for _, c := range []struct {
 		name          string
@@ -60,7 +61,7 @@ func TestThawedWriter(t *testing.T) {
 			s := newService(t, m, first)
 			work := &pausableCounter{counter: s.workload.(counter), inTransaction: c.inTransaction}
 			s.workload = work
-			s.startAll(t, dsn(m.members()))
+			s.startAll(t, dsn(m.members(), "failover_delay=3s"))
 			s.move(t, second, func() {
 				func() {
 					work.pause.Lock()

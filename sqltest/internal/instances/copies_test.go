@@ -1,0 +1,94 @@
+package instances
+
+import (
+	"bytes"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
+)
+
+// TestMeshCopies shows that a copy of a server or of its record makes no second writer, and stops no writes.
+func TestMeshCopies(t *testing.T) {
+	playAll(t, []scenario{
+		{name: "dump is restored on another server", play: dumpIsListed},
+		{name: "old dump is restored on the members", play: dumpReplacesRecords, only: withTable},
+		{name: "base backup", play: backupIsListed},
+	})
+}
+
+// runTool runs a client program of PostgreSQL on a server, and returns its output.
+func runTool(t testing.TB, s *server, input []byte, name string, args ...string) []byte {
+	t.Helper()
+	found, err := pgtest.Find()
+	require.NoError(t, err)
+	var complaints bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), filepath.Join(found.Dir, name),
+		append(args, "--dbname="+s.conninfo()+" options='-c default_transaction_read_only=off'")...)
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(input), &complaints
+	output, err := cmd.Output()
+	require.NoError(t, err, complaints.String())
+	return output
+}
+
+// listFirst makes all instances prefer servers that are no members. One instance hears from those long before
+// the members answer.
+func (f *fleet) listFirst(t testing.TB, strangers ...*server) {
+	t.Helper()
+	f.job.DSN = f.dsn(append(strangers, f.members()...), "writer_order=listed")
+	slow := f.job.DSN
+	for _, s := range f.servers {
+		slow = withSlowLogins(t, s, slow, 1500*time.Millisecond)
+	}
+	f.start(t, 0, slow)
+	f.awaitWriter(t, f.first)
+	f.begin(t)
+	holdFor(t, noticeSeconds)
+}
+
+// The dump has the writer's record, and its subscriptions in a disabled state.
+func dumpIsListed(t testing.TB, f *fleet) {
+	f.begin(t)
+	restored := newServer(t, f.mesh.start(t))
+	restored.exec(t, "create role app login password 'app'")
+	runTool(t, restored, runTool(t, f.first, nil, "pg_dump"), "psql", "--no-psqlrc")
+	require.Positive(t, f.counterOn(t, restored))
+	f.listFirst(t, restored)
+	f.failOver(t, f.second, f.third)
+	f.awaitReturn(t)
+}
+
+// The dump says that the first server is the writer. It is restored there after a handover, on the new
+// writer, and on a reserve.
+func dumpReplacesRecords(t testing.TB, f *fleet) {
+	f.begin(t)
+	dump := runTool(t, f.first, nil, "pg_dump", "--schema=anywriter", "--clean")
+	require.Contains(t, string(dump), `"writer"`)
+	f.leaveFirst(t)
+	for _, s := range f.members() {
+		runTool(t, s, dump, "psql", "--no-psqlrc", "--set=ON_ERROR_STOP=1")
+		holdFor(t, 2)
+		f.awaitWriter(t, f.second, f.third)
+		f.start(t, 0, f.job.DSN)
+	}
+	setWritable(t, f.first)
+	holdFor(t, 2*noticeSeconds)
+	f.awaitWriter(t, f.servers...)
+}
+
+// One backup of the writer runs as a standby, and one as a primary. That one has no workers, which would
+// compete for the slots of the writer's subscriptions.
+func backupIsListed(t testing.TB, f *fleet) {
+	f.begin(t)
+	standby := &server{Server: f.first.Standby(t)}
+	restored := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"max_logical_replication_workers": "0", "shared_preload_libraries": ""}})
+	_, err := restored.RestoreFrom(t.Context(), f.first.Server)
+	require.NoError(t, err)
+	f.listFirst(t, newServer(t, restored), standby)
+	f.failOver(t, f.second, f.third)
+	f.awaitReturn(t)
+}
