@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 	"github.com/anywriter/anywriter/sqltest/check"
@@ -45,7 +46,7 @@ func startMesh(t *testing.T) *mesh {
 	for _, s := range m.servers {
 		m.direct = append(m.direct, direct(t, s.Addr()))
 	}
-	m.banks = openBanks(t, []program{ours("engine=mesh", m.hosts, "&engine=mesh"), pgx("pgx", m.hosts)}, m.direct...)
+	m.banks = openBanks(t, []program{ours("engine=mesh", m.hosts, "&engine=mesh&failover_delay=3s"), pgx("pgx", m.hosts)}, m.direct...)
 	for _, db := range m.direct {
 		installFence(t, db)
 		exec(t, db, "create table marks (origin int primary key)", "create publication mesh for all tables")
@@ -57,6 +58,7 @@ func startMesh(t *testing.T) *mesh {
 			}
 		}
 	}
+	drivertest.InstallMesh(t, m.servers)
 	return m
 }
 

@@ -18,6 +18,7 @@ func TestWriterReturnsBehind(t *testing.T) {
 	t.Parallel()
 	m := startPglogical(t)
 	m.install(t)
+	setReadOnly(t, m.members()[2]) // or it may win the election, if it has confirmed more
 	first, second := m.members()[0], m.members()[1]
 	s := startService(t, m, first, dsn(m.members()))
 	m.delayApply(t, first, lag)

@@ -43,6 +43,7 @@ func TestThawedWriter(t *testing.T) {
 	t.Parallel()
 	m := startPglogical(t)
 	m.install(t)
+	setReadOnly(t, m.members()[2]) // or it may win the election, if it has confirmed more
 	first, second := m.members()[0], m.members()[1]
 	for _, c := range []struct {
 		name          string
@@ -58,10 +59,10 @@ func TestThawedWriter(t *testing.T) {
 		{name: "the server is killed instead", killed: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := newService(t, m, first)
+			s := newService(t, m, second) // the last case has left the writes there
 			work := &pausableCounter{counter: s.workload.(counter), inTransaction: c.inTransaction}
 			s.workload = work
-			s.startAll(t, dsn(m.members(), "failover_delay=3s"))
+			s.move(t, first, func() { s.startAll(t, dsn(m.members(), "failover_delay=3s")) })
 			s.move(t, second, func() {
 				func() {
 					work.pause.Lock()

@@ -131,7 +131,7 @@ func TestCutTransactionsReleaseTheirLocks(t *testing.T) {
 		writer, reserve := n.startMesh(nil)
 		writer.exec(t, "insert into counters select generate_series(1, 4)")
 		reserve.await(t, 4, "select count(*) from counters")
-		pool := open(t, "max_lag=10s", writer, reserve)
+		pool := open(t, "max_lag=10s failover_delay=3s", writer, reserve)
 		awaitWriter(t, pool, writer)
 
 		began := time.Now()
@@ -181,7 +181,7 @@ func TestCutCommitsDontArriveLate(t *testing.T) {
 		settings := advisedKeepalives()
 		settings["max_prepared_transactions"] = "1"
 		writer, reserve := n.startMesh(settings)
-		pool := open(t, "", writer, reserve)
+		pool := open(t, "failover_delay=3s", writer, reserve)
 		awaitWriter(t, pool, writer)
 
 		errs, heal := n.interrupt(writer.host, map[string]interruptedCall{

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
@@ -79,6 +80,7 @@ func (n *network) startMesh(settings map[string]string) (writer, reserve *server
 	writer, reserve = start(), start()
 	writer.subscribe(n.t, reserve)
 	reserve.subscribe(n.t, writer)
+	drivertest.InstallMesh(n.t, []*pgtest.Server{writer.Server, reserve.Server}, "app")
 	return writer, reserve
 }
 
