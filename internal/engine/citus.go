@@ -6,7 +6,7 @@ func citus() Profile {
 	p := postgres()
 	p.Name = "citus"
 	p.Peers = citusPeers
-	p.Progress, p.ProgressFallback = postgresProgress("'', '', false, false") // subscriptions move shards here; they copy no node
+	p.Progress = postgresProgress("'', '', false, false") // subscriptions move shards here; they copy no node
 	p.CommitsInParts = true
 	p.Fence.Why = "the coordinator commits last; but a worker may commit before it, so what the coordinator hasn't committed stays unknown"
 	p.Fence.Limit = "The fence confirms the coordinator's commit. A crashed worker's part may then be only prepared, " +

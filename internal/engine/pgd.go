@@ -11,7 +11,7 @@ func pgd() Profile {
 	// A slot has its reader's name, and an origin its source's. So equal names would give one node the lag of
 	// another. Without origins, a node that began as a promoted copy would make its source look like an old primary.
 	p.Timeline, p.History = "", ""
-	p.Progress, p.ProgressFallback = postgresProgress("'', '', false, false")
+	p.Progress = postgresProgress("'', '', false, false")
 	p.Limits = append(p.Limits,
 		"Two nodes may change the same row at the same time. By default the later commit wins, and no error is reported.",
 		"The driver doesn't measure the lag between the nodes, so `max_lag` keeps no work from a node that is behind.",

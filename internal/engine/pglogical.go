@@ -11,13 +11,13 @@ func pglogical() Profile {
 	return p
 }
 
-// extensionProgress is postgresProgress for pglogical and Spock. It extends the last column of logicalProgress.
+// extensionProgress returns Progress and ProgressFallback for pglogical and Spock. It extends the last column of logicalProgress.
 // The server checks a function's privileges even if no row needs it, so the fallback gets the same hash from
 // another function.
 func extensionProgress() (progress, fallback string) {
 	const logical = logicalProgress + " or not r and "
-	return progressQuery(logical+extensionDisconnected("pg_catalog.hashname(n)"), lastStartOrRecovery),
-		progressQuery(logical+extensionDisconnected("pg_catalog.hashtext(n::pg_catalog.text)"), postmasterStart)
+	return postgresProgress(logical + extensionDisconnected("pg_catalog.hashname(n)")),
+		postgresProgress(logical + extensionDisconnected("pg_catalog.hashtext(n::pg_catalog.text)"))
 }
 
 // extensionDisconnected is true if pglogical or Spock has a subscription in the database, but

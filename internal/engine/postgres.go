@@ -8,7 +8,6 @@ package engine
 // postgres is the profile of one PostgreSQL server, or of a primary with
 // standbys.
 func postgres() Profile {
-	progress, progressFallback := postgresProgress(logicalProgress)
 	return Profile{
 		Name:                 "postgres",
 		Probe:                postgresProbe("", settingsView),
@@ -16,8 +15,7 @@ func postgres() Profile {
 		Roles:                true,
 		Timeline:             postgresTimeline,
 		History:              postgresHistory,
-		Progress:             progress,
-		ProgressFallback:     progressFallback,
+		Progress:             postgresProgress(logicalProgress),
 		Identity:             postgresIdentity("c.system_identifier::pg_catalog.text", controlSystem),
 		IdentityFallback:     postgresIdentity("null::pg_catalog.text", noControlSystem),
 		Reset:                postgresReset,
@@ -102,33 +100,22 @@ const postgresHistory = "select case when pg_catalog.pg_is_in_recovery() then ("
 	"select greatest(c.timeline_id, (select r.min_recovery_end_timeline from pg_catalog.pg_control_recovery() r), " +
 	"(select w.received_tli from pg_catalog.pg_stat_wal_receiver w)) from pg_catalog.pg_control_checkpoint() c) else (" + postgresTimeline + ") end"
 
-// postgresProgress returns Progress and ProgressFallback, which need no privileges beyond the default ones.
-// logical gives the four columns before the last.
-func postgresProgress(logical string) (progress, fallback string) {
-	return progressQuery(logical, lastStartOrRecovery), progressQuery(logical, postmasterStart)
-}
-
-func progressQuery(logical, lastStart string) string {
+// postgresProgress returns Progress, which needs no privileges beyond the default ones. logical gives the
+// last four columns.
+func postgresProgress(logical string) string {
 	return "select " + runID + ", " +
 		"case when r then pg_catalog.pg_last_wal_replay_lsn() else pg_catalog.pg_current_wal_flush_lsn() end, " +
 		"case when r then pg_catalog.pg_last_wal_receive_lsn() end, " +
 		"case when r then pg_catalog.pg_is_wal_replay_paused() or not exists (select from pg_catalog.pg_stat_wal_receiver) end, " +
 		"pg_catalog.date_part('epoch', pg_catalog.now() - " +
 		"case when r then pg_catalog.pg_last_xact_replay_timestamp() else " + postmasterStart + " end)::pg_catalog.numeric, " +
-		logical + ", pg_catalog.encode(pg_catalog.timestamptz_send(" + lastStart + "), 'hex') from pg_catalog.pg_is_in_recovery() r"
+		logical + " from pg_catalog.pg_is_in_recovery() r"
 }
 
 const postmasterStart = "pg_catalog.pg_postmaster_start_time()"
 
 // runID is the postmaster's start time as the text of a bytea in the hex format, whatever bytea_output is.
 const runID = `pg_catalog.concat(E'\\x', pg_catalog.encode(pg_catalog.timestamptz_send(` + postmasterStart + `), 'hex'))`
-
-// lastStartOrRecovery is when the server last started or recovered from a crash. The postmaster outlives the crash
-// of a backend, but the recovery resets all statistics. Those of the archiver are seldom reset by hand.
-// Before version 15, reading them would make the statistics collector write its files for each probe.
-const lastStartOrRecovery = "greatest(" + postmasterStart + ", " +
-	"case when pg_catalog.current_setting('server_version_num')::pg_catalog.int4 >= 150000 " +
-	"then (pg_catalog.pg_stat_get_archiver()).stats_reset end)"
 
 // logicalProgress describes logical replication.
 const logicalProgress = upstreamSlots + ", " + ownSlots + ", " +

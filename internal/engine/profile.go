@@ -44,14 +44,13 @@ type Profile struct {
 	// replayed, or on a primary since its start;
 	// the names of the logical slots that it reads on other servers; and its own
 	// such slots, each as name:position:active; whether a subscription has yet to copy a
-	// table; whether an enabled subscription isn't streaming; and when the server last started or
-	// recovered from a crash. Lists are comma-separated. With
+	// table; and whether an enabled subscription isn't streaming. Lists are comma-separated. With
 	// SharedStorage the row says only whether the server is a standby, and its lag in
 	// milliseconds. The two lists of slots, and whether a subscription isn't streaming, may follow.
 	// Empty if the servers don't lag, or can't tell.
 	Progress string
 	// ProgressFallback replaces Progress if the server refuses that. It needs fewer privileges, and
-	// it misses a recovery from a crash, or with SharedStorage the subscriptions. Empty if there is no such query.
+	// with SharedStorage it misses the subscriptions. Empty if there is no such query.
 	ProgressFallback string
 	// Peers asks a server of a cluster whose servers have different identifiers for one
 	// row: whether it is the coordinator, or NULL if there is none, and the comma-separated

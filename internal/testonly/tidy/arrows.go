@@ -56,7 +56,7 @@ var forbidden = []struct {
 // pure lists the packages that are functions of values: no network, no files,
 // no clock, no locks.
 var pure = []string{
-	"balancer", "cluster/internal/topology/role", "cluster/internal/topology/nodestate", "cluster/internal/decision", "internal/outcome", "internal/sqlstate", "internal/stmtclass",
+	"balancer", "cluster/internal/topology/role", "cluster/internal/topology/nodestate", "cluster/internal/topology/election", "cluster/internal/decision", "internal/outcome", "internal/sqlstate", "internal/stmtclass",
 	"internal/engine", "cluster/internal/sessionstate", "cluster/internal/topology/handles", "cluster/internal/transport/logins", "cluster/internal/transport/retire", "internal/simsupport/migration", "internal/simsupport/secret",
 	"simnode/internal/quorum/message", "simnode/internal/quorum/certify", "simnode/internal/quorum/origin",
 	"simnode/internal/storage/volume", "simnode/internal/quorum/member",

@@ -170,13 +170,13 @@ func TestHistoryIsBounded(t *testing.T) {
 
 func TestParseReport(t *testing.T) {
 	var row [][]byte
-	for _, column := range []string{"run", "1/A", "", "f", "1.5", "b,a", "x:0/10:t,new::f", "t", "f", "00000000000f4240"} {
+	for _, column := range []string{"run", "1/A", "", "f", "1.5", "b,a", "x:0/10:t,new::f", "t", "f"} {
 		row = append(row, []byte(column))
 	}
 	r, ok := ParseReport(row)
 	require.True(t, ok)
 	require.Equal(t, Report{
-		RunID: "run", LastStart: time.Date(2000, time.January, 1, 0, 0, 1, 0, time.UTC), Position: 1<<32 | 10, Standby: true, ReplayAge: 1500 * time.Millisecond,
+		RunID: "run", Position: 1<<32 | 10, Standby: true, ReplayAge: 1500 * time.Millisecond,
 		UpstreamSlots: []string{"a", "b"}, Slots: map[string]Slot{"x": {Confirmed: 16, Active: true}}, Copying: true,
 	}, r)
 	_, ok = ParseReport(row[:3])

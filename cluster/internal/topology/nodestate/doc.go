@@ -13,7 +13,7 @@
 //   - elected.go: where package election chooses the one writer instead of the tenures
 //   - tenure.go: whether a writer keeps its position in the order of the writers; contact.go has the
 //     evidence, and pinning.go chooses the one writer from it
-//   - catchup.go: how long a writer that lags or has returned waits before it gets writes again
+//   - maxlag.go: when a node counts as lagging
 //   - nextprobe.go: what the prober does next; content.go: what a probe asks for
 //   - silence.go: when a silent node's sessions are cut
 //   - offline.go: what happens to a node that isn't online

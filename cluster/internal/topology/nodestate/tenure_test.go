@@ -12,7 +12,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
 	"github.com/anywriter/anywriter/health"
@@ -55,7 +54,6 @@ func TestTenure(t *testing.T) {
 		terminated    = ProbeEnded{Err: &pgconn.PgError{Code: "57P01"}, OnOpenConn: true}
 		answer        = Probed{SelfReport: primary(2)}
 		busy          = reported(health.Suspect, health.ReasonBusy)
-		behind        = LagMeasured{Backlog: lag.Backlog{Age: time.Hour, Estimate: time.Hour}}
 		woke          = Woke{LoginTime: time.Second}
 	)
 	for name, c := range map[string]struct {
@@ -83,8 +81,6 @@ func TestTenure(t *testing.T) {
 		"it has just returned":                {[]Event{closed, down, delay, answer, up, almost}, Returning, "b"},
 		"it has returned":                     {[]Event{closed, down, delay, answer, delay}, Kept, "a"},
 		"it fails again":                      {[]Event{closed, down, answer, almost, eof, almost}, Returning, "b"},
-		"it is full while it catches up":      {[]Event{behind, loginRefused("53300")}, Kept, "b"},
-		"its lag can no longer be measured":   {[]Event{behind, wait(time.Minute), loginRefused("53300")}, Kept, "a"},
 		"read-only, and full after a sleep":   {[]Event{WriteRefused{}, woke, HealthReported{}, loginRefused("53300")}, Kept, "b"},
 		"the pool wakes":                      {[]Event{closed, down, woke}, Rechecked, "a"},
 		"it misses its login":                 {[]Event{closed, down, woke, wait(time.Second)}, Lost, "b"},

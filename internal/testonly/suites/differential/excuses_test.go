@@ -275,7 +275,7 @@ var excuses = [excuseCount]struct {
 	},
 	connOnFormerWriter: {
 		"a used sql.Conn stays on the former writer", 5, 1000, limitsPage,
-		"Otherwise a `sql.Conn` that has written stays, also on a mesh's former writer.",
+		"Otherwise a `sql.Conn` that has written stays, also on a former one writer.",
 	},
 	connMovesToWriter: {
 		"a sql.Conn without state moves to the one writer", 45, 1000, guaranteesPage,
@@ -304,7 +304,7 @@ var excuses = [excuseCount]struct {
 
 	partialPartition: {
 		"only some instances lose the writer, for longer than failover_delay", 46, 500, limitsPage,
-		"A partition that hits only some of them for longer than `failover_delay` splits the writes.",
+		"A partition that hits only some instances for longer than `failover_delay` splits the writes.",
 	},
 	unidentifiedWriter: {
 		"the writer refuses a new instance, which lists another writer before it or has no delay", 7, 500, limitsPage,
@@ -316,7 +316,7 @@ var excuses = [excuseCount]struct {
 	},
 	missedOutage: {
 		"an instance that hasn't given the writer up uses it before the others go back", 79, 500, limitsPage,
-		"An instance that starts while a returned writer catches up doesn't know of the outage, and needs 30 s to measure a large lag. It writes to the returned node meanwhile.",
+		"An instance that starts just after a writer's return doesn't know of the outage, and writes there before the others do.",
 	},
 	sleptThroughReturn: {
 		"a pool has slept through the writer's return, and wakes while it is silent again", 2, 500, limitsPage,

@@ -96,7 +96,7 @@ func (s *fakeSession) meshProgress() []any {
 	}
 	return []any{
 		s.server.startTime(), walPosition(time.Now()), nil, nil, s.server.uptime(),
-		feeds, slots, "f", boolText(disconnected), s.server.lastStart(),
+		feeds, slots, "f", boolText(disconnected),
 	}
 }
 

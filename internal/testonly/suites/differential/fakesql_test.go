@@ -289,14 +289,11 @@ func (s *fakeServer) progress(columns int) []any {
 	if s.standby {
 		row[2], row[3], row[4] = cmp.Or(s.received, position), "f", nil
 	}
-	for len(row) < columns-1 {
+	for len(row) < columns {
 		row = append(row, "f")
 	}
-	return append(row, s.lastStart())
+	return row
 }
-
-// lastStart is the last column of the profile's Progress. A fake server never restarts itself.
-func (s *fakeServer) lastStart() string { return strings.TrimPrefix(s.startTime(), `\x`) }
 
 // countColumns counts the columns of a SELECT whose FROM has one item.
 func countColumns(sql string) int {

@@ -78,35 +78,6 @@ func TestDuplicateIsDetectedWithoutControlSystem(t *testing.T) {
 	})
 }
 
-// Only the date of a crash needs the archiver's statistics.
-func TestLagIsMeasuredWithoutArchiverStatistics(t *testing.T) {
-	t.Parallel()
-	primary, standby := pair(t, "create role app login", "revoke execute on function pg_stat_get_archiver from public")
-	pooler := standby.Bouncer(t, pgtest.BouncerOptions{Users: []string{"app"}, Settings: map[string]string{"pool_mode": "transaction"}})
-	for name, standbyAddr := range map[string]string{"listed": standby.Addr(), "behind a pooler": pooler.Addr()} {
-		runWithoutStalls(t, name, func(t *testing.T) {
-			from := len(standby.Log())
-			db := drivertest.OpenDSN(t, "postgres://app@"+primary.Addr()+","+standbyAddr+"/postgres?sslmode=disable&read_from=prefer_replicas&max_lag=1h")
-			require.NoError(t, db.Ping())
-			for range 10 {
-				pass(time.Second)
-				require.True(t, drivertest.ClusterOf(t, db).Stats().Nodes[1].LagKnown)
-				require.Equal(t, port(standby), portOf(t, db))
-			}
-			require.InDelta(t, 2, strings.Count(standby.Log()[from:], "permission denied"), 1, "a session asks once")
-		})
-	}
-	drivertest.Control(t, standby, "select pg_wal_replay_pause()")
-	drivertest.Replicated(t, standby, "select pg_get_wal_replay_pause_state()", "paused")
-	drivertest.Control(t, primary, "insert into ledger values (1)")
-	runWithoutStalls(t, "the standby lags", func(t *testing.T) {
-		db := drivertest.OpenDSN(t, listOf("user=app&read_from=prefer_replicas&max_lag=1s", primary, standby))
-		require.NoError(t, db.Ping())
-		pass(3 * time.Second)
-		require.Equal(t, port(primary), portOf(t, db))
-	})
-}
-
 // Behind a pooler, probes run under the hook's role. Writes must not depend on its privileges.
 func TestUnprivilegedRoleOfAHookBehindAPooler(t *testing.T) {
 	t.Parallel()
