@@ -25,6 +25,7 @@ const (
 	returnsRows formFlags = 1 << iota
 	noArguments           // the server takes no parameters in this text
 	script                // several commands, which also take no parameters
+	readsFollow           // the script has only reads after its first command
 	commits               // it ends a transaction, or fails inside one
 	needsTx
 	needsForeignTable
@@ -55,6 +56,7 @@ var forms = []form{
 	{"DO", "do $do$ begin insert into marks values (~); raise division_by_zero; exception when division_by_zero then insert into marks values (@); end $do$", noArguments},
 	{"DO that commits", "do $do$ begin insert into marks values (@); commit; insert into marks values (~); rollback; insert into marks values (@); end $do$", noArguments | commits},
 	{"two INSERTs", "insert into marks values (@); ^insert into marks values (@)", script},
+	{"INSERT before a read", "insert into marks values (@); select 1", script | readsFollow},
 	{"INSERT between reads", "select ?; ^insert into marks values (@); select ?", script},
 	{"PREPARE and EXECUTE", "prepare p# as insert into marks values (@); execute p#; deallocate p#", script},
 	{"savepoint", "savepoint a; insert into marks values (~); rollback to a; insert into marks values (@)", script | needsTx},
@@ -136,10 +138,12 @@ func (f form) draw(r *rand.Rand, s setup) statement {
 	if f.flags&returnsRows != 0 {
 		methods = append(methods, byQuery, byQueryRow, byClosedQuery)
 	}
-	if s.databaseSQL && f.flags&script != 0 {
-		methods = append(methods, byQuery, byClosedQuery)
-	} else if s.databaseSQL {
+	switch {
+	case !s.databaseSQL:
+	case f.flags&script == 0:
 		methods = append(methods, byPrepared)
+	case f.flags&readsFollow != 0, s.execMode == "simple_protocol": // a Query refuses other scripts
+		methods = append(methods, byQuery, byClosedQuery)
 	}
 	return statement{
 		form: f.name, method: pick(r, methods...), texts: []string{f.decorate(r, s)},
