@@ -42,7 +42,7 @@ func (f *fleet) listFirst(t testing.TB, strangers ...*server) {
 	f.job.DSN = f.dsn(append(strangers, f.members()...), "writer_order=listed")
 	slow := f.job.DSN
 	for _, s := range f.servers {
-		slow = withSlowLogins(t, s, slow, 1500*time.Millisecond)
+		slow = withSlowLogins(t, s, slow, 2500*time.Millisecond)
 	}
 	f.start(t, 0, slow)
 	f.awaitWriter(t, f.first)
