@@ -134,6 +134,26 @@ func TestLongLiteralIsParsedOnce(t *testing.T) {
 	})
 }
 
+func TestWhichLiteralsGetNoName(t *testing.T) {
+	const table = "literal_unnamed"
+	drivertest.WithShared(t, func(t *testing.T) {
+		db := drivertest.OpenShared(t, oneQuietConn)
+		execOK(t, db, "drop table if exists "+table+"; create table "+table+" (n int check (n >= 0), s text)")
+		require.Zero(t, namedStatements(t, db, "insert%"))
+		for name, text := range map[string]string{
+			"below 1 KiB":  literalInsert(table, 1, 2),
+			"above 64 KiB": literalInsert(table, 2, 10_000),
+			"with rows":    literalInsert(table, 3, 100) + " returning n",
+		} {
+			execOK(t, db, text)
+			require.Zero(t, namedStatements(t, db, "insert%"), name)
+		}
+		requireSQLState(t, errorOnly(db.Exec(literalInsert(table, 4, 100)+", (-1, '')")), "23514")
+		execOK(t, db, literalInsert(table, 5, 2))
+		require.Zero(t, namedStatements(t, db, "insert%"), "the name of a failed statement goes too")
+	})
+}
+
 func TestLongLiteralHasTheTimeOfItsTransaction(t *testing.T) {
 	drivertest.WithShared(t, func(t *testing.T) {
 		db := drivertest.OpenShared(t, oneQuietConn)

@@ -264,7 +264,7 @@ func TestOnlyAFailedCallChangesTheOrder(t *testing.T) {
 }
 
 // At twice the capacity, the Pool has room for all quick calls and for almost half of the slow ones.
-const minShareOfQuickCalls, minShareOfSlowCalls = 0.98, 0.4
+const minShareOfQuickCalls, minShareOfSlowCalls = 0.99, 0.45
 
 func TestFullPoolKeepsQuickCallsBesideSlowOnes(t *testing.T) {
 	t.Parallel()
