@@ -31,6 +31,23 @@ func TestAFreshValueKeepsItsForm(t *testing.T) {
 	}
 }
 
+func TestAFreshValueReachesNoStranger(t *testing.T) {
+	for value, want := range map[string]string{
+		"ann@acme.com": "ano@example.com", "Ann@Mail.Acme.CO.UK": "Ano@example.com", "ann@bücher.de": "ano@example.com",
+		"ann@example.com.br": "ano@example.com", "ann@myexample.org": "ano@example.com", "ann@corp.local": "ano@example.com",
+		"ann@[192.0.2.1]": "ano@example.com", "Ann <ann@acme.com>": "Ann <ano@example.com>",
+		"ann1@acme.com,bob@acme.org": "ann2@example.com,bob@example.com", "mailto:ann@acme.com?x=1": "mailto:ano@example.com?x=1",
+		"https://shop1.com/hook": "https://example.com/hook", "https://acme.com": "https://example.com",
+		"+44 7911 123456": "+12025550101", "+14155552671": "+12025550101",
+		// These reach no one new.
+		"ann@example.org": "ano@example.org", "ann@mail.EXAMPLE.net": "ano@mail.EXAMPLE.net", "ann@localhost": "ano@localhost",
+		"left@1.3.0": "lefu@1.3.0", "https://acme.com/hooks/1": "https://acme.com/hooks/2", "http://shop1.test": "http://shop2.test", "+5": "+6",
+	} {
+		assert.Equal(t, want, freshValue(value, isNeverTaken), value)
+	}
+	assert.Equal(t, "anp@example.com", freshValue("ann@acme.com", func(value string) bool { return value == "ano@example.com" }))
+}
+
 func TestAFreshValueIsNotTaken(t *testing.T) {
 	upTo := func(limit int) func(string) bool {
 		return func(value string) bool {
