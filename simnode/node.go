@@ -22,6 +22,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/node"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/server/relay"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
 	"github.com/anywriter/anywriter/simnode/internal/server/wire"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define"
@@ -62,11 +63,26 @@ type process struct {
 	node     *node.Node
 	server   *wire.Server
 	sessions *session.Factory
+	memory   net.Listener
 	cancel   context.CancelFunc
 	joined   sync.WaitGroup
+	gone     chan struct{} // closed when the process has ended, with all its sessions
 
 	writer  bool // writer is set if the process has started as the single writer
 	drained atomic.Bool
+}
+
+// awaitSessions waits for the sessions of a process that has ended, unless the caller is a hook. p may be nil.
+func (p *process) awaitSessions() {
+	if p == nil || seam.InHook() {
+		return
+	}
+	limit := time.NewTimer(seam.MaxSessionWait)
+	defer limit.Stop()
+	select {
+	case <-p.gone:
+	case <-limit.C:
+	}
 }
 
 // turnstile is a lock that a goroutine in virtual time can wait for.
@@ -281,7 +297,7 @@ func (n *Node) launch() (*process, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &process{node: core, cancel: cancel}
+	p := &process{node: core, cancel: cancel, gone: make(chan struct{})}
 	cfg := session.Config{
 		Node: core, Engine: n.sim.engine, Roles: n.sim.roles, Version: version, ServerVersion: pgdata.Version(n.sim.cfg.ServerVersion),
 		Seam: &n.sim.seam, Seed: n.sim.cfg.Seed, Random: n.sim.random, Now: n.sim.sqlTime,
@@ -329,10 +345,10 @@ func (n *Node) launch() (*process, error) {
 	}
 	// Ends with cancel.
 	p.joined.Go(func() { sessions.Patrol(ctx) })
-	memory := n.sim.fabric.Listen(address.OfNode(n.number))
+	p.memory = n.sim.fabric.Listen(address.OfNode(n.number))
 	// Both end when the process is ended: cancel closes their listeners and
 	// connections.
-	p.joined.Go(func() { n.serve(ctx, p, memory, nil) })
+	p.joined.Go(func() { n.serve(ctx, p, p.memory, nil) })
 	if tcp := n.tcp; tcp != nil {
 		// Ends as the one above.
 		p.joined.Go(func() {
@@ -462,20 +478,21 @@ func (n *Node) serve(ctx context.Context, p *process, ln net.Listener, wrap func
 	}
 }
 
-// stop ends the process, if there is one.
-func (n *Node) stop(silently bool) {
+// stop is end, without an event, for a caller that doesn't hold the turn.
+func (n *Node) stop() *process {
 	defer n.turn.enter()()
-	n.end(silently)
+	return n.end(true)
 }
 
-// end is stop for a caller that holds the turn.
-func (n *Node) end(silently bool) {
+// end ends the process and returns it, or nil if there is none. The caller holds the turn, which a
+// session's hook may need. So end doesn't wait for the sessions.
+func (n *Node) end(silently bool) *process {
 	p := n.process.Load()
 	if p == nil {
 		if n.tcp != nil { // it has never started
 			_ = n.tcp.Close()
 		}
-		return
+		return nil
 	}
 	n.process.Store(nil)
 	p.node.Freeze() // a session that sees its client go must not begin a commit any more
@@ -483,6 +500,12 @@ func (n *Node) end(silently bool) {
 	// the supervisor need not wait for them to end. They do end now that the node is
 	// closed; one that waited for a commit would not before.
 	n.down = n.sim.fabric.Down(address.OfNode(n.number))
+	// The next process needs the addresses, and only the first Close of a listener waits until its port is free.
+	_ = p.memory.Close()
+	if n.tcp != nil {
+		_ = n.tcp.Close()
+		n.tcp = nil
+	}
 	p.cancel()
 	p.node.Close()
 	n.ended.Store(max(n.ended.Load(), uint32(p.node.Incarnation())))
@@ -493,9 +516,13 @@ func (n *Node) end(silently bool) {
 	n.unfreeze()
 	n.sim.majority.processChanged(n)
 	n.sim.faults.MarkEnded(n.number, "set_lag", "drain", "set_max_connections")
-	p.server.CloseAll(true)
-	p.joined.Wait()
-	n.tcp = nil
+	p.server.Kill(true)
+	n.sim.endingProcesses.Go(func() { // ends with the last session
+		defer close(p.gone)
+		p.server.CloseAll(true)
+		p.joined.Wait()
+	})
+	return p
 }
 
 // cutOff reports whether the network keeps the node from the storage.
@@ -570,7 +597,7 @@ func (n *Node) sendClientsAway(ctx context.Context) (resume func(), err error) {
 // retire stops a node for good.
 func (n *Node) retire() {
 	n.removed.Store(true)
-	n.stop(true)
+	n.stop().awaitSessions()
 	n.sim.faults.MarkEnded(n.number, "kill", "set_read_only")
 	n.ended.Store(math.MaxUint32) // also a life whose number it had not heard yet
 }

@@ -15,10 +15,19 @@ import (
 // reset, its cache is lost, and nothing is said to anybody. Its host tells the
 // storage that the process is gone, so nobody waits for its lease. Undo starts the
 // node again.
+//
+// Kill waits up to a second until the node's sessions have released their locks. Inside a
+// hook it returns at once, and the hook's session ends when the hook returns.
 func (n *Node) Kill() Undo {
+	p, undo := n.kill()
+	p.awaitSessions()
+	return undo
+}
+
+func (n *Node) kill() (*process, Undo) {
 	defer n.turn.enter()()
-	n.end(false)
-	return n.addFault("kill", "is killed", func() {
+	p := n.end(false)
+	return p, n.addFault("kill", "is killed", func() {
 		if err := n.Start(); err != nil {
 			n.sim.record(n.String(), "start", "failed: "+err.Error())
 		}
@@ -118,7 +127,8 @@ func (n *Node) SetLag(lag time.Duration) error {
 
 // Drain shuts the node down in good order, as an administrator does: new clients
 // get 57P03, sessions end with 57P01. It returns when all are gone, or with ctx's
-// error after closing those that are not. Undo accepts clients again.
+// error after closing those that are not. Inside a hook it returns at once. Undo accepts
+// clients again.
 func (n *Node) Drain(ctx context.Context) (Undo, error) {
 	p := n.process.Load()
 	if p == nil {

@@ -96,6 +96,8 @@ type Sim struct {
 	tokenDelay  atomic.Int64 // the part of clockOffset that doesn't age DSQL's tokens
 
 	over chan struct{} // closed when Close has taken everything down
+	// endingProcesses counts the processes that have ended, but whose sessions haven't.
+	endingProcesses sync.WaitGroup
 
 	mu       sync.Mutex
 	watchers []func() // stop them
@@ -306,22 +308,36 @@ func (s *Sim) WaitReady(ctx context.Context) error {
 
 // Close ends every node and the storage, resets every connection and joins every
 // goroutine; channels of Watch are closed. With Config.Postgres it drops the databases and
-// roles that clients have created. It is idempotent.
+// roles that clients have created. It is idempotent. Inside a hook it returns once the nodes have
+// stopped, and a later call waits for the rest.
 func (s *Sim) Close() error {
 	s.mu.Lock()
 	closed, watchers := s.closed, s.watchers
 	s.closed = true
 	s.mu.Unlock()
+	inHook := seam.InHook()
 	if closed {
-		<-s.over
+		if !inHook {
+			<-s.over
+		}
 		return nil
 	}
-	defer close(s.over)
 	waitForController := s.controller.Stop()
 	s.Heal()
 	for _, n := range s.everyNode() {
-		n.stop(true)
+		n.stop()
 	}
+	if inHook {
+		go s.finishClose(waitForController, watchers) // ends soon after the hook
+		return nil
+	}
+	return s.finishClose(waitForController, watchers)
+}
+
+// finishClose waits for the sessions of the stopped nodes, and closes what they use.
+func (s *Sim) finishClose(waitForController func(), watchers []func()) error {
+	defer close(s.over)
+	s.endingProcesses.Wait()
 	waitForController()
 	err := s.postgres.Close()
 	s.volume.Close()

@@ -23,6 +23,13 @@
 // programs apart, whatever their drivers, give each a listener and pass its connections to
 // Node.Serve with a name, which becomes [Session.Client].
 //
+// # Faults inside a hook
+//
+// A function may inject any fault, also into its own node. Node.Kill in BeforeCommit loses the
+// transaction, and in AfterCommit only its response. Kill, Drain and Sim.Close then return without
+// waiting for the sessions, and the hook's own session ends when the function returns. Don't pass
+// the hook's context to Sim.Failover or Sim.RemoveNode, because it ends with that session.
+//
 // # Order of the calls
 //
 // The calls depend on what the client sends:

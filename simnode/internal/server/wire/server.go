@@ -11,9 +11,10 @@ import (
 
 	"github.com/anywriter/anywriter/internal/errno"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 )
 
-// Server serves the clients of one life of a node: after CloseAll it serves no client
+// Server serves the clients of one life of a node: after Kill it serves no client
 // any more. It is safe for concurrent use; create it with NewServer. It starts no
 // goroutine until Serve or ServeConn is called.
 type Server struct {
@@ -22,7 +23,7 @@ type Server struct {
 	mu       sync.Mutex
 	max      int
 	draining bool
-	closed   bool // CloseAll was called
+	closed   bool // Kill was called
 	reset    bool // with reset
 	conns    map[*conn]ConnInfo
 	admitted int // connections past their startup message
@@ -206,20 +207,24 @@ func (s *Server) SetMaxConnections(n int) int {
 	return before
 }
 
-// CloseAll closes every connection at once, as a process that dies does, and
-// waits until they are gone; one that is accepted later is closed too. With reset,
-// what clients have not read yet is lost and their sockets are reset. A session
-// that waits for the outcome of a commit ends when the node gives one: close the
-// node first, or at the same time.
-func (s *Server) CloseAll(reset bool) {
+// Kill closes every connection at once, as a process that dies does; one that is
+// accepted later is closed too. With reset, what clients have not read yet is lost and
+// their sockets are reset. It doesn't wait for the sessions.
+func (s *Server) Kill(reset bool) {
 	s.mu.Lock()
 	s.closed, s.reset = true, reset
 	s.mu.Unlock()
-	conns := s.snapshot()
-	for _, c := range conns {
+	for _, c := range s.snapshot() {
 		c.kill(reset)
 	}
-	_ = s.wait(context.Background(), conns)
+}
+
+// CloseAll is Kill, and waits until the connections are gone. A session that waits for
+// the outcome of a commit ends when the node gives one: close the node first, or at
+// the same time.
+func (s *Server) CloseAll(reset bool) {
+	s.Kill(reset)
+	_ = s.wait(context.Background(), s.snapshot())
 }
 
 // Terminate ends the connection of that process ID as pg_terminate_backend does,
@@ -244,7 +249,8 @@ func (s *Server) signal(pid uint32, terminate bool) bool {
 
 // Drain refuses new clients with 57P03 and ends every session with 57P01; a
 // statement that runs is cancelled. It returns when all are gone, or with ctx's
-// error after closing those that are not. Resume accepts clients again.
+// error after closing those that are not. Inside a hook it returns at once. Resume
+// accepts clients again.
 func (s *Server) Drain(ctx context.Context) error {
 	s.mu.Lock()
 	s.draining = true
@@ -253,6 +259,9 @@ func (s *Server) Drain(ctx context.Context) error {
 	for _, c := range conns {
 		c.intr.terminate(shutdownError())
 	}
+	if seam.InHook() {
+		return nil
+	}
 	err := s.wait(ctx, conns)
 	if err == nil {
 		return nil
@@ -260,7 +269,9 @@ func (s *Server) Drain(ctx context.Context) error {
 	for _, c := range conns {
 		c.kill(false)
 	}
-	_ = s.wait(context.Background(), conns)
+	limit, cancel := context.WithTimeout(context.Background(), seam.MaxSessionWait)
+	defer cancel()
+	_ = s.wait(limit, conns)
 	return err
 }
 
