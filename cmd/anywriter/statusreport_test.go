@@ -30,7 +30,9 @@ func TestStatusReport(t *testing.T) {
 
 		began := time.Now()
 		o.Settle(t.Context(), time.Minute)
-		text := o.Report(t.Context(), time.Minute).String()
+		report := o.Report(t.Context(), time.Minute)
+		require.Equal(t, "p2c", report.Balancer)
+		text := report.String()
 		require.Less(t, time.Since(began), time.Second)
 		require.Regexp(t, `Up +Writer +a +simnode 15\S* +10.00 ms +\d of 100 +writes\n`, text)
 		require.Regexp(t, `Up +ReadOnly +b .* reads\n`, text)

@@ -170,7 +170,6 @@ func (o *Observer) reportOf(ctx context.Context, stats cluster.Stats, limit time
 	defer cancel()
 	r := Of(stats, time.Now())
 	r.Balancer = cmp.Or(o.settings.Balancer, dsn.DefaultBalancer)
-	r.Balancer = o.settings.Balancer
 	records := make([]*meshrecord.Report, len(r.Nodes))
 	var all sync.WaitGroup
 	for i := range r.Nodes {
