@@ -49,6 +49,7 @@ func TestPostgreSQLProblems(t *testing.T) {
 		"Writes can go to 1 of 2":      {server.DSN(), standby.DSN()},
 		"(pooler) answers":             {bouncer.DSN()},
 		"pooler_statements=named":      {bouncer.DSN()},
+		"on the DB or Pool fails":      {bouncer.DSN()},
 		"ignore_startup_parameters":    {bouncer.DSN() + "&work_mem=8MB"},
 	} {
 		t.Run(want, func(t *testing.T) {

@@ -400,7 +400,7 @@ func TestAnswerLostWithQuestion(t *testing.T) {
 		}
 
 		// The first statement of a checkout isn't run again.
-		const text = "insert into questioned select $1::int from pg_advisory_xact_lock_shared(9)"
+		const text = "insert into questioned select $1::int from set_config('work_mem', '1MB', false)"
 		_, err = db.Exec(text, -1)
 		require.NoError(t, err)
 		drivertest.CheckIdle(t, db)

@@ -297,6 +297,10 @@ func TestNamedSettingsAndLocksKeepTheConnectQuery(t *testing.T) {
 			require.Equal(t, connectQueryState, valueIn[string](t, neighbour, pathAndRole), text)
 			require.Equal(t, "00", valueIn[string](t, neighbour, leftovers), text)
 		}
+		rawByAcquire(t, db, func(pc *pgx.Conn) { mustExec(t, pc, "set lock_timeout = 900") })
+		synctest.Wait()
+		require.Equal(t, connectQueryState, valueIn[string](t, neighbour, pathAndRole), "on the pgx.Conn")
+		require.Equal(t, "00", valueIn[string](t, neighbour, leftovers), "on the pgx.Conn")
 	})
 }
 
