@@ -287,7 +287,7 @@ var excuses = [excuseCount]struct {
 	},
 	wrappedConnMoves: {
 		"a sql.Conn without state moves behind a wrapper without IsValid", 17, 1000, wrappersPage,
-		"A `sql.Conn` without visible session state may get another server connection between two statements.",
+		"A `sql.Conn` that has no visible session state and has called none of your functions may get another server connection between two statements.",
 	},
 	handleKeepsState: {
 		"session state ties a handle that sees no checkout to its node", 23, 1000, wrappersPage,

@@ -218,6 +218,8 @@ func profileStatement(sql string) *fakeStatement {
 			s.hasLock, s.hasDBLock = false, false
 			clear(s.prepared)
 		})
+	case sql == `reset "default_transaction_read_only"`:
+		return command("RESET", func(s *fakeSession) { s.sessionReadOnly = "" })
 	case sql == "reset all":
 		return command("RESET", (*fakeSession).resetAll)
 	case strings.Contains(sql, "pg_advisory_unlock_all()"):
