@@ -7,7 +7,8 @@ import (
 
 // MayHaveRelativeTime reports whether a text may have a literal such as 'now' or 'today 12:00', whose value
 // the server fixes when it parses the text. Like PostgreSQL's parser of times, it takes each run of letters
-// for a word, so the function now() counts too. It misses a word that is spelled with escapes.
+// for a word, so the function now() counts too. It misses a word that is spelled with escapes, or
+// continued on the next line.
 func MayHaveRelativeTime(sql string) bool {
 	start := 0
 	for end := range len(sql) + 1 {
