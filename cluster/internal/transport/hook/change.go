@@ -17,8 +17,8 @@ type ignoredChange string
 
 const (
 	ignoredAddress  ignoredChange = "the address (name it in the data source name, or call SetNodes)"
-	ignoredDialer   ignoredChange = "DialFunc (set Config.DialFunc)"
-	ignoredLookup   ignoredChange = "LookupFunc (set Config.Resolver)"
+	ignoredDialer   ignoredChange = "DialFunc (set Config.DialFunc, or in package pgxpool ConnConfig.DialFunc)"
+	ignoredLookup   ignoredChange = "LookupFunc (set Config.Resolver, or in package pgxpool ConnConfig.LookupFunc)"
 	ignoredExecMode ignoredChange = "DefaultQueryExecMode and the caches' capacities (set default_query_exec_mode in the data source name)"
 )
 
@@ -54,11 +54,13 @@ type change struct {
 	node, config *pgx.ConnConfig
 	// givenFallbacks is config.Fallbacks before the hook ran.
 	givenFallbacks []*pgconn.FallbackConfig
+	// givenParams is config.RuntimeParams before the hook ran. A configuration that is parsed again has another map.
+	givenParams map[string]string
 }
 
 func newChange(node *pgx.ConnConfig) change {
 	config := node.Copy()
-	return change{node: node, config: config, givenFallbacks: slices.Clone(config.Fallbacks)}
+	return change{node: node, config: config, givenFallbacks: slices.Clone(config.Fallbacks), givenParams: config.RuntimeParams}
 }
 
 // keepNode undoes the changes that would lead the login to another server than the node's, or past the
@@ -70,10 +72,11 @@ func (c change) keepNode() (ignored []ignoredChange) {
 	if moved := c.keepAddress(); moved {
 		ignored = append(ignored, ignoredAddress)
 	}
-	if isOtherFunc(config.DialFunc, node.DialFunc, new(net.Dialer).DialContext) {
+	parsedAgain := addressOf(config.RuntimeParams) != addressOf(c.givenParams)
+	if isOtherFunc(config.DialFunc, node.DialFunc, new(net.Dialer).DialContext, parsedAgain) {
 		ignored = append(ignored, ignoredDialer)
 	}
-	if isOtherFunc(config.LookupFunc, node.LookupFunc, net.DefaultResolver.LookupHost) {
+	if isOtherFunc(config.LookupFunc, node.LookupFunc, net.DefaultResolver.LookupHost, parsedAgain) {
 		ignored = append(ignored, ignoredLookup)
 	}
 	if config.DefaultQueryExecMode != node.DefaultQueryExecMode {
@@ -84,12 +87,15 @@ func (c change) keepNode() (ignored []ignoredChange) {
 	return ignored
 }
 
-// isOtherFunc reports whether f has other code than both the node's function and pgx's default, which a
-// hook gets by parsing a data source name. Functions with the same code can't be told apart.
-func isOtherFunc[F any](f, ofNode, ofPgx F) bool {
-	code := func(f F) uintptr { return reflect.ValueOf(f).Pointer() }
-	return code(f) != code(ofNode) && code(f) != code(ofPgx)
+// isOtherFunc reports whether f has other code than the node's function. A hook that has parsed a data source name
+// again gets pgx's default, which has the same code as the method of any net.Dialer or net.Resolver.
+func isOtherFunc[F any](f, ofNode, ofPgx F, parsedAgain bool) bool {
+	mayBeDefault := parsedAgain && addressOf(f) == addressOf(ofPgx)
+	return addressOf(f) != addressOf(ofNode) && !mayBeDefault
 }
+
+// addressOf returns the address of a map, or of a function's code.
+func addressOf(v any) uintptr { return reflect.ValueOf(v).Pointer() }
 
 // attempt is one way in which pgx tries to log in: an address, with or without TLS.
 type attempt = pgconn.FallbackConfig

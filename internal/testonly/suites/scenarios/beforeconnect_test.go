@@ -259,6 +259,9 @@ func TestLoginFailsIfBeforeConnectLeadsElsewhere(t *testing.T) {
 		"port":   {func(c *pgx.ConnConfig) { c.Port = 1 }, "SetNodes"},
 		"dialer": {func(c *pgx.ConnConfig) { c.DialFunc = dial }, "Config.DialFunc"},
 		"lookup": {func(c *pgx.ConnConfig) { c.LookupFunc = lookup }, "Config.Resolver"},
+
+		"net.Dialer":   {func(c *pgx.ConnConfig) { c.DialFunc = (&net.Dialer{Resolver: new(net.Resolver)}).DialContext }, "Config.DialFunc"},
+		"net.Resolver": {func(c *pgx.ConnConfig) { c.LookupFunc = (&net.Resolver{PreferGo: true}).LookupHost }, "Config.Resolver"},
 	} {
 		runWithoutStalls(t, name, func(t *testing.T) {
 			db := openHooked(t, startRows(t), "", func(cfg *driver.Config) { cfg.BeforeConnect = changing(c.change) })
