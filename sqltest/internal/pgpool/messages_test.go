@@ -81,6 +81,19 @@ func TestDeferredKeyInAnExecWithoutArguments(t *testing.T) {
 	}
 }
 
+func TestDeferredKeyInABlockBehindBouncerAndPgpool(t *testing.T) {
+	parallel(t)
+	r := startRig(t, streaming)
+	queryValue(t, r.first.Addr(), "create table deferred (id int unique deferrable initially deferred); insert into deferred values (1)")
+	db := open(t, r.first.Bouncer(t, pgtest.BouncerOptions{Backend: r.Addr()}).Addr())
+	ctx, cancel := context.WithTimeout(t.Context(), hang)
+	defer cancel()
+	for range 10 {
+		_, err := db.ExecContext(ctx, "do 'begin insert into deferred values (1); end'")
+		drivertest.RequireState(t, err, "23505")
+	}
+}
+
 // After a write, Pgpool-II prepares the transaction's reads again on the primary, with their present columns.
 func TestChangedColumnOfAStatementFromTheStandby(t *testing.T) {
 	parallel(t)
