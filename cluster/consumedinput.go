@@ -13,7 +13,7 @@ import (
 // may have read a stream, and a later call that comes with a used slice fails.
 
 var errStreamRead = errors.New("the function isn't called again, because it has copied from a source that may be a stream, " +
-	"or has used a PgConn; if each call reads all its input anew, use a context of WithIdempotent")
+	"or has used a PgConn; if each call reads all its input anew, set the option RereadsInput")
 
 // recordCopy notes that a COPY has read from a source, in a call of a Retry's function and in those around it.
 func recordCopy(ctx context.Context, call *effects, task *exchange.Copy, source pgx.CopyFromSource) {
@@ -35,10 +35,10 @@ func wasCopiedEarlier(call *effects, source pgx.CopyFromSource) bool {
 	return false
 }
 
-// recordStreamRead ends the retries of a call's loop and of those around it, unless the loop is marked as
-// idempotent. call may be nil.
+// recordStreamRead ends the retries of a call's loop and of those around it, unless the program has allowed
+// them. call may be nil.
 func recordStreamRead(call *effects) {
-	for ; call != nil && !isIdempotent(call.loop.caller); call = call.outer {
-		call.loop.streamRead.Store(true)
+	for ; call != nil && !call.loop.opts.RereadsInput && !isIdempotent(call.loop.caller); call = call.outer {
+		call.loop.forbiddenBy.Store(&errStreamRead)
 	}
 }

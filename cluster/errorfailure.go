@@ -67,7 +67,7 @@ var (
 	errBalancingUnknown = errors.New("the node hasn't answered whether it is a Pgpool-II, " +
 		"whose primary still commits after a read has failed on a standby")
 	errHidesWrite = errors.New("it looks like a read, but writes, and an earlier run may have been committed; " +
-		"the driver has made this run read-only")
+		"the driver has made this run read-only; let the statement's text call the function that writes")
 	errCommittedElsewhere = errors.New("the statement isn't repeated, because no rollback undoes a write of dblink_exec; " +
 		"if that may run twice, use WithIdempotent")
 	errCommittedInSteps   = errors.New("the statement runs in several transactions, and what it did in those before stands")

@@ -97,8 +97,8 @@ func WithKey(ctx context.Context, key string) context.Context {
 // on the statements of a transaction.
 //
 // For a CopyFrom inside RunTx or [Retry], it declares that each call of the function reads all
-// the rows anew, so that the function may be called again. For RunTx or Retry itself, it declares
-// that of all the function's input, also on a *pgconn.PgConn.
+// the rows anew, so that the function may be called again. Given to RunTx or Retry itself, it also
+// applies to every autocommit statement of the function, so prefer [RetryOptions.RereadsInput].
 func WithIdempotent(ctx context.Context) context.Context {
 	h := *hintsOf(ctx)
 	h.idempotent = true

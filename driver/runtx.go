@@ -49,6 +49,9 @@ type TxOptions struct {
 	// BackoffCap is the longest wait between two attempts. 0 means the value of retry_cap in the
 	// data source name.
 	BackoffCap time.Duration
+	// RereadsInput declares that each call of the function reads all its input anew, as by opening
+	// a file. Otherwise a function that may have copied from a stream isn't called again.
+	RereadsInput bool
 	// OnRetry is called after each failed attempt that will be retried, before the wait. Its
 	// arguments are the number of the failed attempt, counted from 1, that attempt's error, and the
 	// duration of the wait. OnRetry may be nil.
@@ -58,7 +61,7 @@ type TxOptions struct {
 func (o *TxOptions) retry() *cluster.RetryOptions {
 	return &cluster.RetryOptions{
 		MaxAttempts: o.MaxAttempts, MaxElapsed: o.MaxElapsed, AttemptTimeout: o.AttemptTimeout,
-		BackoffBase: o.BackoffBase, BackoffCap: o.BackoffCap, OnRetry: o.OnRetry,
+		BackoffBase: o.BackoffBase, BackoffCap: o.BackoffCap, RereadsInput: o.RereadsInput, OnRetry: o.OnRetry,
 	}
 }
 
@@ -82,7 +85,8 @@ func (o *TxOptions) retry() *cluster.RetryOptions {
 // Create any input that can be read only once inside fn, so that each attempt gets a new one.
 // Examples are a Valuer that reads a stream, and the source of a COPY. RunTx doesn't call fn again
 // after a CopyFrom on the *pgx.Conn, or after any call on its PgConn, because that may have read a
-// stream. If each call of fn reads all its input anew, say so by [WithIdempotent].
+// stream. If each call of fn reads all its input anew, set [TxOptions.RereadsInput]. Nor does
+// RunTx call fn again after a text with dblink_exec, unless that has [WithIdempotent].
 //
 // fn should return the error of a statement, wrapped or not. If fn hides the error, RunTx still
 // sees it: it retries if the transaction's first error allows that, and never reports a failed

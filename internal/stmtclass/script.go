@@ -45,3 +45,10 @@ func (v Version) OnlyReadsAfterFirst(sql string) bool {
 	}
 	return true
 }
+
+// MentionsDblinkExec reports whether a text names that function outside its comments. It is cheap enough for
+// every statement.
+func MentionsDblinkExec(sql string) bool {
+	mayMention := strings.Contains(sql, "link_") || strings.Contains(sql, "LINK_")
+	return mayMention && Mentions(sql, "dblink_exec")
+}

@@ -69,8 +69,8 @@ type RunFacts struct {
 	TimedOut bool
 	// SessionLost is set if all attempts are bound to one session, which has lost its connection.
 	SessionLost bool
-	// StreamRead is set if the function may have read input that another call wouldn't get.
-	StreamRead bool
+	// Irreversible is set if the function may have read a stream, or written by dblink_exec. No rollback undoes that.
+	Irreversible bool
 	// Limited is set if the caller has limited the attempts or their time.
 	Limited bool
 	// Elapsed is set if MaxElapsed has passed.
@@ -83,8 +83,8 @@ type Rerun uint8
 const (
 	// RerunNever means that the error doesn't allow another attempt.
 	RerunNever Rerun = iota
-	// RerunNeedsInput means that another attempt might silently store only a part of the input.
-	RerunNeedsInput
+	// RerunForbidden means that another attempt might silently store a part of its input, or a write twice.
+	RerunForbidden
 	// RerunNeedsSession means that only the loss of the session forbids another attempt.
 	RerunNeedsSession
 	// RerunAfterBackoff means that another attempt may follow, within the limits.
@@ -102,8 +102,8 @@ func DecideRerun(f *RunFacts) Rerun {
 		return RerunNever
 	case e.Obstacle == NoNode && !f.TimedOut && !f.Limited:
 		return RerunNever // as for any other operation; thirty attempts would take half a minute
-	case f.StreamRead:
-		return RerunNeedsInput
+	case f.Irreversible:
+		return RerunForbidden
 	case f.SessionLost:
 		return RerunNeedsSession
 	case (e.Obstacle == TurnTimeout || e.Decision.LiftGuard) && e.Retryable && !f.Elapsed:

@@ -281,6 +281,7 @@ func copySources() map[string]func() pgx.CopyFromSource {
 			})
 		},
 		"the program's own": func() pgx.CopyFromSource { return new(countingSource) },
+		"sqlc's":            func() pgx.CopyFromSource { return &sliceIterator{rows: make([]int, 10)} },
 	}
 }
 
@@ -316,12 +317,16 @@ func TestCopyFromASourceOfAnEarlierAttempt(t *testing.T) {
 		exec(t.Context(), t, pool, "create table copied (n int)")
 		for loop, run := range copyLoops(pool) {
 			// copied lets the first attempt conflict, and returns the number of rows in the end.
-			copied := func(source func() pgx.CopyFromSource) (rows int, err error) {
+			copied := func(mayBeStream bool, source func() pgx.CopyFromSource) (rows int, err error) {
 				exec(t.Context(), t, pool, "delete from copied")
 				_, err = sim.Fail(simnode.Statements("select 1234"), sqlstate.SerializationFailure, 1)
 				require.NoError(t, err)
 				err = run(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
-					if _, err := tx.CopyFrom(cluster.WithIdempotent(ctx), pgx.Identifier{"copied"}, []string{"n"}, source()); err != nil {
+					copyCtx := ctx
+					if mayBeStream {
+						copyCtx = cluster.WithIdempotent(ctx)
+					}
+					if _, err := tx.CopyFrom(copyCtx, pgx.Identifier{"copied"}, []string{"n"}, source()); err != nil {
 						return err
 					}
 					return errorOnly(tx.Exec(ctx, "select 1234"))
@@ -330,18 +335,18 @@ func TestCopyFromASourceOfAnEarlierAttempt(t *testing.T) {
 				return rows, err
 			}
 			for name, create := range copySources() {
-				outside := create()
-				rows, err := copied(func() pgx.CopyFromSource { return outside })
+				outside, mayBeStream := create(), name == "CopyFromFunc" || name == "the program's own"
+				rows, err := copied(mayBeStream, func() pgx.CopyFromSource { return outside })
 				assert.ErrorContains(t, err, "create the source inside the function", "%s: %s", loop, name)
 				assert.Zero(t, rows, "%s: %s", loop, name)
 
-				rows, err = copied(create)
+				rows, err = copied(mayBeStream, create)
 				require.NoError(t, err, "%s: %s", loop, name)
 				require.Equal(t, 10, rows, "%s: %s", loop, name)
 			}
 
 			rewound := new(countingSource)
-			rows, err := copied(func() pgx.CopyFromSource { rewound.n = 0; return rewound })
+			rows, err := copied(true, func() pgx.CopyFromSource { rewound.n = 0; return rewound })
 			require.NoError(t, err, loop)
 			require.Equal(t, 10, rows, loop)
 
@@ -351,12 +356,12 @@ func TestCopyFromASourceOfAnEarlierAttempt(t *testing.T) {
 				}
 				return rewound.Values()
 			})
-			rows, err = copied(func() pgx.CopyFromSource { rewound.n = 0; return rewoundFunc })
+			rows, err = copied(true, func() pgx.CopyFromSource { rewound.n = 0; return rewoundFunc })
 			require.NoError(t, err, loop)
 			require.Equal(t, 10, rows, loop)
 
 			empty := pgx.CopyFromRows(nil)
-			_, err = copied(func() pgx.CopyFromSource { return empty })
+			_, err = copied(false, func() pgx.CopyFromSource { return empty })
 			require.NoError(t, err, loop)
 		}
 	})

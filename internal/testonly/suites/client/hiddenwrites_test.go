@@ -279,13 +279,26 @@ func TestStatementWithDblinkExecIsNotRepeated(t *testing.T) {
 		create function conflict_once(text) returns int language plpgsql as
 			'begin if nextval(''runs'') % 2 = 1 then raise serialization_failure; end if; return 1; end'`)
 	ctx, pool := t.Context(), drivertest.ClusterOf(t, drivertest.OpenDSN(t, server.DSN()))
-	text := "select conflict_once(dblink_exec('" + server.DSN() + "', 'insert into visits default values'))"
+	write := "dblink_exec('" + server.DSN() + "', 'insert into visits default values')"
+	text := "select conflict_once(" + write + ")"
 	var batch pgx.Batch
 	batch.Queue("select 1")
 	batch.Queue(text)
 	for way, run := range map[string]func() error{
 		"Exec":    func() error { return errorOnly(pool.Exec(ctx, text)) },
 		"a batch": func() error { return pool.SendBatch(ctx, &batch).Close() },
+		"RunTx": func() error {
+			return pool.RunTx(ctx, nil, func(ctx context.Context, tx pgx.Tx) error { return errorOnly(tx.Exec(ctx, text)) })
+		},
+		"a later conflict in RunTx": func() error {
+			return pool.RunTx(ctx, &cluster.RunOptions{RereadsInput: true}, func(ctx context.Context, tx pgx.Tx) error {
+				require.NoError(t, errorOnly(tx.Exec(ctx, "select "+write)))
+				return errorOnly(tx.Exec(ctx, "select conflict_once('')"))
+			})
+		},
+		"Retry": func() error {
+			return pool.Retry(ctx, nil, func(ctx context.Context) error { return errorOnly(pool.Exec(ctx, text)) })
+		},
 	} {
 		runScript(t, server, "alter sequence runs restart")
 		assert.ErrorContains(t, run(), "no rollback undoes", way)
@@ -294,6 +307,13 @@ func TestStatementWithDblinkExecIsNotRepeated(t *testing.T) {
 	runScript(t, server, "alter sequence runs restart")
 	require.NoError(t, errorOnly(pool.Exec(driver.WithIdempotent(ctx), text)))
 	require.Equal(t, "2", takeVisits(t, server))
+
+	runScript(t, server, "create table changing as select 1 as n")
+	for range 2 {
+		require.NoError(t, errorOnly(pool.Exec(ctx, "select n, "+write+" from changing where n = $1", 1)), "an outdated statement hasn't run")
+		runScript(t, server, "alter table changing alter n type bigint")
+		require.Equal(t, "1", takeVisits(t, server))
+	}
 }
 
 func TestHiddenWriteOfAnotherGoroutine(t *testing.T) {

@@ -692,6 +692,34 @@ func TestTerminatedFirstWriteIsNotRepeated(t *testing.T) {
 	require.NoError(t, err, "RunTx")
 	require.Equal(t, "1", rows)
 
+	// The operator keeps the program from logging in again first.
+	runScript(t, server, "create role app login superuser")
+	app := drivertest.OpenDSN(t, drivertest.WithParams(server.DSN(), "user=app"))
+	rows, err = interrupted(func() error {
+		require.NoError(t, inPlainTx(t.Context(), app, func(tx *sql.Tx) error { // leaves the pool a second session
+			return errors.Join(errorOnly(tx.Exec("select 1")), errorOnly(app.Exec("select 1")))
+		}))
+		return inPlainTx(t.Context(), app, sleepsFor(60))
+	}, func() {
+		runScript(t, server, "alter role app nologin")
+		terminateSleeper()
+	})
+	assert.Equal(t, "0", rows, "logins are refused")
+	assert.ErrorContains(t, err, sqlstate.AdminShutdown)
+
+	// A new text waits for the lock of its table while the server describes it.
+	holder, err := db.Begin()
+	require.NoError(t, err)
+	require.NoError(t, errorOnly(holder.Exec("lock items")))
+	done := make(chan error, 1)
+	go func() { // ends with the transaction
+		done <- inPlainTx(t.Context(), db, func(tx *sql.Tx) error { return errorOnly(tx.Exec("insert into items values ($1)", 2)) })
+	}()
+	drivertest.Replicated(t, server, "select count(*) from pg_stat_activity where wait_event = 'relation'", "1")
+	terminate("wait_event = 'relation'")
+	require.NoError(t, holder.Rollback())
+	assert.ErrorContains(t, <-done, sqlstate.AdminShutdown, "a wait for a table")
+
 	require.NoError(t, inPlainTx(t.Context(), db, sleepsFor(0)))
 	terminate("backend_type = 'client backend' and query = 'commit'")
 	require.NoError(t, inPlainTx(t.Context(), db, sleepsFor(0)), "the session was ended while it was idle")
