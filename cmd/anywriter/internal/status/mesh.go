@@ -16,12 +16,12 @@ type MeshWarning struct {
 	Remedy string `json:"remedy"`
 }
 
-// readRecord returns nil for a standby, and for a server that doesn't answer the query.
-func (o *Observer) readRecord(ctx context.Context, node string) *meshrecord.Report {
+// readRecord returns nil for a standby, and for a server that doesn't answer the query. It notes that error.
+func (o *Observer) readRecord(ctx context.Context, n *Node) *meshrecord.Report {
 	report, err := meshrecord.ReadWith(func(sql string) (values [][]byte, err error) {
 		s := o.cluster.NewSession()
 		defer s.Release()
-		err = o.query(ctx, s, node, sql, func(row *cluster.Rows) error {
+		err = o.query(ctx, s, n.Addr, sql, func(row *cluster.Rows) error {
 			for _, value := range row.Values() {
 				values = append(values, bytes.Clone(value))
 			}
@@ -29,6 +29,10 @@ func (o *Observer) readRecord(ctx context.Context, node string) *meshrecord.Repo
 		})
 		return values, err
 	})
+	if err != nil {
+		n.Record = "unknown"
+		n.Note = strings.TrimPrefix(n.Note+"; its record can't be read: "+err.Error(), "; ")
+	}
 	if err != nil || report.Position == 0 {
 		return nil
 	}
@@ -63,13 +67,23 @@ func (r *Report) addRecords(records []*meshrecord.Report) {
 	warn(where(func(s *meshrecord.Report) bool { return s.Access == meshrecord.Hidden }),
 		"This role may not read the table %s on %s, so it can't follow the writer.", install)
 	warn(where(func(s *meshrecord.Report) bool { return s.Access == meshrecord.Readable }),
-		"This role may not change the table %s on %s, so its programs can't elect a writer.", install)
+		"This role may not change the table %s on %s, so its writes stop at the writer's next restart or handover, unless another role's program elects a writer.",
+		"Ignore this if the role only reads. "+install)
 	warn(where(func(s *meshrecord.Report) bool { return s.Record.IsLater() }),
 		"A later version of the driver has written the table %s on %s, so this version can't elect a writer.", "Upgrade the driver and the command.")
+	if where(isCurrentReserve) == "" {
+		warn(where(func(s *meshrecord.Report) bool { return s.Record.Lacks != meshrecord.LacksNothing }),
+			"The table %s says that %s may lack commits, and no other reserve answers, so the writes can't fail over.",
+			"Let the subscriptions catch up, and check that all servers have the same schema.")
+	}
 	if len(r.MeshWarnings) == 0 && where(func(s *meshrecord.Report) bool { return s.Record.Term > 0 }) == "" {
 		warn(where(func(*meshrecord.Report) bool { return true }),
 			"The table %s has no record on %s, so the writes can't fail over.", "Run anywriter mesh install while all servers answer.")
 	}
+}
+
+func isCurrentReserve(r *meshrecord.Report) bool {
+	return !r.IsWriter() && r.Record.Term > 0 && r.Record.Lacks == meshrecord.LacksNothing
 }
 
 func describeRecord(r *meshrecord.Report) string {

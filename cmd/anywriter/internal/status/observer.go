@@ -177,7 +177,7 @@ func (o *Observer) reportOf(ctx context.Context, stats cluster.Stats, limit time
 			all.Go(func() { // ends with ctx at the latest
 				o.addFigures(ctx, n)
 				if r.Placement.Elected {
-					records[i] = o.readRecord(ctx, n.Addr)
+					records[i] = o.readRecord(ctx, n)
 				}
 			})
 		}

@@ -34,10 +34,10 @@ func TestLagIsShown(t *testing.T) {
 func TestNoteBeforeTheFirstProbe(t *testing.T) {
 	for _, code := range []string{"28P01", "28000", "3D000", "53300"} {
 		refusal := &pgconn.PgError{Severity: "FATAL", Code: code}
-		require.Equal(t, refusal.Error(), nodeOf(cluster.NodeStats{Err: refusal}).Note)
+		require.Equal(t, refusal.Error(), nodeOf(cluster.NodeStats{Err: refusal}, false).Note)
 	}
-	require.Equal(t, "no answer yet", nodeOf(cluster.NodeStats{}).Note)
+	require.Equal(t, "no answer yet", nodeOf(cluster.NodeStats{}, false).Note)
 	mismatch := &cluster.IdentityError{NodeA: "a:1", NodeB: "b:1 at 127.0.0.2"}
-	require.Equal(t, mismatch.Error(), nodeOf(cluster.NodeStats{Addr: "b:1", Err: mismatch}).Note)
-	require.Equal(t, "no answer yet", nodeOf(cluster.NodeStats{Addr: "c:1", Err: mismatch}).Note)
+	require.Equal(t, mismatch.Error(), nodeOf(cluster.NodeStats{Addr: "b:1", Err: mismatch}, false).Note)
+	require.Equal(t, "no answer yet", nodeOf(cluster.NodeStats{Addr: "c:1", Err: mismatch}, false).Note)
 }

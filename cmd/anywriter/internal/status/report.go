@@ -66,11 +66,15 @@ func Of(stats cluster.Stats, now time.Time) Report {
 		Time: now, Nodes: []Node{}, Writes: []string{}, Reads: []string{},
 		Placement: stats.Placement, WriterOrderHint: stats.WriterOrderHint, DiscoveryError: stats.Discovery.Error,
 	}
+	// A pool that only reads takes the node that gets its reads for the writer, also while writes would wait.
+	writesWait := stats.Placement.WaitsFor != ""
+	if writesWait {
+		r.Placement.Node, r.WriterOrderHint = "", ""
+	}
 	for _, n := range stats.Nodes {
-		// A pool that only reads routes to the likely writer, also while writes would wait.
-		n.GetsWrites = n.GetsWrites && stats.Placement.WaitsFor == ""
-		r.Nodes = append(r.Nodes, nodeOf(n))
-		if n.GetsWrites {
+		getsWrites := n.GetsWrites && !writesWait
+		r.Nodes = append(r.Nodes, nodeOf(n, getsWrites))
+		if getsWrites {
 			r.Writes = append(r.Writes, n.Addr)
 		}
 		if n.GetsReads {
@@ -80,7 +84,7 @@ func Of(stats cluster.Stats, now time.Time) Report {
 	return r
 }
 
-func nodeOf(s cluster.NodeStats) Node {
+func nodeOf(s cluster.NodeStats, getsWrites bool) Node {
 	version, _, _ := strings.Cut(s.Version, " ")
 	n := Node{
 		Addr: s.Addr, State: s.State.String(), Role: s.Role, Zone: s.Zone, Engine: s.Engine, Version: version,
@@ -104,9 +108,9 @@ func nodeOf(s cluster.NodeStats) Node {
 		n.Note = s.Reason.String()
 	}
 	switch {
-	case s.GetsWrites && s.GetsReads:
+	case getsWrites && s.GetsReads:
 		n.Gets = "reads, writes"
-	case s.GetsWrites:
+	case getsWrites:
 		n.Gets = "writes"
 	case s.GetsReads:
 		n.Gets = "reads"
