@@ -112,18 +112,28 @@ func BenchmarkMeshBusyHandover(b *testing.B) {
 func BenchmarkMeshFirstWrite(b *testing.B) {
 	inBothModes(b, func(b *testing.B, f *fleet) {
 		holdFor(b, 61) // without the table, a reload in the last minute may have been a handover
-		var starts durations
-		for b.Loop() {
-			began := time.Now()
-			db := drivertest.OpenDSN(b, f.job.DSN)
-			_, err := db.Exec(emptyWriteSQL)
-			require.NoError(b, err)
-			starts = append(starts, time.Since(began))
-			require.NoError(b, db.Close())
-			holdFor(b, 1)
-		}
-		starts.report(b, "first-write")
+		f.measureFirstWrites(b, func() {})
 	})
+}
+
+// BenchmarkMeshFirstWriteAfterReload is the slow case: the writer has just read its settings again.
+func BenchmarkMeshFirstWriteAfterReload(b *testing.B) {
+	inBothModes(b, func(b *testing.B, f *fleet) { f.measureFirstWrites(b, func() { f.first.reload(b) }) })
+}
+
+func (f *fleet) measureFirstWrites(b *testing.B, before func()) {
+	var starts durations
+	for b.Loop() {
+		before()
+		began := time.Now()
+		db := drivertest.OpenDSN(b, f.job.DSN)
+		_, err := db.Exec(emptyWriteSQL)
+		require.NoError(b, err)
+		starts = append(starts, time.Since(began))
+		require.NoError(b, db.Close())
+		holdFor(b, 1)
+	}
+	starts.report(b, "first-write")
 }
 
 // BenchmarkMeshWrite compares a healthy write with pgx's on the same server. The drivers take turns, so

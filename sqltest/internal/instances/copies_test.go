@@ -76,8 +76,7 @@ func dumpReplacesRecords(t testing.TB, f *fleet) {
 		f.start(t, 0, f.job.DSN)
 	}
 	setWritable(t, f.first)
-	holdFor(t, 2*noticeSeconds)
-	f.awaitWriter(t, f.servers...)
+	f.awaitReturn(t)
 }
 
 // One backup of the writer runs as a standby, and one as a primary. That one has no workers, which would

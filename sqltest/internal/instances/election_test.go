@@ -1,6 +1,7 @@
 package instances
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"testing"
@@ -25,6 +26,8 @@ type scenario struct {
 	// on, if set, replaces the installed replication. It is left out where that is pglogical.
 	on        replication
 	withSpare bool
+	// size is the number of members. 0 means three.
+	size int
 }
 
 // mode says whether a mesh has the table of the election.
@@ -55,7 +58,7 @@ func playAll(t *testing.T, scenarios []scenario) {
 					longtest.SkipBelow(t, longtest.Long)
 				}
 				t.Parallel()
-				f := newFleet(t, startMesh(t, r, s.withSpare), mode == withTable)
+				f := newFleet(t, startMeshOf(t, cmp.Or(s.size, 3), r, s.withSpare), mode == withTable)
 				s.play(t, f)
 				f.judge(t)
 			})
@@ -86,6 +89,12 @@ func TestMeshFaults(t *testing.T) {
 		{name: "reversed list", play: listIsReversed},
 		{name: "listed server has never joined", play: serverHasNeverJoined, withSpare: true},
 		{name: "equal slot names", play: oneSubscriptionStops, on: subscriptions{equalSlotNames: true}},
+		{name: "equal slot names and a cut-off instance", play: instanceIsCutOff, on: subscriptions{equalSlotNames: true}},
+		{name: "equal slot names and a shorter list", play: listIsShorter, on: subscriptions{equalSlotNames: true}},
+		{name: "two servers and a kill", play: writerIsKilled, size: 2},
+		{name: "two servers and a cut-off instance", play: instanceIsCutOff, size: 2},
+		{name: "two servers and a subscription that is created again", play: subscriptionIsRecreated, size: 2, only: withTable},
+		{name: "backend crashes", play: backendCrashes, only: withTable},
 		{name: "no key", play: noKeyIsSet, on: subscriptions{}},
 		{name: "PgBouncer", play: behindPgBouncer},
 		{name: "start behind PgBouncer while the writer is down", play: startBehindPgBouncer, only: withTable},
@@ -148,6 +157,7 @@ func writerFreezes(t testing.TB, f *fleet) {
 	f.begin(t)
 	require.NoError(t, f.first.Freeze())
 	f.awaitFailedWrites(t)
+	f.awaitReads(t)
 	f.start(t, 0, f.job.DSN)
 	f.awaitFailedWrites(t)
 	require.NoError(t, f.first.Thaw())
@@ -243,8 +253,8 @@ func oneSubscriptionStops(t testing.TB, f *fleet) {
 	f.startAll(t)
 	f.awaitWriter(t, f.first)
 	f.failOver(t, f.third)
-	// The second server has applied the third's newer rows, and now gets the first's older ones.
-	f.incomplete = []*server{f.second}
+	// The second server now gets the first's older rows after the third's newer ones, which is a limit that the
+	// guide states. The counter doesn't show it, because the next update repairs it.
 	f.alter(t, f.second, f.first, "enable")
 	f.awaitReturn(t)
 }
@@ -318,6 +328,45 @@ func subscriptionIsMissing(t testing.TB, f *fleet) {
 	f.begin(t)
 	holdFor(t, noticeSeconds)
 	f.failOver(t, f.third)
+	f.awaitReturn(t)
+}
+
+// The reserve misses the commits in between, and the live writer must keep the writes.
+func subscriptionIsRecreated(t testing.TB, f *fleet) {
+	f.begin(t)
+	f.incomplete = []*server{f.second}
+	f.unsubscribe(t, f.second, f.first)
+	holdFor(t, noticeSeconds)
+	f.start(t, 0, f.job.DSN)
+	holdFor(t, noticeSeconds)
+	f.subscribe(t, f.second, f.first, false)
+	f.awaitReturn(t)
+}
+
+// The writer recovers from a crashed backend while no instance runs. It keeps its start time, and its record
+// still says that it is the writer. A new instance hears from it long before the others answer.
+func backendCrashes(t testing.TB, f *fleet) {
+	f.begin(t)
+	f.delayApply(t, f.first, time.Hour)
+	f.whileReplicated(t, f.first, f.servers, func() {
+		// The server refuses logins while it waits for this process.
+		signal(t, "STOP", value[string](t, f.first, "select pid::text from pg_stat_activity where backend_type = 'background writer'"))
+		f.first.killBackend(t)
+		holdFor(t, 2)
+		require.NoError(t, f.first.Freeze())
+	})
+	writer := f.awaitWriter(t, f.second, f.third)
+	f.stopAll()
+	require.NoError(t, f.first.Thaw())
+	f.first.await(t, "select true")
+	slow := f.job.DSN
+	for _, s := range without(f.servers, f.first) {
+		slow = withSlowLogins(t, s, slow, 2500*time.Millisecond)
+	}
+	f.start(t, 0, slow)
+	f.isExcused = [fleetSize]bool{false, true, true}
+	f.awaitWriter(t, writer)
+	f.delayApply(t, f.first, 0)
 	f.awaitReturn(t)
 }
 

@@ -23,7 +23,7 @@ const fleetSize = 3
 // so a value that is confirmed twice is a lost update.
 type fleet struct {
 	*mesh
-	// first, second and third are the members in the default order.
+	// first, second and third are the members in the default order. With two members, third is second.
 	first, second, third *server
 	hasTable             bool
 	// job is that of the next process.
@@ -44,7 +44,7 @@ type fleet struct {
 // newFleet prepares the counter, and starts no process.
 func newFleet(t testing.TB, m *mesh, hasTable bool) *fleet {
 	members := m.members()
-	f := &fleet{mesh: m, first: members[0], second: members[1], third: members[2], hasTable: hasTable}
+	f := &fleet{mesh: m, first: members[0], second: members[1], third: members[min(2, len(members)-1)], hasTable: hasTable}
 	if hasTable {
 		m.install(t)
 	}

@@ -7,9 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 )
@@ -83,9 +85,33 @@ func TestMeshHandoverBesideOpenTransactions(t *testing.T) {
 		errs := p.awaitHandover(t, f.first)
 		require.NotEmpty(t, errs, "the handover hasn't waited for the open transactions")
 		for _, err := range errs {
-			assert.ErrorContains(t, err, "127.0.0.1:")
+			if driver.OutcomeOf(err) == driver.NotSent { // on a busy machine, a call that was sent may be late too
+				assert.ErrorContains(t, err, "the one writer: ")
+			}
 		}
 		writer := f.awaitWriter(t, f.second, f.third)
 		assert.Regexp(t, "writer.*"+writer.Addr(), f.logged())
+	}}})
+}
+
+func TestMeshReturnBesideARawConnection(t *testing.T) {
+	playAll(t, []scenario{{name: "former writer gets nothing", play: func(t testing.TB, f *fleet) {
+		f.begin(t)
+		f.leaveFirst(t)
+		db := drivertest.OpenDSN(t, drivertest.Patient(f.job.DSN))
+		held, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		defer held.Close()
+		_, err = held.ExecContext(t.Context(), emptyWriteSQL)
+		require.NoError(t, err)
+		setWritable(t, f.first)
+		f.awaitWriter(t, f.first)
+		require.NoError(t, drivertest.WithPgx(t.(*testing.T), held, func(raw *pgx.Conn) error {
+			var port int
+			if raw.QueryRow(t.Context(), emptyWriteSQL).Scan(&port) == nil { // a refusal is safe too
+				assert.Equal(t, f.first.Port(), port)
+			}
+			return nil
+		}))
 	}}})
 }

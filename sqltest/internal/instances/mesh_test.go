@@ -47,8 +47,15 @@ func startPglogical(t testing.TB) *mesh { return startMesh(t, pglogical{}, true)
 
 // startMesh starts three members, which lack the table of the election.
 func startMesh(t testing.TB, r replication, withSpare bool) *mesh {
+	return startMeshOf(t, 3, r, withSpare)
+}
+
+func startMeshOf(t testing.TB, size int, r replication, withSpare bool) *mesh {
 	m := &mesh{replication: r}
-	all := []*server{m.startServer(t), m.startServer(t), m.startServer(t)}
+	var all []*server
+	for range size {
+		all = append(all, m.startServer(t))
+	}
 	if withSpare {
 		all = byIdentity(append(all, m.startServer(t)))
 		m.spare, all = all[0], all[1:]

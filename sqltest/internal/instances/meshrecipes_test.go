@@ -47,6 +47,7 @@ func migrateSchema(t testing.TB, f *fleet) {
 	for _, s := range []*server{f.third, f.second, f.first} {
 		s.exec(t, addColumnSQL)
 		s.exec(t, "create table notes (id int primary key)")
+		s.exec(t, "create table local.versions (id int primary key); insert into local.versions values (1)") // it isn't published
 		f.awaitWriter(t, f.first)
 	}
 	f.addTable(t, f.servers, "public.notes")
@@ -88,17 +89,17 @@ func addServer(t testing.TB, f *fleet) {
 		f.install(t, added)
 	}
 	f.join(t, added, f.first)
+	setReadOnly(t, added)
+	if f.hasTable {
+		f.start(t, 0, f.job.DSN) // an instance with the old list restarts
+	}
 	f.awaitWriter(t, f.first)
+	f.rollOut(t, f.first)
+	setWritable(t, added)
 	if !f.hasTable {
-		setReadOnly(t, added)
-		f.rollOut(t, f.first)
-		setWritable(t, added)
 		f.awaitWriter(t, added)
 		return
 	}
-	f.start(t, 0, f.job.DSN) // an instance with the old list restarts
-	f.awaitWriter(t, f.first)
-	f.rollOut(t, f.first)
 	f.awaitReplication(t)
 	holdFor(t, noticeSeconds)
 	setReadOnly(t, f.first)
@@ -123,6 +124,7 @@ func replaceLostWriter(t testing.TB, f *fleet) {
 	powerOn := path.Freeze()
 	require.NoError(t, lost.Kill())
 	f.awaitFailedWrites(t)
+	f.awaitReads(t)
 	f.mu.Lock()
 	f.calls = slices.DeleteFunc(f.calls, func(c call) bool { return c.Port == lost.Port() && c.N > sent })
 	f.mu.Unlock()

@@ -27,8 +27,7 @@ func TestWriterReturnsBehind(t *testing.T) {
 	require.NoError(t, first.Restart())
 	longtest.Elapse(t, lagDuration)
 	s.move(t, first, func() { m.delayApply(t, first, 0) })
-	r := s.finish(t)
-	assert.LessOrEqual(t, r.damage, r.duringMoves, "only a move may lose updates")
+	assert.Zero(t, s.finish(t).damage, "lost updates") // the shutdown may fail a call
 }
 
 // The others haven't received the last WAL of a node that was down, which is no lag of theirs. Their
@@ -69,7 +68,7 @@ func TestReserveRestartsItselfWithMaxLag(t *testing.T) {
 }
 
 // killBackend kills the process of one session.
-func (s *server) killBackend(t *testing.T) {
+func (s *server) killBackend(t testing.TB) {
 	conn, err := s.admin.Conn(t.Context())
 	require.NoError(t, err)
 	defer conn.Close()
