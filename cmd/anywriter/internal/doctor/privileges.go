@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -21,7 +22,7 @@ func (e *examination) privileges(ctx context.Context, n status.Node) (out []Find
 	}
 	profile, _ := engine.ByName(n.Engine)
 	for _, check := range []struct{ fact, query string }{
-		{"identity", profile.Identity}, {"timeline", profile.History}, {"subscriptions", profile.ProgressFallback},
+		{"identity", profile.Identity}, {"timeline", profile.History}, {"subscriptions", cmp.Or(profile.ProgressFallback, profile.Progress)},
 	} {
 		// The server checks only the privileges of the columns that are used.
 		if _, err := e.observer.Ask(ctx, n.Addr, "select length(q::text) from ("+check.query+") q"); err != nil {
