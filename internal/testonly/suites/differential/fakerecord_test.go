@@ -73,8 +73,9 @@ func (s *fakeSession) meshReport(q meshrecord.Request) []any {
 	}
 	run := server.startedAt.UnixMicro() + int64(server.starts)
 	return []any{
-		walPosition(time.Now()), feeds, slots, streams, "", open, "f", record,
+		feeds, slots, streams, "", open, "f", record,
 		fmt.Sprint(time.Now().UnixMilli()), fmt.Sprint(run), fmt.Sprint(server.startedAt.UnixMilli()), access,
+		walPosition(time.Now()), walPosition(time.Now()),
 	}
 }
 
