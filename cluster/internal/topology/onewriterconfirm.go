@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/anywriter/anywriter/internal/meshrecord"
 )
 
 // This file makes sure that a write begins only on an elected writer whose record has just been read.
@@ -47,8 +49,7 @@ func (l *Lease) awaitElection(ctx context.Context) error {
 		decided, v := t.elector.nextDecision(), t.view.Load()
 		stale := v.isElected(n) && t.clock.Nanos() >= n.writes.validUntil.Load()
 		if stale && pg.TxStatus() == 'I' && !pg.IsBusy() { // the prober may have no session
-			// This report counts even if it has taken long, or no write could begin on a distant node.
-			err := t.elector.poll(ctx, n, inspectorOf(pg), beforeWrite)
+			err := l.readRecord(ctx)
 			decided, v = t.elector.nextDecision(), t.view.Load()
 			stale = v.isElected(n) && (err != nil || n.writes.validUntil.Load() == 0)
 		}
@@ -72,6 +73,18 @@ func (l *Lease) awaitElection(ctx context.Context) error {
 			return nil // the session may move, and wait as a new one does
 		}
 	}
+}
+
+// readRecord reads the node's record on the lease's session. A report that has taken too long is read again,
+// because the process may have been paused. The second counts anyway, or no write could begin on a distant node.
+func (l *Lease) readRecord(ctx context.Context) error {
+	n, t, c := l.Node, l.Node.topology, inspectorOf(l.Conn.PG)
+	began := t.clock.Nanos()
+	err := t.elector.poll(ctx, n, c, beforeWrite)
+	if err == nil && t.clock.Since(began) >= meshrecord.Validity {
+		return t.elector.poll(ctx, n, c, beforeWrite)
+	}
+	return err
 }
 
 // WhyNotWriter returns the error of a write in a session that can't leave its node for the elected writer.

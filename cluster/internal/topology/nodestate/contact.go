@@ -118,6 +118,9 @@ func isLiveRefusal(err error) bool {
 	return code == sqlstate.TooManyConnections || sqlstate.ClassOf(code) == sqlstate.ClassInvalidAuthorization
 }
 
+// ShuttingDown reports whether the last login has found the server shutting down or starting.
+func (s *State) ShuttingDown() bool { return s.contact.shuttingDown }
+
 // LoginBegan says that the prober or a trial has begun to log in.
 type LoginBegan struct{}
 

@@ -25,6 +25,7 @@ func TestWhereTheWriterIsElected(t *testing.T) {
 		"fallbacks imply engine=mesh":       {engine: "postgres", policy: Policy{Engine: "mesh"}},
 		"fallbacks that replicate":          {engine: "postgres", policy: Policy{Engine: "mesh"}, linked: true, want: true},
 		"pglogical":                         {engine: "pglogical", linked: true, want: true},
+		"pglogical, a feed and any slot":    {engine: "pglogical", linked: true, silent: true},
 		"pglogical without subscriptions":   {engine: "pglogical"},
 		"pgactive":                          {engine: "pgactive", want: true},
 		"PGD":                               {engine: "pgd", want: true},
@@ -58,6 +59,7 @@ func TestRankFollowsTheElection(t *testing.T) {
 	}{
 		"a later server is the writer":      {"W W W", Elected{Writer: "b", Ready: true}, "b", "b"},
 		"only the reads go on":              {"W W W", Elected{Writer: "a", Reader: "c"}, "", "c"},
+		"the writer is silent":              {"W- W W", Elected{Writer: "a", Ready: true, Why: "no answer", Reader: "b"}, "", "b"},
 		"nothing is known":                  {"W W W", Elected{}, "", ""},
 		"this program can't use the writer": {"W- W W", Elected{Writer: "a", Ready: true}, "", ""},
 		"the writer exceeds max_lag":        {"W~ W W", Elected{Writer: "a", Ready: true}, "a", "a"},
@@ -78,5 +80,27 @@ func TestFirstHostWithoutLinksWaitsForTheOthers(t *testing.T) {
 		c.review(1, Configured{NodeConfig{Position: 2}}, LoginBegan{})
 		c.review(0, Configured{NodeConfig{Position: 1}}, server, Probed{SelfReport: primary(1)}, up)
 		require.Equal(t, want, usable(c, Request{Scope: OneWriter}), engine)
+		server.Server.Identity.Server = "b/1"
+		c.review(1, server)
+		require.Equal(t, want, usable(c, Request{Scope: OneWriter}), "%s has only told its identity", engine)
 	}
+}
+
+// An operator has dropped b's subscription to a, in order to create it again.
+func TestMissingSubscriptionEndsNoElection(t *testing.T) {
+	c := newCluster(t, 2)
+	c.policy = Policy{Engine: "mesh", DeclaresMesh: true, Elected: Elected{Writer: "a", Ready: true, HasRecords: true, Recorded: "a\nb\n"}}
+	c.review(0, identified(t, "", "a/1"), Probed{SelfReport: role.SelfReport{Role: role.Writer, RunID: "a", UpstreamSlots: "ba"}}, up)
+	c.review(1, identified(t, "", "b/1"), Probed{SelfReport: role.SelfReport{Role: role.Writer, RunID: "b", Slots: "ba"}}, up)
+	require.True(t, c.nodes[0].Subscriber())
+	require.Empty(t, c.oneWriter())
+}
+
+func TestReserveAndItsStandbyElectToo(t *testing.T) {
+	c := clusterOf(t, "W S", Policy{Engine: "mesh", DeclaresMesh: true, Elected: Elected{HasRecords: true, Recorded: "a\n"}})
+	require.Empty(t, c.oneWriter())
+}
+
+func TestOldPrimaryBehindOneAddressMayBeAMember(t *testing.T) {
+	require.ErrorContains(t, ErrOldPrimary, "engine=mesh")
 }

@@ -151,7 +151,7 @@ func TestFailureBeforeTheMeshIsKnownGetsTheDelay(t *testing.T) {
 	require.Empty(t, c.oneWriter())
 }
 
-func TestMeshWithoutTimelinesOutlastsOwnTrouble(t *testing.T) {
+func TestMeshWithoutTimelinesKeepsItsElectorate(t *testing.T) {
 	c := newCluster(t, 2)
 	c.policy.FailoverDelay = testDelay
 	c.review(0, identified(t, "", "a/1"), Probed{SelfReport: role.SelfReport{Role: role.Writer, RunID: "1", UpstreamSlots: "ba", Slots: "ab"}}, up)

@@ -2,6 +2,7 @@ package role
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/anywriter/anywriter/internal/sliceset"
 )
@@ -54,13 +55,19 @@ func supersededBy(selfReports []SelfReport, old int) int {
 
 // isInMesh reports whether node i and another node subscribe to each other.
 func isInMesh(selfReports []SelfReport, i int) bool {
-	c := selfReports[i]
-	for k, other := range selfReports {
-		if k != i && sliceset.Overlap(c.feeds(), other.slots()) && sliceset.Overlap(other.feeds(), c.slots()) && !c.sharesHistory(other) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(selfReports, selfReports[i].IsLinkedWith)
+}
+
+// IsLinkedWith reports whether two different servers subscribe to each other.
+func (c SelfReport) IsLinkedWith(other SelfReport) bool {
+	subscribe := sliceset.Overlap(c.feeds(), other.slots()) && sliceset.Overlap(other.feeds(), c.slots())
+	return subscribe && c != other && !c.sharesHistory(other)
+}
+
+// HasExtensionLinks reports whether a server both reads and provides a slot of pglogical or Spock.
+func (c SelfReport) HasExtensionLinks() bool {
+	ofExtension := func(name string) bool { return strings.HasPrefix(name, "pgl_") || strings.HasPrefix(name, "spk_") }
+	return slices.ContainsFunc(c.feeds(), ofExtension) && slices.ContainsFunc(c.slots(), ofExtension)
 }
 
 // Supersedes reports whether c proves that old is the self-report of a former primary.

@@ -18,6 +18,7 @@ func TestLaggingWriter(t *testing.T) {
 	const s = time.Second
 	// In most cases db0 returns at 45 s, and is 40 s behind then.
 	outage := sharedIncident(0, "is killed", period{5 * s, 45 * s})
+	movedAt := outage.from + electionTime
 	catchingUpIn := func(length time.Duration) []incident {
 		i := outage
 		i.catchUpTime = length
@@ -51,31 +52,39 @@ func TestLaggingWriter(t *testing.T) {
 	}{
 		"the backlog shrinks for 45 s": {
 			incidents: catchingUpIn(45 * s), newAt: 20 * s,
-			writers: map[period]int{{7 * s, 88 * s}: 1, {95 * s, 100 * s}: 0},
+			writers: map[period]int{{movedAt, 88 * s}: 1, {95 * s, 100 * s}: 0},
 		},
 		"a pool sleeps through the outage": {
 			incidents: catchingUpIn(20 * s), newAt: 20 * s, unused: period{4 * s, 50 * s},
-			writers: map[period]int{{7 * s, 63 * s}: 1, {70 * s, 75 * s}: 0},
+			writers: map[period]int{{movedAt, 63 * s}: 1, {70 * s, 75 * s}: 0},
 		},
 		"an instance starts while the backlog shrinks": {
 			incidents: catchingUpIn(20 * s), newAt: 50 * s,
-			writers: map[period]int{{7 * s, 63 * s}: 1, {70 * s, 75 * s}: 0},
+			writers: map[period]int{{movedAt, 63 * s}: 1, {70 * s, 75 * s}: 0},
 		},
 		"an instance starts while the backlog shrinks, with writer_order=uptime": {
 			incidents: catchingUpIn(20 * s), order: uptimeOrder, newAt: 50 * s,
-			writers: map[period]int{{7 * s, 75 * s}: 1},
+			writers: map[period]int{{movedAt, 75 * s}: 1},
+		},
+		"a steady lag of 1 s": {
+			incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(s)}, newAt: 50 * s,
+			writers: map[period]int{{movedAt, 45 * s}: 1, {55 * s, 60 * s}: 0},
+		},
+		"a steady lag of 2 s": {
+			incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(2 * s)}, newAt: 107 * s,
+			writers: map[period]int{{movedAt, 115 * s}: 1},
 		},
 		"a steady lag of 10 s": {
 			incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(10 * s)}, newAt: 107 * s,
-			writers: map[period]int{{7 * s, 125 * s}: 1},
+			writers: map[period]int{{movedAt, 125 * s}: 1},
 		},
 		"the subscriptions of a restarted writer don't start": {
 			incidents: []incident{outage}, lags: map[int]lagScript{0: stopped}, newAt: 107 * s,
-			writers: map[period]int{{7 * s, 115 * s}: 1},
+			writers: map[period]int{{movedAt, 115 * s}: 1},
 		},
 		"the writer returns with writer_order=uptime": {
 			incidents: []incident{sharedIncident(0, "is killed", period{5 * s, 10 * s})}, order: uptimeOrder, newAt: 11 * s,
-			writers: map[period]int{{0, 5 * s}: 0, {7 * s, 20 * s}: 1},
+			writers: map[period]int{{0, 5 * s}: 0, {movedAt, 20 * s}: 1},
 		},
 		"a node in reserve restarts with max_lag": {
 			incidents: []incident{sharedIncident(2, "is killed", period{5 * s, 20 * s})}, limitsLag: true, newAt: 21 * s,

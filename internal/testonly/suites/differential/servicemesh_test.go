@@ -15,6 +15,9 @@ const (
 	// electionTime is enough to elect a writer once the former one is known to have stopped: a second for the
 	// writes that may be on their way, and a probe for each step.
 	electionTime = time.Second + 2*probeInterval
+	// silentApplyTime is how long a reserve whose log grows may still be applying a silent writer's commits,
+	// whatever failover_delay says. The logs of the fake servers always grow.
+	silentApplyTime = 3 * time.Second
 	// electionRoundTrips is the most that an instance needs for an election on three servers.
 	electionRoundTrips = 2 * identityRoundTrips
 	// handBackTime is how long after a server has caught up the writes have returned to it: it must reconnect,
@@ -50,7 +53,8 @@ func (o *serviceOracle) checkMeshWrite(w sentWrite, earlier []sentWrite) {
 	for _, i := range s.incidents {
 		if s.mayMoveWrites(i) && s.afterElection(i).contains(w.at) {
 			mayMove = true
-			maySplit = maySplit || s.setsFailoverDelay() && (i.victim != allInstances || i.kind.affectsOnlyLogins())
+			outlastsDelay := s.setsFailoverDelay() && i.length()+redialTime+electionTime >= s.failoverDelay
+			maySplit = maySplit || outlastsDelay && (i.victim != allInstances || i.kind.affectsOnlyLogins())
 		}
 	}
 	var rule string
@@ -92,10 +96,14 @@ func (s *service) meshHoldUps(i incident, in instance) []holdUp {
 		return nil
 	case !s.mayMoveWrites(i):
 		return []holdUp{wait(i.from, x.recoveredAt())}
-	case i.kind.evidence != serverGone || i.kind.affectsOnlyLogins() || x.mayLackSession() || x.overlapsAnother():
+	case i.victim != allInstances || i.kind.affectsOnlyLogins() || x.mayLackSession() || x.overlapsAnother():
 		return []holdUp{wait(i.from, settledAt)}
 	default: // the writes must go on between the failover and the return
-		movedAt := i.from + goneDetectionTime + electionTime + settledAt - x.to - x.catchUpTime - handBackTime
+		detection := goneDetectionTime
+		if i.kind.evidence == serverSilent {
+			detection = max(s.failoverDelay, silentApplyTime) + silenceDetectionTime
+		}
+		movedAt := i.from + detection + electionTime + settledAt - x.to - x.catchUpTime - handBackTime
 		return []holdUp{wait(i.from, movedAt), wait(i.to, settledAt)}
 	}
 }
