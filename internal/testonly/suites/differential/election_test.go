@@ -6,10 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
@@ -152,5 +154,51 @@ func TestReadsElectNoWriter(t *testing.T) {
 		}
 		require.Equal(p.t, before, p.records())
 		p.writesGoTo(1, p.db)
+	})
+}
+
+func TestRawConnIsOnTheElectedWriter(t *testing.T) {
+	onMesh(t, "", func(p *meshProgram) {
+		held := p.holdOnSecond()
+		p.setFirstReadOnly(false)
+		virtualtime.Sleep(handBackTime)
+		p.lastID++
+		require.NoError(p.t, held.Raw(func(conn any) error {
+			_, err := conn.(interface{ Conn() *pgx.Conn }).Conn().Exec(p.t.Context(), insertSQL, p.lastID)
+			return err
+		}))
+		require.Zero(p.t, p.env.sessionOf(p.lastID).serverNumber)
+	})
+}
+
+func TestAcquiredConnIsOnTheElectedWriter(t *testing.T) {
+	onMesh(t, "", func(p *meshProgram) {
+		p.writesGoTo(0, p.db)
+		p.setFirstReadOnly(true)
+		p.writesGoTo(1, p.db)
+		held, err := drivertest.ClusterOf(p.t, p.db).Acquire(p.t.Context())
+		require.NoError(p.t, err)
+		defer held.Release()
+		p.setFirstReadOnly(false)
+		virtualtime.Sleep(handBackTime)
+		p.lastID++
+		_, err = held.Conn().Exec(p.t.Context(), insertSQL, p.lastID)
+		require.NoError(p.t, err)
+		require.Zero(p.t, p.env.sessionOf(p.lastID).serverNumber)
+	})
+}
+
+func TestReadsLeaveASilentWriter(t *testing.T) {
+	onMesh(t, "", func(p *meshProgram) {
+		p.writesGoTo(0, p.db)
+		p.env.apply(func(e *environment) { e.addresses[0].stall(time.Minute) })
+		defer virtualtime.Sleep(time.Minute)
+		ctx, cancel := context.WithTimeout(p.t.Context(), defaultFailoverDelay+2*silenceDetectionTime)
+		defer cancel()
+		var count int
+		require.NoError(p.t, p.db.QueryRowContext(ctx, readSQL, 100, 1).Scan(&count))
+		require.Equal(p.t, 1, p.env.sessionOf(100).serverNumber)
+		_, err := p.write(p.db, 10*time.Second)
+		require.ErrorContains(p.t, err, "set failover_delay")
 	})
 }
