@@ -137,14 +137,12 @@ type nodeEvent struct {
 	Alone bool
 }
 
-// sideEffect is a side effect that the caller of transition must perform. The zero value is actionNone.
+// sideEffect is a side effect that the caller of transition must perform. The zero value is none.
 type sideEffect uint8
 
 const (
-	// actionNone does nothing.
-	actionNone sideEffect = iota
 	// actionCut refuses new dials to the node and then closes its sockets.
-	actionCut
+	actionCut sideEffect = iota + 1
 	// actionAllow permits new connections to the node again, so that the caller can refill its
 	// pool.
 	actionAllow

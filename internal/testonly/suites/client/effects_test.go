@@ -228,6 +228,9 @@ func visitsServer(t *testing.T) (*pgtest.Server, *sql.DB, *faultproxy.Proxy) {
 	return server, db, proxy
 }
 
+// mayReadAStream reports whether one of rawWrites ends the retries, unless RereadsInput is set.
+func mayReadAStream(write string) bool { return write == "CopyFrom" || write == "PgConn" }
+
 // retryOnce runs step in a function of Retry whose first call ends in a conflict.
 func retryOnce(t *testing.T, pool *cluster.Cluster, step func(ctx context.Context, call int)) (calls int, err error) {
 	err = driver.Retry(t.Context(), nil, func(ctx context.Context) error {
@@ -330,8 +333,13 @@ func TestRetryAfterRawWrite(t *testing.T) {
 			require.NoError(t, write(ctx, tx.Conn()))
 			require.NoError(t, tx.Rollback(ctx))
 		})
-		assert.NoError(t, err, "%s in a transaction that is rolled back", name)
-		assert.Equal(t, 2, calls)
+		if mayReadAStream(name) {
+			assert.ErrorContains(t, err, "may be a stream", name)
+			assert.Equal(t, 1, calls, name)
+		} else {
+			assert.NoError(t, err, "%s in a transaction that is rolled back", name)
+			assert.Equal(t, 2, calls)
+		}
 
 		calls, err = retryOnce(t, pool, func(context.Context, int) {
 			require.NoError(t, inGoroutine(func() error { return write(t.Context(), earlier.Conn()) }))
@@ -480,7 +488,7 @@ func TestRunTxAfterRawCommit(t *testing.T) {
 
 	for name, write := range rawWrites { // the transaction is still open when the next statement loses its connection
 		calls, cut := 0, loseResponse(proxy)
-		assert.NoError(t, pool.RunTx(t.Context(), nil, func(ctx context.Context, tx pgx.Tx) error {
+		assert.NoError(t, pool.RunTx(t.Context(), &cluster.RunOptions{RereadsInput: mayReadAStream(name)}, func(ctx context.Context, tx pgx.Tx) error {
 			calls++
 			require.NoError(t, write(ctx, tx.Conn()))
 			return errorOnly(tx.Exec(ctx, "select $1::text", lostValue))
