@@ -128,11 +128,14 @@ func (f *fleet) awaitReturn(t testing.TB) {
 	f.awaitWriter(t, f.first)
 }
 
-// leaveFirst makes the first server read-only, and returns the next writer.
-func (f *fleet) leaveFirst(t testing.TB) *server {
+// leaveFirst makes the first server read-only, and waits until the second has the writes. The third may
+// have them for a while, if it was ahead.
+func (f *fleet) leaveFirst(t testing.TB) {
 	t.Helper()
 	setReadOnly(t, f.first)
-	return f.awaitWriter(t, f.second, f.third)
+	if f.awaitWriter(t, f.second, f.third) != f.second {
+		f.awaitWriter(t, f.second)
+	}
 }
 
 func writerIsKilled(t testing.TB, f *fleet) {
@@ -217,7 +220,7 @@ func instanceIsDelayed(t testing.TB, f *fleet) {
 	path := f.reroute(t, f.second)
 	f.awaitWriter(t, f.first)
 	setReadOnly(t, f.third)
-	require.Same(t, f.second, f.leaveFirst(t))
+	f.leaveFirst(t)
 	thaw := path.Freeze()
 	setWritable(t, f.first)
 	holdFor(t, 8)
@@ -230,10 +233,10 @@ func instanceIsPaused(t testing.TB, f *fleet) {
 	f.begin(t)
 	resume := f.processes[0].pause(t)
 	f.isExcused[0] = true
-	writer := f.leaveFirst(t)
+	f.leaveFirst(t)
 	resume()
 	f.isExcused[0] = false
-	f.awaitWriter(t, writer)
+	f.awaitWriter(t, f.second)
 
 	resume = f.processes[0].pause(t)
 	setWritable(t, f.first)
@@ -422,7 +425,7 @@ func listIsReversed(t testing.TB, f *fleet) {
 	f.start(t, 0, reversed)
 	holdFor(t, 2*noticeSeconds)
 	f.awaitWriter(t, f.first)
-	f.leaveFirst(t)
+	setReadOnly(t, f.first)
 	holdFor(t, 2*noticeSeconds) // the writes may move once more, to the first server of the other order
 	f.awaitWriter(t, f.second, f.third)
 }

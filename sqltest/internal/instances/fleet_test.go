@@ -31,8 +31,9 @@ type fleet struct {
 	processes [fleetSize]*process
 	// isExcused marks the processes that awaitWriter doesn't wait for.
 	isExcused [fleetSize]bool
-	// writers has the ports that awaitWriter has seen, in that order. No other server may confirm a write.
-	writers []int
+	// phases has the ports of the candidates of each awaitWriter. No other server may confirm a write. Within
+	// a phase the writes may move, as from the reserve that was ahead to the one that comes first.
+	phases [][]int
 	// incomplete has the servers that the test has kept from getting all commits.
 	incomplete []*server
 
@@ -150,7 +151,11 @@ func (f *fleet) awaitWriter(t testing.TB, candidates ...*server) (writer *server
 		require.True(t, len(ports) == 1 && i >= 0, "the writes go to %v", slices.Collect(maps.Keys(ports)))
 		writer = candidates[i]
 	}, settleTimeout, 50*time.Millisecond)
-	f.writers = slices.Compact(append(f.writers, writer.Port()))
+	var phase []int
+	for _, s := range candidates {
+		phase = append(phase, s.Port())
+	}
+	f.phases = append(f.phases, phase)
 	return writer
 }
 
@@ -229,7 +234,8 @@ func (f *fleet) judge(t testing.TB) {
 		ports, values[c.N] = append(ports, c.Port), true
 	}
 	assert.Zero(t, len(confirmed)-len(values), "updates that were lost, of %d", len(confirmed))
-	assert.Equal(t, fmt.Sprint(f.writers), fmt.Sprint(slices.Compact(ports)), "the servers that have confirmed writes")
+	ports = slices.Compact(ports)
+	assert.True(t, followsPhases(ports, f.phases), "the writes were confirmed by %v, and should follow %v", ports, f.phases)
 
 	f.awaitReplication(t)
 	for _, s := range f.servers {
@@ -243,6 +249,25 @@ func (f *fleet) judge(t testing.TB) {
 		require.NotRegexp(t, "(?i)list only", c.Err)
 	}
 	t.Logf("%d updates confirmed, %d failed; longest pause %v", len(confirmed), len(failed), f.longestPause(time.Time{}).Round(10*time.Millisecond))
+}
+
+// followsPhases reports whether a sequence of writers passes through the phases, and never goes back.
+func followsPhases(ports []int, phases [][]int) bool {
+	for _, port := range ports {
+		i := slices.IndexFunc(phases, func(phase []int) bool { return slices.Contains(phase, port) })
+		if i < 0 {
+			return false
+		}
+		phases = phases[i:]
+	}
+	return true
+}
+
+func TestFollowsPhases(t *testing.T) {
+	phases := [][]int{{1}, {1}, {2, 3}, {2}, {1}}
+	assert.True(t, followsPhases([]int{1, 3, 2, 1}, phases))
+	assert.False(t, followsPhases([]int{1, 2, 1, 2, 1}, phases), "a late write on the former writer")
+	assert.False(t, followsPhases([]int{1, 4, 1}, phases), "a write on a stranger")
 }
 
 // longestPause returns the longest time without a confirmed write, among the writes that ended after a time.

@@ -64,9 +64,9 @@ func restartAll(t testing.TB, f *fleet) {
 	f.begin(t)
 	f.revive(t, f.third)
 	f.revive(t, f.second)
-	writer := f.leaveFirst(t)
+	f.leaveFirst(t)
 	f.revive(t, f.first)
-	f.awaitWriter(t, writer)
+	f.awaitWriter(t, f.second)
 	setWritable(t, f.first)
 	f.awaitWriter(t, f.first)
 }
