@@ -36,16 +36,20 @@ func runTool(t testing.TB, s *server, input []byte, name string, args ...string)
 }
 
 // listFirst makes all instances prefer servers that are no members. One instance hears from those long before
-// the members answer.
+// the members answer. Without engine=mesh, it waits only 3 s for a sign that the servers are a mesh.
 func (f *fleet) listFirst(t testing.TB, strangers ...*server) {
 	t.Helper()
-	f.job.DSN = f.dsn(append(strangers, f.members()...), "writer_order=listed")
-	slow := f.job.DSN
-	for _, s := range f.servers {
-		slow = withSlowLogins(t, s, slow, 2500*time.Millisecond)
+	listed := append(strangers, f.members()...)
+	f.job.DSN = f.dsn(listed, "writer_order=listed")
+	startSlowly := func(dsn string, login time.Duration) {
+		for _, s := range f.servers {
+			dsn = withSlowLogins(t, s, dsn, login)
+		}
+		f.start(t, 0, dsn)
+		f.awaitWriter(t, f.first)
 	}
-	f.start(t, 0, slow)
-	f.awaitWriter(t, f.first)
+	startSlowly(f.job.DSN, 1200*time.Millisecond)
+	startSlowly(dsn(listed, "writer_order=listed", "engine=mesh"), 4500*time.Millisecond)
 	f.begin(t)
 	holdFor(t, noticeSeconds)
 }
