@@ -10,11 +10,11 @@ import (
 )
 
 func TestEveryRunOptionIsPassedOn(t *testing.T) {
-	opts := RunOptions{pgx.Serializable, true, "key", 1, 2, 3, 4, 5, func(int, error, time.Duration) {}}
+	opts := RunOptions{pgx.Serializable, true, "key", 1, 2, 3, 4, 5, true, func(int, error, time.Duration) {}}
 	tx, retry := opts.txOptions(), *opts.retryOptions()
 	require.Equal(t, TxOptions{pgx.Serializable, true, "key"}, tx)
 	require.NotNil(t, retry.OnRetry)
 	retry.OnRetry = nil
-	require.Equal(t, RetryOptions{1, 2, 3, 4, 5, nil}, retry)
+	require.Equal(t, RetryOptions{1, 2, 3, 4, 5, true, nil}, retry)
 	require.Equal(t, reflect.TypeOf(tx).NumField()+reflect.TypeOf(retry).NumField(), reflect.TypeOf(opts).NumField())
 }
