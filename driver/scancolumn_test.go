@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -72,12 +73,18 @@ func TestScanColumnInEachKindOfResult(t *testing.T) {
 	db := drivertest.OpenShared(t)
 	_, err := db.Exec("drop table if exists scanned; create table scanned (list int[])")
 	require.NoError(t, err)
+	const withSetting = "select array[1]; set application_name = 'a'; select array[2::smallint]"
 	for query, want := range map[string]string{
-		"select array[n, n] from generate_series(1, 2) n":                        "[1 1] {1,1};[2 2] {2,2};|",
-		"insert into scanned values ('{1}'), (null), ('{}') returning list":      "[1] {1};[] ;[] {};|", // read ahead
-		"select array[1]; set application_name = 'a'; select array[2::smallint]": "[1] {1};|[2] {2};|",
+		"select array[n, n] from generate_series(1, 2) n":                   "[1 1] {1,1};[2 2] {2,2};|",
+		"insert into scanned values ('{1}'), (null), ('{}') returning list": "[1] {1};[] ;[] {};|", // read ahead
+		"select array[1]; select array[2::smallint]":                        "[1] {1};|[2] {2};|",
+		withSetting: "[1] {1};|[2] {2};|",
 	} {
-		rows, err := db.Query(query)
+		var args []any
+		if query == withSetting { // otherwise only reads may follow the first command
+			args = []any{pgx.QueryExecModeSimpleProtocol}
+		}
+		rows, err := db.Query(query, args...)
 		require.NoError(t, err)
 		got := ""
 		for more := true; more; more = rows.NextResultSet() {

@@ -263,8 +263,11 @@ func TestProbesUseUpNoFault(t *testing.T) {
 		require.NoError(t, db.PingContext(t.Context()))
 		<-time.After(watch)
 		require.Positive(t, probed.Load())
-		_, err := db.ExecContext(t.Context(), "set lock_timeout = 5") // the driver resets the session
+		conn, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		_, err = conn.ExecContext(t.Context(), "set lock_timeout = 5")
 		require.NoError(t, err, "%v", sim.Events())
+		require.NoError(t, conn.Close()) // the driver resets the session
 		<-time.After(watch)
 		require.NoError(t, db.PingContext(t.Context()))
 		require.Zero(t, lastFault(sim).Hits, "%v", sim.Events())
