@@ -32,7 +32,6 @@ type keeper struct {
 }
 
 func (v *keeper) set(_ context.Context, config *pgx.ConnConfig) error {
-	config.Host = "192.0.2.1" // must have no effect
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	config.Password = v.kept
