@@ -12,7 +12,9 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 	"github.com/anywriter/anywriter/sqltest/check"
 	"github.com/anywriter/anywriter/sqltest/history"
 )
@@ -28,6 +30,7 @@ func TestMesh(t *testing.T) {
 		run  func(*testing.T)
 	}{
 		{"discovery", m.discovery},
+		{"install", m.install},
 		{"one writer", m.oneWriter},
 		{"routing", m.routing},
 		{"stale read", m.staleRead},
@@ -78,6 +81,15 @@ func (m *mesh) discovery(t *testing.T) {
 		c.awaitNodes(t, m.addrs(0, 1, 2))
 	})
 	breaks(t, c.checkIDs(t, m.servers...))
+}
+
+// install lets the servers record their writer. Otherwise a program that starts while replication lags can't write.
+func (m *mesh) install(t *testing.T) {
+	var servers []*pgtest.Server
+	for _, s := range m.servers {
+		servers = append(servers, s.Server)
+	}
+	drivertest.InstallMesh(t, servers, "app")
 }
 
 // oneWriter has two programs with different lists share a counter while nothing is replicated.

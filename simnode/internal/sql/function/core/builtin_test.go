@@ -49,7 +49,7 @@ var (
 	}
 	functionNames = []string{
 		"abs", "mod", "ceil", "ceiling", "floor", "round", "trunc", "sign", "degrees", "radians", "sqrt", "power", "pow", "scale",
-		"length", "char_length", "octet_length", "bit_length", "ascii", "lower", "upper", "initcap", "reverse", "md5", "quote_ident",
+		"length", "char_length", "octet_length", "bit_length", "ascii", "lower", "upper", "initcap", "reverse", "md5",
 		"quote_literal", "strpos", "starts_with", "substr", "substring", "btrim", "ltrim", "rtrim", "left", "right", "split_part",
 		"replace", "translate", "repeat", "chr", "lpad", "rpad", "to_hex", "encode", "decode",
 	}
