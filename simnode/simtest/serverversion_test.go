@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/simtest"
 )
@@ -35,8 +36,10 @@ func TestSchemaIsBuiltForEachServerVersion(t *testing.T) {
 func TestDriverResetsSessionsOfEachServerVersion(t *testing.T) {
 	t.Setenv("ANYWRITER_POSTGRES", "")
 	schema := simtest.Files(fstest.MapFS{"a.sql": {Data: []byte("create table t (n int)")}})
+	// The reset runs in the background, and the next call would otherwise take another connection meanwhile.
+	oneConn := simtest.Driver(func(cfg *driver.Config) { cfg.Settings.MaxConnsPerNode = 1 })
 	for version := 15; version <= 18; version++ {
-		db := simtest.New(t, schema, simtest.ServerVersion(version), simtest.Cluster(simnode.Config{Nodes: 1})).SQL()
+		db := simtest.New(t, schema, simtest.ServerVersion(version), simtest.Cluster(simnode.Config{Nodes: 1}), oneConn).SQL()
 		conn, err := db.Conn(t.Context())
 		require.NoError(t, err)
 		var changed int
