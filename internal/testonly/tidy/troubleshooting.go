@@ -16,8 +16,8 @@ const TroubleshootingPage = "docs/troubleshooting.md"
 const foreignSection = "## Errors from the server or the network"
 
 // Troubleshooting compares the text of TroubleshootingPage with the client's code. It finds the
-// page's messages that no string of the client contains, and the warnings that the page lacks. It
-// sees a warning only if its text stands in the call that logs it.
+// page's messages that no string of the client contains, and the warnings that neither state their
+// remedy nor are on the page. It sees a warning only if its text stands in the call that logs it.
 func Troubleshooting(files []*File, page string) (out []Finding) {
 	messages, linked := quotedMessages(page), linkedByClient(files)
 	var texts []string
@@ -88,6 +88,9 @@ func stringsIn(root ast.Node) (texts []string) {
 	return texts
 }
 
+// remedy matches a later sentence or clause of a message that tells the user what to do.
+var remedy = regexp.MustCompile(`(?i)[.:;] +(add|call|check|do|give|grant|list|make|put|raise|remove|run|set|stop|take|use) `)
+
 func unexplainedWarnings(f *File, messages []quotedMessage) (out []Finding) {
 	for n := range ast.Preorder(f.Syntax) {
 		call, ok := n.(*ast.CallExpr)
@@ -95,10 +98,14 @@ func unexplainedWarnings(f *File, messages []quotedMessage) (out []Finding) {
 			continue
 		}
 		texts := stringsIn(call)
+		text := strings.Join(texts, " ")
 		// A single word is the prefix of a text that was made elsewhere.
-		hasOwnText := len(strings.Fields(strings.Join(texts, " "))) > 1
-		if hasOwnText && !slices.ContainsFunc(messages, func(m quotedMessage) bool { return m.occursIn(texts) }) {
-			out = append(out, f.finding(call.Pos(), "troubleshooting", "%s doesn't explain this warning", TroubleshootingPage))
+		if len(strings.Fields(text)) <= 1 || remedy.MatchString(text) {
+			continue
+		}
+		if !slices.ContainsFunc(messages, func(m quotedMessage) bool { return m.occursIn(texts) }) {
+			out = append(out, f.finding(call.Pos(), "troubleshooting",
+				"this warning tells the user nothing to do, and %s doesn't explain it", TroubleshootingPage))
 		}
 	}
 	return out

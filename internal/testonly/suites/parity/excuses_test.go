@@ -2,8 +2,8 @@ package parity_test
 
 import (
 	"os"
-	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -12,7 +12,8 @@ import (
 
 // An excuse is an allowed difference from pgx. It has one of substitute, aspect and roundTrips.
 type excuse struct {
-	// name is the first cell of the excuse's row in the reference. A row may have several excuses.
+	// name is that of the difference, which may have several excuses. If it changes the result of a call,
+	// it is also the first cell of a row in the reference.
 	name    string
 	applies func(event) bool
 	// substitute does the step on pgx in another way, which must give the driver's outcome.
@@ -27,6 +28,7 @@ func excuses() []excuse {
 	return slices.Concat(outcomeExcuses(), batchEntryExcuses(), sessionExcuses(), roundTripExcuses())
 }
 
+// outcomeExcuses cover the differences that change the result of a call.
 func outcomeExcuses() []excuse {
 	return []excuse{
 		{
@@ -123,26 +125,38 @@ func sessionExcuses() []excuse {
 			},
 		},
 		{
+			// With exec or simple_protocol, the results of a Stmt come as text.
 			name: "Stmt without types", aspect: aspectFormats,
 			applies: func(e event) bool { return !e.mode.describes() && e.runsPreparedText() },
 		},
 		{
+			// With pgx, FETCH and CALL return most types in binary. The driver asks for text, except for SELECT
+			// and DML.
 			name: "formats of other commands", aspect: aspectFormats,
 			applies: func(e event) bool { return e.anyQuery(func(q step) bool { return q.shape == utility }) },
 		},
 		{
+			// pgx sends one text with the arguments filled in. The driver sends the batch as with exec, so in a
+			// transaction its last entry keeps a snapshot until the next statement.
 			name: "batch with simple_protocol", aspect: aspectSnapshot,
 			applies: func(e event) bool { return e.mode == simpleProtocol && e.call == callSendBatch },
 		},
 		{
+			// With pgx, each prepared statement has a name on the server, and with cache_statement so has each
+			// cached one. The driver names only SELECT and DML, and only with cache_statement.
 			name: "unnamed statements", aspect: aspectUnnamed,
 			applies: func(e event) bool { return e.shape == utility || e.mode != cacheStatement && e.of(e.step).wasPrepared },
 		},
 		{
+			// pgx deallocates a failed statement before the next call. With the driver it stays on the server, at
+			// least until another text is described.
 			name: "failed statement", aspect: aspectKept,
 			applies: func(e event) bool { return e.of(e.step).last.hasFailed() },
 		},
 		{
+			// pgx's Close deallocates the statement. With the driver it stays on the server until its connection
+			// describes another text. If no handle has the Stmt at Close, as with SetMaxIdleConns(0), it stays
+			// until the text is prepared again or the cache is full.
 			name: "closed Stmt", aspect: aspectKept,
 			applies: func(e event) bool {
 				return slices.Contains(e.justClosed, e.sql) || slices.Contains(e.ours.closedStmts, e.sql)
@@ -154,6 +168,8 @@ func sessionExcuses() []excuse {
 func roundTripExcuses() []excuse {
 	return []excuse{
 		{
+			// BEGIN takes a round trip of its own before a simple query, CopyFrom or a use of the *pgx.Conn. pgx
+			// has spent that round trip in Begin.
 			name: "BEGIN", roundTrips: 1,
 			applies: func(e event) bool {
 				sharesFlush := e.mode != simpleProtocol && e.shape != script && e.call != callCopyFrom && !e.raw
@@ -161,6 +177,9 @@ func roundTripExcuses() []excuse {
 			},
 		},
 		{
+			// An Exec without arguments takes one round trip with pgx. The driver may first describe a new text,
+			// or one of 64 KiB or more, which finds a frozen node before the write is sent. With describe_exec or
+			// a cache capacity of 0, each text counts as new.
 			name: "Exec of a new text", roundTrips: 1,
 			applies: func(e event) bool {
 				isNew := !e.of(e.step).ranAsPlainExec || len(e.sql) >= largeText || e.mode == describeExec
@@ -168,6 +187,7 @@ func roundTripExcuses() []excuse {
 			},
 		},
 		{
+			// The first run on a connection takes two round trips, and so does each run with describe_exec.
 			name: "first run of a Stmt", roundTrips: 1,
 			applies: func(e event) bool {
 				return e.mode.describes() && e.anyQuery(func(q step) bool {
@@ -177,32 +197,41 @@ func roundTripExcuses() []excuse {
 			},
 		},
 		{
+			// CALL and DO are described each time, so that their failure before a commit is certain.
 			name: "unnamed statements", roundTrips: 1,
 			applies: func(e event) bool {
 				return e.mode.describes() && e.anyQuery(func(q step) bool { return q.mayCommit() })
 			},
 		},
 		{
+			// All texts of a batch that has failed may be described again.
 			name: "failed statement", roundTrips: 1,
 			applies: func(e event) bool {
 				return e.mode.describes() && e.anyQuery(func(q step) bool { return e.of(q).last == failedInBatch })
 			},
 		},
 		{
+			// A call by the name after one by the text, or the other way round, may describe the text again.
 			name: "names of Tx.Prepare", roundTrips: 1,
 			applies: func(e event) bool {
 				return e.api == pgxAPI && e.anyQuery(func(q step) bool { return q.prepared != e.of(q).lastRanAsStmt })
 			},
 		},
 		{
+			// With pgx, preparing a text again under the same name sends nothing. The driver sends nothing only
+			// until the connection returns to the pool or the statement leaves the cache, and not in the first
+			// call of a transaction.
 			name: "repeated Prepare", roundTrips: 1,
 			applies: func(e event) bool { return e.call == callPrepare && e.of(e.step).wasPrepared },
 		},
 		{
+			// pgx caches the types of the columns. The driver has them described each time.
 			name: "CopyFrom", roundTrips: 1,
 			applies: func(e event) bool { return e.call == callCopyFrom },
 		},
 		{
+			// pgx describes new texts in one round trip. The driver takes up to two, because the first shows
+			// whether there is a pooler.
 			name: "batch of new texts", roundTrips: 1,
 			applies: func(e event) bool {
 				isNew := func(q step) bool { return e.of(q).last != succeeded || e.mode == describeExec }
@@ -210,20 +239,27 @@ func roundTripExcuses() []excuse {
 			},
 		},
 		{
+			// After a command other than SELECT and DML has failed outside a transaction, the driver may query the
+			// catalog to learn the outcome.
 			name: "failed command", roundTrips: 1,
 			applies: func(e event) bool {
 				return e.ours.err != nil && e.txDepth == 0 && e.anyQuery(func(q step) bool { return q.shape != dml })
 			},
 		},
 		{
+			// If a read fails in a request that would commit another statement's write, the driver asks once
+			// whether the node is a Pgpool-II that balances reads. That takes one round trip on a direct
+			// connection, and three in a transaction, whose savepoints are then lost.
 			name: "failed read beside a write", roundTrips: 1,
 			applies: func(e event) bool { return e.asksForPgpool() && !e.askedForPgpool },
 		},
 		{
+			// The session is usually reset after a use of the *pgx.Conn.
 			name: "raw connection", roundTrips: 2,
 			applies: func(e event) bool { return e.usedRaw && e.endsCheckout() },
 		},
 		{
+			// Until that reset, Begin takes a round trip. After it, texts may be described again.
 			name: "raw connection", roundTrips: 1,
 			applies: func(e event) bool {
 				return e.usedRaw && e.beginsTx() || e.anyQuery(func(q step) bool { return e.of(q).last.wasReset() })
@@ -263,7 +299,7 @@ func (e event) asksForPgpool() bool {
 	return len(e.batch) > 1 && !e.raw && e.txDepth == 0 && slices.Contains(e.ours.roundTrips, "Q(select)")
 }
 
-// checkExcusesAreNeeded fails the test for a row of the reference that no program has needed.
+// checkExcusesAreNeeded fails the test for a difference that no program has needed.
 // An excuse for round trips is only an upper bound.
 func checkExcusesAreNeeded(t *testing.T, uses map[string]int) {
 	for _, x := range excuses() {
@@ -273,17 +309,13 @@ func checkExcusesAreNeeded(t *testing.T, uses map[string]int) {
 	}
 }
 
-// TestExcusesAreInTheReference checks that the excuses are the rows that the reference marks as generated.
-func TestExcusesAreInTheReference(t *testing.T) {
+// TestChangedResultsAreInTheReference checks that the reference has a row for each difference that changes
+// the result of a call. The others only cost time or memory, and stand at their excuses.
+func TestChangedResultsAreInTheReference(t *testing.T) {
 	page, err := os.ReadFile("../../../../docs/reference/pgx-differences.md")
 	require.NoError(t, err)
-	var rows, names []string
-	for _, match := range regexp.MustCompile(`(?m)^\| ([^|]+) \|.*\| programs[^|]* \|\r?$`).FindAllSubmatch(page, -1) {
-		rows = append(rows, string(slices.DeleteFunc(match[1], func(b byte) bool { return b == '`' })))
+	rows := strings.ReplaceAll(string(page), "`", "")
+	for _, x := range slices.Concat(outcomeExcuses(), batchEntryExcuses()) {
+		assert.True(t, strings.Contains(rows, "\n| "+x.name+" | "), "the reference has no row %q", x.name)
 	}
-	for _, x := range excuses() {
-		names = append(names, x.name)
-	}
-	slices.Sort(names)
-	require.ElementsMatch(t, slices.Compact(names), rows)
 }
