@@ -31,6 +31,9 @@ var errTiedToOtherNode = errors.New("locks hold only within one node, and the se
 
 // checkOneWriter returns an error if a statement would take a lock that other sessions don't see. A
 // transaction fails as a conflict, and the cluster's later transactions begin on the one writer.
+//
+// With engine=synchronous, work without locks leaves the one writer while that is slow or failing. A
+// transaction that has left it fails with 40001 at its first lock.
 func (s *Session) checkOneWriter(ctx context.Context, o *operation, h *hints) error {
 	if !s.route.offOneWriter(s.server.lease.Node, h, &s.tx) {
 		s.route.wasOnOneWriter = true

@@ -75,6 +75,9 @@ func (l *serverLink) beginWork(work *workload) (nodestate.Work, nodestate.Target
 
 // gatherIfUnrepeatable is called when an autocommit write outside Retry ends. If its conflict can't be
 // retried, the pool's writes gather. Further writes that would fail alike keep them together.
+//
+// A write or a batch that returns more than 64 KiB is such a write. The first one that meets a conflict
+// fails, and so may those that run beside it.
 func (l *serverLink) gatherIfUnrepeatable(o *operation) {
 	if !o.streaming && o.Result.Err == nil {
 		return

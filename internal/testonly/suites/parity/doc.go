@@ -5,8 +5,8 @@
 // Open parity_test.go first. program_test.go draws a program from the texts of statements_test.go.
 // sqlclient_test.go and pgxclient_test.go make its calls through the two interfaces. After each call,
 // run_test.go records the session's state (server_test.go) and the round trips (network_test.go).
-// oracle_test.go compares the records. excuses_test.go has the allowed differences, each of which is a row
-// of docs/reference/pgx-differences.md, and history_test.go has the facts on which they depend.
+// oracle_test.go compares the records. excuses_test.go has the allowed differences, and history_test.go
+// the facts on which they depend. Those that change a result are rows of docs/reference/pgx-differences.md.
 //
 // pooler_test.go runs the same programs behind PgBouncer and Pgpool-II, beside a second client.
 //
