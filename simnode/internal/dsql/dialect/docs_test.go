@@ -13,10 +13,10 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
-var update = flag.Bool("update", false, "write docs/reference/dsql-rules.md")
+var update = flag.Bool("update", false, "write dsql-rules.md")
 
 func TestReferencePageHasTheRules(t *testing.T) {
-	const page = "../../../../docs/reference/dsql-rules.md"
+	const page = "dsql-rules.md"
 	if *update {
 		require.NoError(t, os.WriteFile(page, []byte(document()), 0o644))
 	}
@@ -48,7 +48,7 @@ const introduction = `<!-- Generated from simnode/internal/dsql/dialect/rules.go
 
 # What the DSQL mode refuses
 
-The rules are modelled on Aurora DSQL as of November 2026. The simulator sends a rule's replacement as the error's hint; DSQL doesn't. A refusal fails an open transaction like any other error.
+The [guide](../../../../docs/guides/dsql.md) shows how to use the mode. The rules are modelled on Aurora DSQL as of November 2026. The simulator sends a rule's replacement as the error's hint; DSQL doesn't. A refusal fails an open transaction like any other error.
 
 | source | the refusal is |
 |---|---|
@@ -77,6 +77,8 @@ This lists every refusal with its file, line and replacement, and exits with an 
 const choices = `
 ## Where DSQL^s behaviour is unknown
 
+The mode chooses what is safe for code that must run on DSQL.
+
 | case | the simulator |
 |---|---|
 | 'pg_database', 'pg_proc' and other catalogs that DSQL doesn^t support | answers as PostgreSQL does, because psql, ORMs and drivers read them. Don^t rely on their rows. |
@@ -87,6 +89,46 @@ const choices = `
 | 'CREATE ROLE … PASSWORD', and 'ALTER ROLE' with other attributes than a password | accepts them |
 | 'ADD COLUMN … NULL' | accepts it as a plain column |
 | whether the limits count the primary key, 'public' and the sequences of identities | counts them |
+| a row that is changed twice | counts it twice towards the row limit |
+| a row that is only locked | doesn^t count it towards the row limit, but refuses it beside DDL |
+| 'NOWAIT', 'SKIP LOCKED' | ignores them, because no row is ever locked |
+| simultaneous commits with common rows | lets exactly one win. On DSQL both can lose |
+| the size of a value | takes its binary format. Text and JSON above 2 KiB count as compressed with Snappy, by at most 21 to 1, except in keys and with 'STORAGE PLAIN' or 'EXTERNAL' |
+| the limits of a 'varchar' and a 'char' value | counts the bytes before compression and padding |
+| 'DISABLE TRIGGER ALL' | leaves foreign keys in force |
+| a transaction older than 300 s | fails its running or next statement, and ends the connection |
+| a connection older than 60 minutes | ends it with 57P01, after an open transaction has finished |
+| a parameter at login that 'SET' refuses | refuses the login |
+| cancel requests, binary 'COPY', 'pg_backend_pid()' | works as PostgreSQL does |
+| duplicates that are written while a unique build is held | accepts them, and fails the build |
+| an index expression that fails for an existing row | fails the statement, not the job |
+| a domain over plain 'numeric' | keeps all digits |
+| 'ADD COLUMN' of a domain with a default or a constraint | accepts it |
+| 'CREATE INDEX ASYNC IF NOT EXISTS' on an existing index | returns no row |
+| 'sys.wait_for_job' for an unknown job, or for one of the open transaction | fails with 42704, or with 55000 |
+
+## What isn^t modelled
+
+- Signatures, IAM policies, the control plane and the requirement of SNI.
+- The limits on logins per second and on a query^s 128 MiB of memory. The limit of 10,000 connections applies to each node.
+- The 'ANALYZE' and 'DROP' jobs that DSQL adds itself, and gaps in sequences with a large 'CACHE'.
+- The parts of PostgreSQL 16 that the simulator^s [version 16](../../../../docs/reference/sql.md#versions) lacks.
+- 'pg_dump', which sends 'SET', 'LOCK' and 'PREPARE' statements that DSQL refuses.
+- DSQL^s errors for a node that has lost its lease or its storage. It answers with the simulator^s usual codes, such as 57P03 and 40003.
+- That the catalogs show all other columns as included in the primary key.
+- The collation C in comparisons of 'jsonb' values, and of texts that come from no column.
+
+## Recordings that differ
+
+The mode was compared with [recordings of a real cluster](../../../../docs/guides/dsql.md#how-it-differs-from-the-real-service). These probes differ:
+
+| probes | DSQL | the simulator |
+|---|---|---|
+| three with 'LEFT JOIN LATERAL' and an outer column in the subquery^s select list | 42804, apparently a defect | the rows |
+| 'EXPLAIN SELECT 1' | 'width=4' | 'width=32' |
+| 'UNIQUE USING INDEX' right after 'CREATE UNIQUE INDEX ASYNC' | 55000, because the job still runs | success, unless jobs are held |
+
+psql 15, Node^s 'pg' 8.23, postgres.js 3.4 and psycopg 3.2 were run unmodified against the mode, with verification of the certificate.
 `
 
 func document() string {
@@ -122,7 +164,7 @@ func document() string {
 	fmt.Fprintf(&b, "\n## What is accepted\n\n- **Parameters:** `%s`, any name with a dot, and `role` by `SET LOCAL` in a transaction.\n", strings.Join(parameters, "`, `"))
 	fmt.Fprintf(&b, "- **Types of columns and keys:** %s, and domains over them.\n", typeList(keyTypes))
 	fmt.Fprintf(&b, "- **Types of columns outside keys:** %s, and domains over them.\n", typeList(nonKeyTypes))
-	fmt.Fprintf(&b, "- A column of plain `numeric` is `numeric(%d,%d)`.\n- Arrays and `inet` work in expressions.\n", numericPrecision, numericScale)
+	fmt.Fprintf(&b, "- A column of plain `numeric` is `numeric(%d,%d)`.\n- Arrays and `inet` work in expressions.\n- `sys.current_session_id()` returns a text that identifies the connection.\n", numericPrecision, numericScale)
 	b.WriteString(strings.NewReplacer("'", "`", "^", "'").Replace(choices)) // a raw string can't have backquotes
 	return b.String()
 }
