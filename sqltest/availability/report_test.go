@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	write      = flag.Bool("matrix.write", false, "measure for longer, beside peers, and write docs/internals/fault-matrix.md; with -matrix.pgx, docs/internals/fault-matrix-pgx.md")
+	write      = flag.Bool("matrix.write", false, "measure for longer, beside peers, and write fault-matrix.md; with -matrix.pgx, fault-matrix-pgx.md")
 	reportPath = flag.String("matrix.report", "", "where -matrix.write writes instead, even if a test has failed")
 )
 
@@ -80,7 +80,7 @@ This command writes the page. With ` + "`-matrix.pgx`" + ` it measures pgx's int
 
     go test ./sqltest/availability -run 'TestMatrix|TestTwoOfThreeDown|TestMajorityLost' -matrix.write -count 3 -v -timeout 90m
 
-Each figure is the median of %d runs, with their range in parentheses if they differ. They ran with pgx %s on %d cores, with nothing else running. The [benchmarks](../benchmarks.md) describe the machine.
+Each figure is the median of %d runs, with their range in parentheses if they differ. They ran with pgx %s on %d cores, with nothing else running. The [benchmarks](../../docs/benchmarks.md) describe the machine.
 
 Sixteen goroutines run autocommit INSERTs and reads of one row, in equal parts. An operation has a deadline of 2 s, or 4 s where two nodes freeze. pgx runs with a list of the three hosts, and with one ` + "`sql.DB`" + ` for each node.
 
@@ -96,7 +96,7 @@ The test fails if anywriter loses a row or writes one twice. If anywriter misses
 // headPool is head for -matrix.pgx.
 const headPool = `# Fault matrix of pgx's interface
 
-These are the faults of the [fault matrix](fault-matrix.md) for a program that uses anywriter [in place of pgxpool](../guides/migrating.md#from-pgxpool). That page explains the load and the cells.
+These are the faults of the [fault matrix](fault-matrix.md) for a program that uses anywriter [in place of pgxpool](../../docs/guides/migrating.md#from-pgxpool). That page explains the load and the cells.
 `
 
 const headServers = `
@@ -128,9 +128,9 @@ func pgxVersion() string {
 // writeReport writes the page of the interface that was measured.
 func writeReport() error {
 	var b strings.Builder
-	path := "../../docs/internals/fault-matrix.md"
+	path := "fault-matrix.md"
 	if *asPool {
-		path = "../../docs/internals/fault-matrix-pgx.md"
+		path = "fault-matrix-pgx.md"
 		b.WriteString(headPool)
 	} else {
 		fmt.Fprintf(&b, head, max(onServers.runs(), inVirtualTime.runs(), withoutMajority.runs()), pgxVersion(), runtime.NumCPU())
