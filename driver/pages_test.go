@@ -43,7 +43,7 @@ func TestPagesShowCompiledCode(t *testing.T) {
 	reference, err := filepath.Glob("../docs/reference/*.md")
 	require.NoError(t, err)
 	blocks := 0
-	for _, page := range slices.Concat(pages, guides, reference, []string{"../README.md", "../docs/internals/testing.md"}) {
+	for _, page := range slices.Concat(pages, guides, reference, []string{"../README.md"}) {
 		if filepath.Base(page) == "in-process-tests.md" { // the command's tests compile and run its file
 			continue
 		}
@@ -116,7 +116,10 @@ var (
 // TestPageLinks checks that the links between the pages lead to a file and, where they
 // name one, to a heading.
 func TestPageLinks(t *testing.T) {
-	for _, pattern := range []string{"../*.md", "../docs/*.md", "../docs/*/*.md", "../docs/internals/adr/*.md"} {
+	for _, pattern := range []string{
+		"../*.md", "../docs/*.md", "../docs/*/*.md", "../docs/internals/adr/*.md",
+		"../internal/engine/*.md", "../simnode/internal/dsql/dialect/*.md", "../sqltest/availability/*.md",
+	} {
 		pages, err := filepath.Glob(pattern)
 		require.NoError(t, err)
 		require.NotEmpty(t, pages)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"slices"
@@ -10,37 +11,51 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestDocument compares the generated parts of the manual with the profiles. On a difference it
-// prints what belongs there.
+var update = flag.Bool("update", false, "write engine-profiles.md, and the table of docs/reference/engines.md")
+
+// TestDocument compares the generated pages with the profiles.
 func TestDocument(t *testing.T) {
 	for _, p := range All() {
 		for _, source := range p.Sources {
 			require.NotEmpty(t, topics[source], source)
 		}
 	}
+	const manual, begin, end = "../../docs/reference/engines.md", "<!-- engines -->\n", "<!-- /engines -->"
+	text, err := os.ReadFile(manual)
+	require.NoError(t, err)
+	before, rest, _ := strings.Cut(string(text), begin)
+	_, after, found := strings.Cut(rest, end)
+	require.True(t, found, "%s lacks the marks of its table", manual)
+
 	for page, want := range map[string]string{
-		"docs/reference/engines.md":         summaryTable(),
-		"docs/reference/engine-profiles.md": profileSections(),
+		manual:               before + begin + summaryTable() + end + after,
+		"engine-profiles.md": introduction + profileSections(),
 	} {
-		text, err := os.ReadFile("../../" + page)
-		require.NoError(t, err)
-		_, rest, found := strings.Cut(string(text), "<!-- engines -->\n")
-		require.True(t, found, "%s has no <!-- engines --> mark", page)
-		got, _, found := strings.Cut(rest, "<!-- /engines -->")
-		require.True(t, found, "%s has no <!-- /engines --> mark", page)
-		if got != want {
-			t.Errorf("between its marks %s should have:\n%s", page, want)
+		if *update {
+			require.NoError(t, os.WriteFile(page, []byte(want), 0o644))
 		}
+		got, err := os.ReadFile(page)
+		require.NoError(t, err)
+		require.Equal(t, want, string(got), "run go test ./internal/engine -run TestDocument -update")
 	}
 }
+
+const introduction = `<!-- Generated from the profiles in this folder by: go test ./internal/engine -run TestDocument -update -->
+
+# Engine profiles
+
+This page says what the driver assumes about each engine, and names its sources. The manual's page on [engines](../../docs/reference/engines.md) says which products were tried, and has the limits that a program can act on.
+
+On every engine, 40001 and 40P01 are conflicts. Session state is reset as for [postgres](#postgres) unless a section says otherwise.
+`
 
 // summaryTable renders a table with a row for each profile.
 func summaryTable() string {
 	var b strings.Builder
-	b.WriteString("| engine | found by | commit fence | causality tokens | roles are found by |\n|---|---|---|---|---|\n")
+	b.WriteString("| engine | found by | commit fence | causality tokens |\n|---|---|---|---|\n")
 	for _, p := range All() {
-		fmt.Fprintf(&b, "| [`%s`](engine-profiles.md#%s) | %s | %s | %s | %s |\n",
-			p.Name, p.Name, foundBy(p.Name), summary(p.Fence), summary(p.Causality), roles(p))
+		fmt.Fprintf(&b, "| [`%s`](../../internal/engine/engine-profiles.md#%s) | %s | %s | %s |\n",
+			p.Name, p.Name, foundBy(p.Name), summary(p.Fence), summary(p.Causality))
 	}
 	return b.String()
 }
@@ -54,6 +69,7 @@ func profileSections() string {
 		if p.Causality != p.Fence {
 			fmt.Fprintf(&b, "- Causality tokens: %s\n", details(p.Causality))
 		}
+		fmt.Fprintf(&b, "- Roles are found by %s.\n", roles(p))
 		if more := p.Dialect.Conflicts; len(more) > 0 {
 			fmt.Fprintf(&b, "- Errors with %s in their message are conflicts too.\n", strings.Join(more, " or "))
 		}
@@ -67,7 +83,7 @@ func profileSections() string {
 		b.WriteString(quorumErrors(p))
 		b.WriteString(readGuard(p.ReadGuard))
 		if p.IdleTimeout > 0 {
-			fmt.Fprintf(&b, "- By default an [unused pool](../guides/pools.md#unused-pools) stops probing and closes all connections after %.0f s, "+
+			fmt.Fprintf(&b, "- By default an [unused pool](../../docs/guides/pools.md#unused-pools) stops probing and closes all connections after %.0f s, "+
 				"so that the cluster can scale down. `min_idle` overrides that, and `pool_max_conn_idle_time` sets how long the idle connections stay.\n", p.IdleTimeout.Seconds())
 		}
 		if p.SessionLife > 0 {
@@ -107,7 +123,7 @@ func quorumErrors(p Profile) (text string) {
 
 // readGuard says how the engine's repeated and hedged reads differ from PostgreSQL's.
 func readGuard(g ReadGuard) (text string) {
-	const reads = "[repeated or hedged read](guarantees.md#hidden-writes)"
+	const reads = "[repeated or hedged read](../../docs/reference/guarantees.md#hidden-writes)"
 	const untried = "This follows the engine's documents, and hasn't been tried on a server.\n"
 	if g.Setting != "" {
 		text += fmt.Sprintf("- A %s runs in a read-only transaction, which could read the past. So the driver begins it with `%s`. %s", reads, g.Setting, untried)
@@ -139,11 +155,11 @@ func yes(s Support) string {
 func roles(p Profile) string {
 	switch {
 	case p.Timeline != "":
-		return "probe and timeline"
+		return "the probe and the timeline"
 	case p.NoReadOnlyNodes:
 		return "nothing: all nodes are writers"
 	case p.Roles:
-		return "probe"
+		return "the probe"
 	default:
 		return "a refused write (25006)"
 	}
@@ -226,7 +242,7 @@ func links(p Profile) string {
 		if p.Name != "postgres" && slices.Contains(postgres().Sources, s) {
 			continue
 		}
-		out = append(out, fmt.Sprintf("[%s](%s)", topics[s], strings.Replace(s, "docs/internals/", "../internals/", 1)))
+		out = append(out, fmt.Sprintf("[%s](%s)", topics[s], strings.Replace(s, "docs/internals/", "../../docs/internals/", 1)))
 	}
 	return strings.Join(out, ", ")
 }

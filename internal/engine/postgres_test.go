@@ -81,7 +81,7 @@ func TestProbesUnderAProgramsSettings(t *testing.T) {
 		require.NoError(t, result.Err, query)
 		return result.Rows[0]
 	}
-	// Earlier releases send this text, and must order the writers alike.
+	// Instances of different releases must order the writers alike, so this form of the text is fixed.
 	run := string(firstRow("select timestamptz_send(pg_postmaster_start_time())")[0])
 	identity := fmt.Sprintf("%s/%d/%s", firstRow("select system_identifier from pg_control_system()")[0], server.Port(), run)
 	require.NoError(t, simple(t, conn, "set bytea_output = escape; set standard_conforming_strings = off; set extra_float_digits = -15; "+
