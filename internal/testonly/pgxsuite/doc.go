@@ -6,4 +6,9 @@
 // Before an upgrade of pgx, read its new tests for addresses in their source, and leave those tests out.
 //
 // Open suite.go first, then exceptions.go.
+//
+// The lists are in testdata/pgxsuite of the packages cluster and driver. Through cluster run the tests of pgx's
+// root package, of pgtype and of pgxpool. A planted fault shows that their calls reach the driver.
+//
+//	ANYWRITER_PG_REQUIRE=1 ANYWRITER_TEST_DEPTH=full go test ./cluster -run PgxSuite
 package pgxsuite

@@ -40,7 +40,33 @@
 //
 // The other tests each cover one situation, most of them on real servers.
 //
+// # What must hold
+//
+//   - TestDifferential generates poolers, proxies, moving addresses, refused logins and restarts. The driver must
+//     find a server whenever pgx does.
+//   - TestDifferentialLoad generates bursts, steady load and pauses, under the limits of sql.DB. The driver must
+//     need about as many sessions and logins, and keep the lifetime.
+//   - In TestDifferentialCallers, no statement may run without its transaction, lock, setting or tenant.
+//   - With distant nodes, the driver must be about as fast as pgx on its best node.
+//   - In TestDifferentialQuiet, open sessions must survive, and work must stay on its node.
+//   - In TestDifferentialApps, spreading the work must change no result.
+//   - In TestInstancesAgree, the instances must agree on the one writer, apart from a moment when it changes.
+//   - In TestVanishingNames, the second run must complete every call that the first completes.
+//
+// These commands run many seeds, and one:
+//
+//	go test ./internal/testonly/suites/differential -run TestDifferentialQuiet -differential.seeds 1000
+//	go test ./internal/testonly/suites/differential -run TestDifferentialQuiet -v -differential.seed 7
+//
+// A failure prints the command that replays it. Goroutine scheduling isn't seeded, so add -count 100 if a replay
+// passes.
+//
 // # Rules for excuses
+//
+// An excuse accepts a result that meets a stated limit. For example, a write may fail on a connection that the
+// server has just closed. Each excuse quotes its limit from a page or a comment, and a test fails if it uses an
+// excuse much more often than was measured. If a new seed fails, first look for a fault of the driver. If a change
+// of the generator moves the counts, measure them again with -v -differential.seeds 500.
 //
 // An excuse depends on typed facts that the steps and the fake servers record, not on the text of the
 // log. Only TestDifferentialApps recognises two refusals and a warning by their text, because they have

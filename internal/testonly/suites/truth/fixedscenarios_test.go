@@ -40,7 +40,7 @@ var fixedScenarios = []scenario{
 			writesWith(faults{cut: &lostResponse}, "autocommit", insertReturning)),
 	},
 	{
-		// Commits that the text or the session doesn't show. Each was once made twice.
+		// Commits that the text or the session doesn't show. A retry would make each of them twice.
 		setup: directSetup(),
 		writes: slices.Concat(
 			writesWith(faults{cut: &lostResponse}, "autocommit", readOfView),
