@@ -50,3 +50,11 @@ package cluster
 //   - errors.go (isOrdinary), errorpublic.go (callerError): which errors have pgx's text, or come unwrapped
 //   - listener.go: when a listener moves, reconnects or gives up
 //   - stats.go, events.go: where metrics and spans come from
+//   - debuglog.go: what the debug log says of retries and breakers
+//   - runtx.go: what RunTx does with a closure; placement.go: the one writer's work in words
+//   - dbsetting.go, idlesetups.go: whether a setting on the DB or Pool stays, fails or ends
+//   - dblock.go: which session gets a lock or an unlock on the DB
+//   - driverapi.go: how the packages driver and pgxpool reach unexported functions
+//
+// Public types are declared here and converted at the boundary, because go doc shows no fields of an alias. So a
+// new field of NodeStats, Candidate or NoNodeError is declared twice.

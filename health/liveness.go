@@ -44,6 +44,9 @@ const (
 )
 
 // livenessChecker tracks a node's liveness checks. The zero value has made none.
+//
+// Checks run only while a probe is late, and after a slow login. A replica that gets no reads isn't timed until it
+// gets work, so its cut may come later.
 type livenessChecker struct {
 	// active is the context of the check in flight, or nil. cancel cancels it.
 	active context.Context

@@ -30,7 +30,9 @@ func aurora() Profile {
 		LockTimeout:   true,
 		Processes:     true,
 		Limits: []string{
-			"The driver finds the instances from the cluster endpoint, and follows a promotion without DNS ([deploying.md](../guides/deploying.md#auroras-instances)).",
+			"The driver finds the instances from the cluster endpoint, and follows a promotion without DNS ([deploying.md](../../docs/guides/deploying.md#auroras-instances)).",
+			"The instances' names are derived only in AWS's domains. With a look-alike alias such as `db.cluster-shop.example`, `discover=auto` keeps the alias as the only node and warns once, and the requests of `discover=sql` fail.",
+			"After a Blue/Green switchover no member takes writes, so the driver queries the hosts of the data source name again on new connections. It also follows if the new instances have another system identifier, and logs a warning.",
 			"`commit_fence=xid` is refused, because Aurora has no functions of the write-ahead log. `commit_fence=table` works.",
 		},
 		Sources: []string{

@@ -17,7 +17,10 @@ func citus() Profile {
 		"A token has only the coordinator's position, so it doesn't cover reads on the workers' standbys (`citus.use_secondary_nodes`). " +
 		p.Causality.Limit
 	p.Limits = []string{
-		"The coordinator gets all work unless the program names a balancer, a key or a node ([several-writers.md](../guides/several-writers.md#citus)).",
+		"The coordinator gets all work unless the program names a balancer, a key or a node ([several-writers.md](../../docs/guides/several-writers.md#citus)).",
+		"The coordinator comes first even with `writer_order=listed`.",
+		"If work is spread, schema changes, `LOCK`, advisory locks, large objects, notifications, `DO`, `CALL`, your own functions and raw connections wait for the coordinator. `SET`, `COPY`, `nextval` and queries of the catalog use a worker only while the coordinator is down.",
+		"A statement that a worker refuses, for a table that it lacks for example, moves to the coordinator for good. If it isn't the first of its transaction, the program gets the worker's error instead.",
 		"The commit fence and causality tokens need a list with one Citus node, which may have standbys.",
 		"Nodes belong together if their `pg_dist_node` have an address in common. A worker without metadata counts as another cluster.",
 	}

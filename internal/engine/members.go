@@ -23,6 +23,8 @@ type Members struct {
 }
 
 // Members returns how the profile's servers are asked for the nodes of their cluster.
+//
+// The queries of CockroachDB, YugabyteDB and Spock are tested on PostgreSQL tables with those engines' columns.
 func (p Profile) Members() Members {
 	switch p.Name {
 	case "simnode":

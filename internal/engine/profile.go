@@ -163,7 +163,7 @@ type Profile struct {
 	// LockTimeout is set if the server knows the parameter lock_timeout.
 	LockTimeout bool
 	// Limits are further facts for users of the engine: whole sentences, for
-	// docs/reference/engine-profiles.md.
+	// engine-profiles.md.
 	Limits []string
 	// Sources are where this profile's facts come from.
 	Sources []string

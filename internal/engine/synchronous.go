@@ -27,7 +27,9 @@ func synchronous() Profile {
 		},
 		Limits: []string{
 			"The driver can't recognise a standby, a node of another cluster, or two names of one node.",
-			"SERIALIZABLE, locks and NOTIFY go to one node, as on [multimaster](../guides/several-writers.md#locks-hold-on-one-node). That is the first working address in alphabetical order, so all programs must use the same addresses.",
+			"Besides plain transactions, the one writer gets `COPY FROM`, `CALL`, `DO`, a `Query` of several commands that writes, `Acquire`, work on the `*pgx.Conn`, and a first statement with `SKIP LOCKED`, `SET` or a session lock. While such work is open, and for a minute afterwards, it also gets the pool's other writes without a key. The multi-writer simulator has the same rule.",
+			"OpenTenBase 2.6 has no profile of its own, and works with this one. It can't hold the commit fence's table. It was tried with transfers, while one of three coordinators was killed or frozen.",
+			"SERIALIZABLE, locks and NOTIFY go to one node, as on [multimaster](../../docs/guides/several-writers.md#locks-hold-on-one-node). That is the first working address in alphabetical order, so all programs must use the same addresses.",
 		},
 	}
 }

@@ -40,7 +40,9 @@ func yugabyte() Profile {
 			"During an upgrade from an older version to 2025.1 or later, new servers have no advisory locks yet. The commands below fail there, and the driver opens a new connection.",
 			"Before 2024.2.3 a server doesn't tell which cluster it belongs to. The driver can't recognise two names of one node, or nodes of different clusters, there.",
 			"The driver can't recognise two names of one node if the servers have registered by host name.",
-			"Other nodes learn of a schema change a moment later, so the pool [prefers its node](engines.md#schema-changes-on-yugabytedb) for 2 s.",
+			"Other nodes learn of a schema change with their next heartbeat. So for 2 s after DDL, and after the end of its transaction, " +
+				"the pool prefers the node that ran it. `TRUNCATE` and temporary tables don't count. This was tested only on a stand-in.",
+			"Work takes another node meanwhile if that node fails, or has no free connection for 100 ms. `WithNode` still decides the node, but `WithKey` doesn't. An open transaction or a used `sql.Conn` stays where it is.",
 			"A session caches 100 values of a sequence by default. Only `session_reset=strict` sends `discard sequences`, which wastes them. Otherwise `lastval` and `currval` outlast the reset.",
 			"Behind YSQL Connection Manager, a `sql.Conn` keeps its settings, temporary tables, cursors and prepared statements. After an advisory lock or `LISTEN`, it fails with `ErrSessionLost` if its server process changes.",
 			"The driver recognises PgBouncer in front of YugabyteDB, but not in front of Connection Manager. A `SET` can be lost there without an error.",

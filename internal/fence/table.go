@@ -101,6 +101,8 @@ func (t Table) String() string { return pgx.Identifier{t.Schema, t.Name}.Sanitiz
 
 // Insert returns the statement that a transaction runs last; $1 is its ID, a uuid. If the ID
 // has an abort marker, the statement fails with 23505, which aborts the transaction.
+//
+// It names the value of aborted, because a default in the table could be changed.
 func (t Table) Insert() string {
 	return "insert into " + t.String() + " (id, aborted) values ($1, false)"
 }

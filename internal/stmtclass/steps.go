@@ -7,7 +7,8 @@ import "strings"
 // and therefore forbids inside a transaction: when it fails, what the steps before
 // had done stands (chapter "SQL Commands" of the PostgreSQL manual). Where that
 // depends on the table, a partitioned one for example, it is true for all. It is also true for
-// CockroachDB's bulk commands, which write files, or start a job that outlives the statement.
+// CockroachDB's bulk commands, which write files, or start a job that outlives the statement. REPACK follows
+// the release notes of PostgreSQL 19, and wasn't tried on a server.
 func inSteps(text string) bool {
 	l := lexer{text: text}
 	switch first := l.next(); {

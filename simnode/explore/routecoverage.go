@@ -133,7 +133,7 @@ func losesCoverage(earlier, route report.Route, hasOlderIDs bool) bool {
 }
 
 // acceptsBreakdown reports whether the service has stopped serving in the recording of an older baseline too.
-// Earlier versions have had a verdict then.
+// Such a baseline has a verdict nevertheless, and must keep it.
 func acceptsBreakdown(baseline *report.Report) bool {
 	hasDied := slices.ContainsFunc(baseline.Notes, func(note string) bool { return strings.HasPrefix(note, noteOfDeath) })
 	lacksResponse := slices.ContainsFunc(baseline.Routes, func(route report.Route) bool { return slices.Contains(route.NotExplored, recorder.ReasonNoAnswer) })

@@ -64,6 +64,9 @@ func queryAnyRow(ctx context.Context, conn *pgconn.PgConn, sql string, args ...[
 // LookUpRemoteTables asks after a failed commit on conn, a connection to node, whether its session
 // can have used a foreign table or Citus. If conn can't answer, another connection answers for the
 // whole database. conn may be closed afterwards. pooled says whether it leads to a pooler.
+//
+// The two lookups take up to 4 s together, even if the caller's context has ended. If postgres_fdw is in a preload
+// setting, every session has loaded it, so the answer is the whole database's too.
 func LookUpRemoteTables(t *topology.Topology, node *topology.Node, conn *pgconn.PgConn, pooled bool) decision.Answer {
 	if !conn.IsClosed() && !conn.IsBusy() && conn.TxStatus() == 'I' {
 		ctx, cancel := context.WithTimeout(context.Background(), remoteTablesTimeout)

@@ -38,6 +38,8 @@ func lookup(ctx context.Context, conn *pgconn.PgConn, sql string, args ...string
 
 // readTable reads a table's definition with one plain query per system catalog, because not
 // every server that speaks PostgreSQL's protocol can join the catalogs.
+//
+// It sends one query for each catalog, because not every engine can join them.
 func readTable(ctx context.Context, conn *pgconn.PgConn, profile *engine.Profile, t fence.Table) (fence.Relation, error) {
 	var r fence.Relation
 	schema, err := lookup(ctx, conn,

@@ -6,5 +6,5 @@
 // call of Retry. Package hotrow learns which operations conflict, and package keyqueue has the
 // queues and limiters. The package knows no connection, picks no node, and never decides whether
 // a retry is safe. Open tracker.go first; raise.go has the rules for conflicts that a
-// function raises.
+// function raises, and hotrow/ejection.go those for a node that only conflicts.
 package contention

@@ -81,6 +81,9 @@ func disconnectedPeers(ids []string, responses []response) map[string]bool {
 // mesh returns those peers of the server from that subscribe to it in turn. The servers of a mesh
 // share no identity, and a provider may be a separate database that only sends changes. A peer
 // that can't be queried keeps its previous status.
+//
+// While a subscription between two nodes is disabled, one of them is left out. If a mesh is split, the list is the
+// part of the server that was queried.
 func (s *sqlSource) mesh(ctx context.Context, seeds Seeds, from dsn.Node, peers []peer, skipped skipReasons) (answer, error) {
 	listed, ids := candidates(ctx, seeds, s.localityCheck(from), peers, skipped)
 	nodes, _ := s.topology.Survey()

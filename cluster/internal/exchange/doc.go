@@ -19,5 +19,9 @@
 //   - setup.go: a wrapper's settings
 //   - pgpool.go: what changes behind Pgpool-II in its replication modes
 //   - standbyread.go: a read that may have failed only on a standby of Pgpool-II
+//   - exchange.go (mayArriveLate): whether a cut connection gets a FIN or an RST, by Abort in package socket
+//   - grace.go: which calls outlast their context with cancel_grace
+//   - read.go (forgetFailed), package stmtlife: how long a statement stays prepared on the server
+//   - poolernames.go in package prepared: when a statement has a name behind a pooler
 //   - package topology's comment: the table of the predicates about poolers
 package exchange

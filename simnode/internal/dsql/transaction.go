@@ -79,6 +79,8 @@ func (t *transaction) CheckWrite(r catalog.Reader, table *catalog.Table, row typ
 //
 // On DSQL a schema change doesn't lose to writes. Here it may have copied its table's rows from the
 // snapshot. So it runs again when its turn has come, while later writers of the table are queued.
+//
+// A schema change that can't run again loses to such writes: its transaction has called nextval or setval after it.
 func (t *transaction) Commit(ctx context.Context, c session.Commit) error {
 	if t.content == writesRows && c.Txn.ChangesSchema() { // a query has called a function with DDL
 		return dialect.DDLWithWrites.Err()

@@ -4,7 +4,7 @@
 // An ID is unique only while the server runs: after a crash or a promotion, the server reuses
 // IDs that the surviving WAL doesn't mention. A Receipt therefore records the ID together with
 // the run of the server that assigned it, and Decide accepts a status only if it must belong
-// to that transaction. ADR 22 has the argument.
+// to that transaction. ADR 9 has the argument.
 //
 // The package owns the SQL (server.go, lookup.go) and the decision. It never picks a node and
 // never retries. Open decide.go first.

@@ -81,6 +81,9 @@ func (q Lookup) describeServer(ctx context.Context) (Response, error) {
 // by now. It spares a commit that waits for a standby, because ending the wait would expose
 // rows that a failover can lose. It also spares a session that waits in an extension, because
 // postgres_fdw may have sent COMMIT to a foreign server.
+//
+// Between finding a session and ending it, a pooler may give it to another client, which then loses its connection.
+// The verdict comes from the next status, and isn't affected.
 func (q Lookup) Terminate(ctx context.Context) error {
 	if q.Receipt.server.BehindPgpool {
 		return errBehindPgpool

@@ -46,7 +46,8 @@ func CheckAlive(ctx context.Context, config *pgconn.Config) error {
 	return err
 }
 
-// requestTLS returns nil if the server has sent anything, even a refusal.
+// requestTLS returns nil if the server has sent anything, even a refusal. A server that accepts only
+// TLS from the first byte on (sslnegotiation=direct) is asked by a handshake.
 func requestTLS(ctx context.Context, conn net.Conn, config *pgconn.Config) error {
 	if config.SSLNegotiation == "direct" && config.TLSConfig != nil {
 		counted := &countingConn{Conn: conn}

@@ -4,4 +4,5 @@
 // It turns their panics into errors, retries a login after a refused credential, and backs
 // off if the server limits the login rate. It keeps no connection. Open hook.go first.
 // change.go says which changes by BeforeConnect count, and before.go what happens if it hangs.
+// configfields_test.go in internal/testonly/suites/scenarios lists the effect of each field.
 package hook

@@ -2,4 +2,7 @@
 // pgx.Batch.txOptions. It uses package reflect, and never writes the field.
 //
 // No other package reads pgx's unexported state. Open pgxfield.go.
+//
+// If pgx renames or retypes the field, a test fails, and SendBatch refuses a batch with BeginTx, with the outcome
+// NotSent. Everything else still works.
 package pgxfield

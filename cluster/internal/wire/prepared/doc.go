@@ -10,4 +10,8 @@
 // It also remembers the statements of each connection (cache.go), those that the application
 // has prepared through pgx (names.go), and the texts that a server has accepted (checked.go).
 // It runs no statement. Open prepared.go.
+//
+// pgx doesn't export the names of pgx.Conn.Prepare. A tracer records them, and Prepare with a cancelled context
+// shows whether pgx still has one. After a Prepare has failed in its Describe step, a deallocated name keeps
+// working until the next Prepare.
 package prepared

@@ -1,4 +1,4 @@
-// Package lock is the lock table of a cluster (docs/internals/protocol.md, rule 27; ADR 0028).
+// Package lock is the lock table of a cluster (docs/internals/protocol.md, rule 27; ADR 26).
 //
 // Rows and unique keys are locked on their own node, in its Manager: conflicts with other nodes
 // are certification's. Tables, descriptors and advisory locks are locked in the whole Cluster,

@@ -85,7 +85,8 @@ type rewoundConn struct {
 
 func (c rewoundConn) Read(p []byte) (int, error) { return c.src.Read(p) }
 
-// authenticateAtGateway is authenticate with a Gateway.
+// authenticateAtGateway is authenticate with a Gateway. On TCP it requires TLS, after an SSLRequest or
+// directly with ALPN. A connection in memory, as from Sim.Dial, needs none.
 func (c *conn) authenticateAtGateway(start *startup) error {
 	if c.tls == nil && c.nc.LocalAddr().Network() == "tcp" {
 		return sqlerr.Fatal("08P01", "unable to accept connection, SSL is mandatory").WithHint("Set sslmode to require or verify-full.")

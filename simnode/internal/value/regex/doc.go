@@ -7,7 +7,8 @@
 //
 // It owns the syntax (parser.go, escape.go, bracket.go), which becomes a tree (node.go),
 // and the search (match.go, dissect.go). Package regexp finds the matches of expressions
-// that it knows, which are nearly all (golang.go).
+// that it knows, which are nearly all (golang.go). github.com/dlclark/regexp2 can't do the rest, because
+// it takes the first match too.
 //
 // Open regexp.go first.
 package regex
