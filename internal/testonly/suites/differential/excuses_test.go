@@ -123,7 +123,7 @@ var excuses = [excuseCount]struct {
 	},
 	otherPartOfBurst: {
 		"the two pools complete different parts of a burst", 0, 500,
-		"If a server admits only a part of a burst, the two pools may complete different parts.",
+		"If a server admits only a part of a burst, this pool and pgx's may complete different parts.",
 	},
 	writesHoldHandles: {
 		"writes that wait for a writer hold all handles", 0, 500,
@@ -135,7 +135,7 @@ var excuses = [excuseCount]struct {
 	},
 	writeOnMovedPooler: {
 		"a pooler whose target has moved sends a write to a standby", 0, 500,
-		"A pooler whose target has moved to a standby may send a read there, until the next probe or while it has sessions on both servers. A write can then fail with 25006.",
+		"A pooler whose target has moved to a standby may send a read there, until the next probe or while it has sessions on both servers. A write can then fail with 25006",
 	},
 	readOnMovedPooler: {
 		"a pooler whose target has moved sends a read to a standby", 3, 500,
@@ -143,15 +143,15 @@ var excuses = [excuseCount]struct {
 	},
 	loginBackoff: {
 		"the driver pauses after SQLSTATE 53400", 5, 500,
-		"a server that limits the rate of logins (53400) | up to 0.5 s each time",
+		"A server that limits the rate of logins (53400) costs up to 0.5 s each time.",
 	},
 	slowIdentity: {
 		"a new or waking pool waits for a slow node's identity", 1, 500,
-		"the identity of a slow node at startup, or when an unused pool wakes | up to 0.75 s",
+		"the identity of a slow node at startup, or when an unused pool wakes, for up to 0.75 s",
 	},
 	replacedPoolers: {
 		"a probe must show that a replaced cluster's poolers have no servers", 1, 500,
-		"poolers of a cluster that was replaced | one more probe interval",
+		"Poolers of a cluster that was replaced cost one more probe interval.",
 	},
 
 	waitForSlot: {
@@ -181,11 +181,11 @@ var excuses = [excuseCount]struct {
 
 	fenceExamination: {
 		"a call waits until the fence table has been examined", 0, 500,
-		"the examination of a new or changed server with `commit_fence=table` | up to 14 round trips",
+		"Its examination for commit_fence=table takes up to 14 round trips.",
 	},
 	proxyChecks: {
 		"a call waits for the checks of a pooler or a proxy", 0, 500,
-		"the checks of a new or changed server behind a pooler or a proxy | up to 6 round trips",
+		"The checks of a new or changed server behind a pooler or a proxy take up to 6 round trips.",
 	},
 	burstTakesTurns: {
 		"a burst takes turns on few connections, because no more are admitted", 0, 500,
@@ -193,11 +193,11 @@ var excuses = [excuseCount]struct {
 	},
 	poolerRotation: {
 		"the driver closes a pooler's session every 2 s, and logs in again", 0, 500,
-		"In session mode, if programs need more sessions than the pooler has, the driver closes a connection now and then so that the programs take turns.",
+		"So the pool rotates its sessions: it closes one now and then to let other programs in.",
 	},
 	newConnChecks: {
 		"operations wait for a handle, and each needs the checks of a new connection", 0, 500,
-		"the check of each new connection | 1 round trip, or 2 behind a pooler",
+		"The check of each new connection takes 1 round trip, or 2 behind a pooler.",
 	},
 	poolWakes: {
 		"the last handle has expired, and the next call waits as a first call does", 0, 500,
@@ -287,7 +287,7 @@ var excuses = [excuseCount]struct {
 	},
 	listenerReconnects: {
 		"a notification is sent while the listener reconnects", 27, 1000,
-		"A `Listener` misses notifications while it has no connection.",
+		"A `Listener` misses notifications while it has no connection",
 	},
 	triggerOnOtherNode: {
 		"a trigger notifies on another node, and the listener has warned", 15, 1000,
