@@ -39,6 +39,9 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 //
 // A function that takes a Config copies it, so later changes have no effect. As in pgx, the copy
 // shares functions, tracers and pools of certificates.
+//
+// With sslmode=verify-ca and no authorities, the copy also sees RootCAs that are set later. Parse the name
+// again for a connector with other authorities.
 type Config struct {
 	// DSNs are data source names, each with one host or several. If Nodes is set too, Open reads
 	// only the driver's own keys from DSNs, such as balancer, and ignores their hosts and credentials.
@@ -66,8 +69,8 @@ type Config struct {
 	DialFunc DialFunc
 	// BeforeConnect, if set, is called before each connection to a node is opened, including those
 	// for probes. It gets a copy of the configuration, in which it may change the password, TLS or
-	// run-time parameters. The driver ignores changes of the address, DialFunc, LookupFunc and
-	// DefaultQueryExecMode, and warns about them once.
+	// run-time parameters. Another DialFunc or LookupFunc, or an address that isn't listed, fails
+	// the login. The driver ignores another listed address or DefaultQueryExecMode, and warns once.
 	//
 	// If the server refuses the credential (SQLSTATE 28xxx), the driver calls BeforeConnect again
 	// and tries to connect once more; see [RefusedCredential].

@@ -70,6 +70,10 @@ func asNotSent(node string, err error) error {
 // callerError converts a session's error, which may be nil, to the error that the application gets
 // through database/sql or pgx's interfaces. With errors=pgx or errors=unwrapped, that may be the
 // server's bare error. Call it last, because a bare error no longer has an outcome.
+//
+// With errors=pgx, an error stays wrapped after a retry, if the rollback isn't certain, if another attempt
+// may help, or if the function of Retry has committed a write. With errors=unwrapped, a conflict comes bare
+// inside Retry if the call doesn't use the function's context. ExplainError finds nothing in a bare error.
 func callerError(err error) error {
 	switch e, ok := err.(*OpError); {
 	case !ok:

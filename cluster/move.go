@@ -10,6 +10,10 @@ import (
 
 // This file connects a session to sessionstate.Next. It collects the facts, and carries out the
 // verdicts. placeWork does so for work that gathers on the one writer, and checkOneWriter for locks.
+//
+// With engine=synchronous, a sql.Conn without state moves to the one writer for a lock, even after a write. A
+// setting ties a sql.Conn to its replica, where a write fails with 25006, or on a subscriber with the outcome
+// NotSent.
 
 // facts returns what the session itself contributes to the facts of an event.
 func (s *Session) facts(event sessionstate.Event) sessionstate.Facts {

@@ -33,6 +33,9 @@ const (
 // Overloads knows the application's volatile functions that have the name of a built-in one,
 // such as log(text, text). A text that calls one looks like a read. Overloads is safe for
 // concurrent use.
+//
+// A call is taken for a read if the server refuses the query, or needs more than 0.1 s for it after the
+// caller's context has ended.
 type Overloads struct {
 	topology *topology.Topology
 	clock    topology.Clock

@@ -34,6 +34,9 @@ func (f *Fence) Methods(n *topology.Node) Methods {
 
 // Examine chooses the Methods of a node. It returns an error if the configured method can't be
 // used on the node, or if the examination was interrupted; see Interrupted.
+//
+// commit_fence=auto prefers an installed table even for transactions on the simulator, with
+// wal_level=logical, behind Pgpool-II, and for a role that may not call the functions that xid needs.
 func (f *Fence) Examine(ctx context.Context, n *topology.Node, conn *pgconn.PgConn) error {
 	if err := n.DetectPgpool(ctx, conn); err != nil {
 		return err

@@ -316,6 +316,8 @@ func hasStandbys(n *topology.Node) bool { return n.Profile().Timeline != "" }
 // wait for them, the transaction is visible on the primary, but a failover would lose it. To
 // wait again, awaitStandby commits an abort marker for an unused ID. When the server responds,
 // the standbys have that commit and all earlier ones.
+//
+// After a promotion the new primary decides, so a commit that only the old primary has counts as aborted.
 func (f *Fence) awaitStandby(ctx context.Context, n *topology.Node, conn *pgconn.PgConn, settings ...string) (outcome.Outcome, error) {
 	dummyID := newID()
 	return confirmReplicated(conn, func() error {

@@ -23,6 +23,10 @@ import (
 // A plain cap on attempts doesn't do as well. A low one fails closures that read the version
 // again, and a high one makes a stale call take seconds. If raised conflicts simply count as
 // contention, stale calls delay the transactions of other rows by seconds.
+//
+// The retries end after six attempts with the same input, or after three if those have taken a second. With a
+// changing input, or a transient RAISE, they end after 24 retries. A 40001 from a function in another
+// language than PL/pgSQL counts as the server's own conflict.
 const (
 	// maxRepeats attempts with the same input, spaced by repeatDelay, span 0.2 s. That lets
 	// a competing transaction finish that had started before the first conflict.

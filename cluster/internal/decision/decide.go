@@ -149,6 +149,10 @@ func errorFacts(f *Facts) sqlstate.Facts {
 // PostgreSQL holds interrupts back during a commit, and reports a cancel request or a timeout at
 // its next check, for example when it logs the statement's duration. By the simple protocol, and
 // for COMMIT, the last command tag follows the commit. Otherwise the commit follows the tag.
+//
+// The outcome is also unknown if the error follows the warning 08007, or comes from a batch that has run
+// CALL, DO, COMMIT or COMMIT PREPARED. So it is if a deferred trigger raises 40003, or a code of the classes
+// 08, 58, HV or XX.
 func mayFollowCommit(f *Facts) bool {
 	req := &f.Request
 	switch {

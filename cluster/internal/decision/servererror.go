@@ -73,6 +73,10 @@ func isRelayed(e *pgconn.PgError) bool {
 
 // suggestsOutdatedTypes reports whether a statement may have been prepared for tables that
 // have changed since. Its parameters keep their old types, so it would fail for ever.
+//
+// An internal error (XX000) is retried only for a statement whose description was cached, so not for an Exec
+// without arguments or the first run of a Stmt. A cached call of a function that has got a new signature
+// beside its old one may fail once, as with pgx.
 func suggestsOutdatedTypes(v sqlstate.Verdict, code string) bool {
 	if v.Kind != sqlstate.Unclassified && v.Kind != sqlstate.ServerFault {
 		return false
@@ -115,6 +119,10 @@ func suggestsChangedColumns(e *pgconn.PgError) bool {
 
 // needsPrimary reports whether a standby's error may mean that only a primary can run the
 // statement: a standby has no SERIALIZABLE transactions, unlogged tables or WAL functions.
+//
+// While every writer is down, an unsupported feature fails with the standby's error. If SERIALIZABLE is the
+// default, a standby that doesn't report in_hot_standby, as before PostgreSQL 14, also logs an error for each
+// connection.
 func needsPrimary(code string) bool {
 	return code == sqlstate.FeatureNotSupported || code == sqlstate.ObjectNotInPrerequisiteState
 }

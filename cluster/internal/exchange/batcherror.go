@@ -12,6 +12,10 @@ import (
 
 // This file has the errors of a batch that fails before it is sent. errors.As finds a
 // pgx.ErrPreprocessingBatch in them. That is made only on demand, because it takes a stub connection.
+//
+// As with pgx, the error has a prefix if a batch names a missing table or column, and so has that of
+// CopyFrom. Unlike pgx, a batch adds none for an unknown command, DDL, CALL or an entry of several commands.
+// Such a command reports its mistake with its result if it has no arguments.
 
 // batchDescribeError returns the error of a batch whose statement sql couldn't be described.
 func batchDescribeError(sql string, err error) error {

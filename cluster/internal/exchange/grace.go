@@ -13,6 +13,18 @@ import (
 )
 
 // This file says which exchanges may outlast their context (cancel_grace), and what they then report.
+//
+// Logins, Ping, Prepare, DDL, COPY, a Listener, a hedge and a wait for an advisory lock on the DB get no
+// grace. No grace begins once the caller has got rows, and rows that come during a grace must be read before
+// it ends. A transaction gets none once it has called Rows.Conn on its own rows.
+//
+// Through database/sql, a query or a statement in a transaction gets none if it may commit, or calls a
+// function of the program. A query with a hidden write counts as a read, so its write commits although the
+// call fails with DefinitelyAborted.
+//
+// A call may return later than its grace: by a ROLLBACK, by the query for Pgpool-II, by the commit fence, and
+// by up to 0.1 s for a read that calls a built-in function. A causality token doesn't learn the position of a
+// write that ends during a grace, so its next read first asks a writer.
 
 // allowGrace is called once the text is classified, or before a COMMIT.
 func (x *Exchange) allowGrace() {

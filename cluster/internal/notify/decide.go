@@ -35,6 +35,8 @@ func (v Verdict) String() string { return [...]string{"unknown", "retry", "give 
 
 // promotionTimeout is how long a new listener waits for one of its standbys to be promoted. A program
 // may start during a switchover, which takes some seconds.
+//
+// The listener then returns ErrCannotListen, unless it has listened before.
 const promotionTimeout = 30 * time.Second
 
 // Decide returns what follows a failure.

@@ -14,6 +14,10 @@ import (
 // With Docker or a headless service of Kubernetes, a server's name disappears with the server, and comes
 // back with it. So a failed lookup of a node's name is an outage of its address, like a closed port, even
 // if the name doesn't exist. This file tells such a failure from the other errors of a login.
+//
+// A mistyped name looks the same. As the only name, it fails a call after about a second, but RunTx and Retry
+// with a deadline try until that ends. A mistyped primary beside a standby delays a write until its deadline,
+// or by up to 30 s if it has none.
 
 // lookupError is an error of a node's LookupFunc. A program's own resolver may return errors of any type.
 type lookupError struct{ error }

@@ -124,6 +124,9 @@ func (tr *trialRunner) wasRefusedSince(at int64) bool {
 
 // standbyRedialInterval is how often a working standby is dialed while the list's own writer is missing. Its
 // open session shows a promotion. Only an address that moves to the new primary needs a login.
+//
+// So if a standby's address moves to the new primary while the writer's address stays down, the driver
+// notices that up to 3 s late.
 const standbyRedialInterval = 3 * time.Second
 
 // standbyRedialPause returns the least time between the dials of two trials.

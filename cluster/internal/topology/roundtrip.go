@@ -8,6 +8,9 @@ import (
 
 // The driver's fixed waits are meant for a near server. This file has what they add for a distant one:
 // the round trips of the work that they wait for.
+//
+// With a round trip of a second or more, probes count as late, and the first login may be begun twice. Calls
+// still succeed.
 
 const (
 	// LoginRoundTrips is what a new connection may need: the dial, two round trips for the request for

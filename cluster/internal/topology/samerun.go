@@ -14,6 +14,10 @@ const sameRunTimeout = time.Second
 
 // StillTakesWrites reports whether a new login reaches the same run of the node's server, and that takes writes.
 // A server refuses logins with 57P03 before it ends its sessions for a shutdown. The result is false without an answer.
+//
+// After true, a plain transaction's first write isn't repeated, because an operator has probably terminated
+// it. It is still repeated if a new login takes more than a second, if it was waiting for the table behind a
+// view, on Aurora, and by RunTx. So an operator should stop such work with pg_cancel_backend.
 func (n *Node) StillTakesWrites(ctx context.Context) bool {
 	if !n.Profile().Processes {
 		return false

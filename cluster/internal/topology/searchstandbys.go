@@ -57,6 +57,10 @@ const loginDefaultQuery = "select case when pg_catalog.pg_is_in_recovery() then 
 
 // poolerDefaultQuery is loginDefaultQuery for a pooler whose login has reported "on". The pooler may have run a SET
 // before that, as with PgBouncer's connect_query. Without any SET its report is out of date.
+//
+// With a login hook, a connect_query thus makes a primary count as read-only only if the pooler reports the
+// parameter, which needs PostgreSQL 14. PgBouncer keeps reporting the value of its first server session until
+// it is restarted. If that was on, a hook's own setting counts too.
 const poolerDefaultQuery = "select case when pg_catalog.pg_is_in_recovery() then 'on' else " +
 	"(select case when s.source = 'session' then 'on' else s.reset_val end " +
 	"from pg_catalog.pg_settings s where s.name = 'default_transaction_read_only') end"

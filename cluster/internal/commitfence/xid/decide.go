@@ -108,6 +108,15 @@ const (
 // Decide returns Committed or DefinitelyAborted if the response proves it. Otherwise it
 // returns CommitSent and the reason. sameNode is set if the response comes from the address at
 // which the transaction ran.
+//
+// The outcome stays unknown if the ID is too old for the server to remember, or if the server has crashed and
+// reports it as committed. A promoted standby must be shown to have received the ID. That fails if the
+// standby lagged, if wal_level is logical, if PUBLIC may not call pg_logical_emit_message, or if the old
+// primary kept committing after its last response to this pool. After a restart or promotion, the role needs
+// pg_control_system and pg_control_checkpoint.
+//
+// The outcome also stays unknown while the transaction stays open: its node is frozen, it waits for a standby
+// or a foreign server, it runs behind Pgpool-II, or the role may not terminate its own sessions.
 func (r *Receipt) Decide(resp Response, sameNode bool) (outcome.Outcome, error) {
 	was, now := r.server.history, resp.history
 	// The results of Examine apply to the transaction only if both saw the same run.

@@ -23,7 +23,8 @@
 //
 // # The price of inferring the lifetime
 //
-// limits.md and wrappers.md in docs/reference have the cases that a program can act on. Besides those:
+// docs/reference/limits.md and docs/guides/wrappers.md have the cases that a program can act on. Besides
+// those:
 //
 //   - A lifetime that is shorter than a statement looks like SetMaxIdleConns(0). A handle that expires
 //     in use looks like a surplus one if database/sql is at its idle limit when the handle returns, or

@@ -20,6 +20,14 @@ const surplusDelay = 5 * time.Millisecond
 //     older than the greatest age that an open handle has proven.
 //  2. A busy pool closes surplus handles before they prove much. So Admit reserves room for the
 //     oldest handle within database/sql's idle limit.
+//
+// A lifetime below 2 s applies only after the driver has seen a handle expire. If SetMaxIdleConns is 0, each
+// connection is replaced every 2 s, whatever the lifetime is. Behind a wrapper without IsValid, that happens
+// unless it is at least the number of busy goroutines. If only ResetSession is missing, and the program holds
+// as many connections as SetMaxIdleConns allows, the other connections may be replaced every 0.1 s.
+//
+// If several DBs share a connector, the longest lifetime may apply to all of them. A lifetime that the
+// program lowers applies only after the older handles have closed.
 type Set struct {
 	// open holds *Handle, oldest first.
 	open list.List

@@ -78,6 +78,10 @@ type Allotment struct {
 //
 // Both rules would let a slow node hold all the work, so they compare it with the other nodes that the same
 // work can use.
+//
+// A connection beyond the first 16 closes after 30 s without use, and its slot goes with it. If the callers
+// become more while their work becomes much longer, the pool may stay too small for some seconds. Two busy
+// programs can fill a server together, and do so again after FullServerPause.
 func NextSlots(f SlotFacts, n NodeSlots) Allotment {
 	a := f.earnedSlots(n)
 	a.Slots = max(min(max(a.Slots, f.Base+f.slotsForLongLeases(n)), f.Handles), f.Base)

@@ -5,6 +5,10 @@ import "time"
 // A standby may have replayed more of the old primary's log than the promoted server has. It can't follow
 // that server, and shows commits that the failover has discarded. Its position is the highest of all, so
 // it seems to lack nothing. This file recognises such a standby.
+//
+// That takes about three probes, and needs the promoted server in the list, and an address for each standby.
+// If the promoted server's own log passes the standby's position before then, the standby looks like any that
+// is behind, and may return the discarded commits for as long as max_lag.
 
 // divergence is what the comparison of a standby with its primary has shown.
 type divergence struct {

@@ -13,6 +13,12 @@ import (
 // Standbys replay the primary's log at their own pace, so a read on a second one may miss a row that
 // the first has shown. This file says which servers target_session_attrs accepts, and which of them
 // keeps the work.
+//
+// As in libpq, what a hook sets doesn't make a primary read-only. Other servers get only work that names them
+// with WithNode. The work doesn't move back when another standby returns, and its reads aren't hedged. A host
+// name with several addresses is one node, whose connections go to the primary if that is among them.
+// read_from and commit_fence have no effect with such a target, and read_from=writers is an error.
+// PGLOADBALANCEHOSTS counts only with such a target.
 
 // StandbyPolicy is the part of a Policy that chooses among standbys.
 type StandbyPolicy struct {

@@ -10,6 +10,11 @@ import (
 
 // A server on a higher timeline proves that the primaries on lower ones have been replaced. This
 // file keeps that proof. Time doesn't end it: an old primary loses writes for as long as it runs.
+//
+// An old primary gets work again when its address leads to a standby, or to a primary on the new timeline or
+// a later one. A restored cluster needs no Reset if one of its servers is a standby, and each has an address
+// of its own. Two proxies that were first seen after a failover look like such a cluster if both move back,
+// one to the old primary and one to its standby.
 
 // timelines is what is known about the timelines of one system.
 type timelines struct {

@@ -10,6 +10,11 @@ import (
 // Logical replication forms a graph: changes flow from the server that has a slot to the
 // server that has a feed of the same name. Slots that no member reads, such as those of change
 // data capture, aren't part of it.
+//
+// A ring looks like a chain unless all its members are listed. A subscriber may get writes if the program has
+// never reached its provider: while the subscription is streaming, if the subscriber has a slot that no
+// listed node reads, or with pglogical on Aurora. A subscriber whose unlisted provider is down gets no writes
+// if a listed standby has never answered either.
 
 // isOneWaySubscriber reports whether node i subscribes to another member, and its own writes
 // reach no cycle of the graph. Such writes end at subscribers that take no writes either. The

@@ -12,6 +12,9 @@ import (
 // A pooler in session mode assigns a server session to a connection from its first statement
 // until it is closed. Other clients wait meanwhile, and the pooler doesn't report that. So
 // the pool rotates its sessions: it closes one now and then to let other programs in.
+//
+// That happens every 2 s even if no client waits. Each time, one caller may wait for eight round trips, which
+// costs some throughput if the pooler is far away.
 const (
 	// uncontendedRotation is the rotation interval while new connections get a session at
 	// once. It detects waiting clients at the cost of one login, about a millisecond of the

@@ -135,6 +135,8 @@ func (c *deadlineConn) Read(b []byte) (int, error) {
 
 // Write implements net.Conn. If the transport's Write can't be interrupted, all of b counts
 // as written, because it may still arrive, and later calls fail.
+//
+// If that Write outlasts its call, the connection keeps its place in the pool for 15 s.
 func (c *deadlineConn) Write(b []byte) (int, error) {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()

@@ -10,6 +10,9 @@ import (
 const (
 	// minUploadBytes is the size from which a request counts as an upload. A smaller one fits in TCP's
 	// initial window, and delays no probe for long.
+	//
+	// An upload can fill a slow link. The node is then Suspect and other nodes get the new work, but its
+	// sessions go on.
 	minUploadBytes = 12_000
 	// rateMargin is how many times slower than its last upload a link may become, as when other
 	// programs begin to share it.

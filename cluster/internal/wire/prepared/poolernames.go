@@ -22,6 +22,14 @@ import (
 // a statement is called shared. Its text is first described without a name, which gives the present types.
 // The named text then declares them, and ends with a comment that stands for its columns and parseSettings.
 // So a client whose description differs gets another statement.
+//
+// A statement can still fail once with 0A000, after a change of a column's collation, or after a column has
+// been changed and changed back. The pool then runs that text without a name. An Exec without arguments gets
+// no name, and neither do the statements of a wrapper that makes settings, or those after a setting in a
+// batch. A new text takes one more round trip on each connection.
+//
+// A literal time keeps its first zone despite a SET LOCAL TIME ZONE that the driver can't see, as in a
+// function earlier in the same batch.
 
 // PoolerNames is what a pool has learned about the shared statements of its poolers. It is safe for
 // concurrent use. With nil, no statement is named behind a pooler.

@@ -200,7 +200,7 @@ func (c *loadClient) call(work time.Duration, run func(id int64) error) error {
 }
 
 // expiredAfterReuse reports whether a handle has expired since one was first reused. An earlier expiry
-// may look like SetMaxIdleConns(0), so limits.md excludes it. The caller holds c.mu.
+// may look like SetMaxIdleConns(0), so the promise excludes it. The caller holds c.mu.
 func (c *loadClient) expiredAfterReuse() bool {
 	s := c.db.Stats()
 	if !c.reused {
