@@ -91,7 +91,13 @@ const (
 	Locks
 )
 
-func (f *Facts) level() Level { return f.Use.Level(f.InTx) }
+func (f *Facts) level() Level {
+	placesWork := f.Event == BeforeStatement || f.Event == BeforeSend
+	if placesWork && f.Use.RanForEffect && !f.Use.Inherited {
+		return HasState
+	}
+	return f.Use.Level(f.InTx)
+}
 
 // followsWork reports whether the session may give up its connection for the work's target.
 func (f *Facts) followsWork() bool {

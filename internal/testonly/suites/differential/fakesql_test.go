@@ -35,6 +35,8 @@ const (
 	setTimeoutSQL    = "set lock_timeout = '1s'"
 	// setTenantSQL is followed by a name.
 	setTenantSQL = "set app.tenant = "
+	// callSQL calls a function of the program, which may leave state.
+	callSQL = "select set_tenant()"
 	// lockSQL never waits.
 	lockSQL   = "select pg_advisory_lock(1)"
 	unlockSQL = "select pg_advisory_unlock_all()"
@@ -344,6 +346,8 @@ func sessionStatement(sql string) *fakeStatement {
 		return command("SET", func(s *fakeSession) { s.hasTimeout = true })
 	case strings.HasPrefix(sql, setTenantSQL):
 		return command("SET", func(s *fakeSession) { s.tenant = sql[len(setTenantSQL):] })
+	case sql == callSQL:
+		return command("SELECT 0", func(*fakeSession) {})
 	case sql == lockSQL:
 		return command("SELECT 0", func(s *fakeSession) { s.hasLock = true })
 	case sql == allowWritesSQL:
