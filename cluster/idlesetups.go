@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // idleSetups has the DB settings of a Pool, which has no handles to keep them. Each entry stands for an idle
@@ -39,6 +40,8 @@ func (p *idleSetups) take(maxConns int, expired func(settingTerm) bool) setupLoa
 	loan := setupLoan{setup: p.list[last], taken: true}
 	if maxConns > 1 {
 		p.setLocked(slices.Delete(p.list, last, last+1))
+	} else {
+		p.list[last].term.idleSince = time.Time{}
 	}
 	return loan
 }
@@ -52,6 +55,9 @@ func (p *idleSetups) put(maxConns int, loan setupLoan, now handleSetup) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if maxConns == 1 && entry.commands == loan.setup.commands { // another checkout may have changed them meanwhile
+		if len(p.list) > 0 {
+			p.list[0].beginIdleTime()
+		}
 		return
 	}
 	list := append(p.list, entry)

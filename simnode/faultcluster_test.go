@@ -257,7 +257,7 @@ func TestProbesUseUpNoFault(t *testing.T) {
 		sim.RequireFired(t)
 		var probed atomic.Int32
 		defer sim.Intercept(hook.Set{After: func(hook.Statement, hook.Result) { probed.Add(1) }})()
-		armed(t)(sim.Fail(simnode.Statements("%").Nth(2), "22012", 1))
+		armed(t)(sim.Fail(simnode.Statements("%").Nth(3), "22012", 1)) // after the two SETs
 		db := drivertest.OpenSim(t, sim, inMemory, params...)
 		defer func() { require.NoError(t, db.Close()) }()
 		require.NoError(t, db.PingContext(t.Context()))
@@ -267,7 +267,9 @@ func TestProbesUseUpNoFault(t *testing.T) {
 		require.NoError(t, err)
 		_, err = conn.ExecContext(t.Context(), "set lock_timeout = 5")
 		require.NoError(t, err, "%v", sim.Events())
-		require.NoError(t, conn.Close()) // the driver resets the session
+		require.NoError(t, conn.Close())                             // the driver resets the session
+		_, err = db.ExecContext(t.Context(), "set lock_timeout = 7") // the driver reads the value back
+		require.NoError(t, err, "%v", sim.Events())
 		<-time.After(watch)
 		require.NoError(t, db.PingContext(t.Context()))
 		require.Zero(t, lastFault(sim).Hits, "%v", sim.Events())
