@@ -47,14 +47,14 @@ const (
 	sleepingRead  = "select 1 from pg_sleep($1)"
 )
 
-// BenchmarkDeadlines prints the figures of "Tight deadlines" in docs/benchmarks.md. It begins calls at a fixed
+// BenchmarkDeadlines prints the figures of "Tight deadlines" in figures.md. It begins calls at a fixed
 // rate, whether or not earlier ones have ended. Their statements sleep for a log-normal time, the same for each
 // client. A call is possible if its statement is shorter than the deadline. Its lateness counts from the deadline.
 //
 //	go test ./driver -run '^$' -bench 'Deadlines/load' -benchtime 1x -count 3 -timeout 20m
 //	go test ./driver -run '^$' -bench 'Deadlines/cost' -benchtime 300x -count 3
 //
-// The figures of "A full pool" come from benchFullPool:
+// The figures of "A full pool" in docs/benchmarks.md come from benchFullPool:
 //
 //	go test ./driver -run '^$' -bench 'Deadlines/full' -benchtime 1x -count 3
 func BenchmarkDeadlines(b *testing.B) {

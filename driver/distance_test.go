@@ -23,7 +23,7 @@ import (
 )
 
 // BenchmarkAtADistance compares the driver with pgx's stdlib on nodes that are milliseconds away, and
-// prints the figures of "At a distance" in docs/benchmarks.md. It takes about six minutes:
+// prints the figures of "At a distance" in figures.md. It takes about six minutes:
 //
 //	go test ./driver -run '^$' -bench AtADistance -benchtime 1x -v
 //

@@ -2,6 +2,6 @@
 // with no key and no retry. One is a shop on GORM, the other a job queue with SKIP LOCKED.
 //
 // TestOnSimulator checks their outcomes in virtual time. With the flag -measure, TestMeasure runs
-// them beside pgx on real clusters, and prints the tables of "An unchanged program" in
-// docs/internals/measurements.md. Open load_test.go first.
+// them beside pgx on real clusters, and prints the tables of figures.md.
+// Open load_test.go first.
 package unchanged
