@@ -7,8 +7,7 @@ import (
 	"github.com/anywriter/anywriter/internal/meshrecord"
 )
 
-// links is the logical replication of the listed servers. Several servers may have slots of one name, so
-// each subscription accounts for only one slot.
+// links is the logical replication of the listed servers.
 type links struct {
 	// members counts the servers for which isMember holds.
 	members int
@@ -19,21 +18,16 @@ type links struct {
 }
 
 func linksOf(reports []meshrecord.Report) (l links) {
+	var feeds, slots []string
 	for _, r := range reports {
-		l.unreadSlots = append(l.unreadSlots, slices.Sorted(maps.Keys(r.Slots))...)
+		feeds = append(feeds, r.Feeds...)
+		slots = append(slots, slices.Sorted(maps.Keys(r.Slots))...)
 		if isMember(r) {
 			l.members++
 		}
 	}
-	for _, r := range reports {
-		for _, feed := range r.Feeds {
-			if i := slices.Index(l.unreadSlots, feed); i >= 0 {
-				l.unreadSlots = slices.Delete(l.unreadSlots, i, i+1)
-			} else {
-				l.strayFeeds++
-			}
-		}
-	}
+	l.unreadSlots = meshrecord.Unmatched(slots, feeds)
+	l.strayFeeds = len(meshrecord.Unmatched(feeds, slots))
 	return l
 }
 
