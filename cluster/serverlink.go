@@ -10,7 +10,6 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
-	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -65,14 +64,6 @@ func (l *serverLink) disown() { l.lease, l.conn = topology.Lease{}, nil }
 
 func (l *serverLink) lostError() error { return fmt.Errorf("%w: %w", ErrSessionLost, l.lost) }
 
-// beginWork counts work on the connection's node if it writes, and returns its facts and its target after that.
-func (l *serverLink) beginWork(work *workload) (nodestate.Work, nodestate.Target) {
-	facts, t := work.Facts(), work.cluster.topology
-	facts.Keyed = facts.Keyed || work.route.choice.Keyed
-	l.lease.BeginWrite(t.TargetOf(facts))
-	return facts, t.TargetOf(facts)
-}
-
 // gatherIfUnrepeatable is called when an autocommit write outside Retry ends. If its conflict can't be
 // retried, the pool's writes gather. Further writes that would fail alike keep them together.
 //
@@ -92,7 +83,7 @@ func (l *serverLink) gatherIfUnrepeatable(o *operation) {
 	}
 }
 
-// endWrite ends the write of beginWork, unless the server's transaction is still open.
+// endWrite ends the write of Session.beginWork, unless the server's transaction is still open.
 func (l *serverLink) endWrite() {
 	if l.lease.Writing() && !l.inTx() {
 		l.lease.EndWrite()
