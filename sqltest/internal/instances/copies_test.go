@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
+	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
 // TestMeshCopies shows that a copy of a server or of its record makes no second writer, and stops no writes.
@@ -36,7 +37,8 @@ func runTool(t testing.TB, s *server, input []byte, name string, args ...string)
 }
 
 // listFirst makes all instances prefer servers that are no members. One instance hears from those long before
-// the members answer. Without engine=mesh, it waits only 3 s for a sign that the servers are a mesh.
+// the members answer, and then from none of the members. Without engine=mesh or the table, it waits only 3 s
+// for a sign that the servers are a mesh.
 func (f *fleet) listFirst(t testing.TB, strangers ...*server) {
 	t.Helper()
 	listed := append(strangers, f.members()...)
@@ -49,8 +51,30 @@ func (f *fleet) listFirst(t testing.TB, strangers ...*server) {
 		f.awaitWriter(t, f.first)
 	}
 	startSlowly(f.job.DSN, 1200*time.Millisecond)
-	startSlowly(dsn(listed, "writer_order=listed", "engine=mesh"), 4500*time.Millisecond)
+	f.loseMembers(t, dsn(listed, "writer_order=listed", "engine=mesh"))
+	if f.hasTable {
+		f.loseMembers(t, dsn(listed, "writer_order=listed"))
+	}
 	f.begin(t)
+	holdFor(t, noticeSeconds)
+}
+
+// loseMembers closes the ports of all members to one instance, and then starts it again. It must write nowhere.
+func (f *fleet) loseMembers(t testing.TB, dsn string) {
+	t.Helper()
+	paths := make([]*faultproxy.Proxy, len(f.servers))
+	for i, s := range f.servers {
+		paths[i], dsn = proxyFor(t, s, dsn)
+	}
+	f.start(t, 0, dsn)
+	f.awaitWriter(t, f.first)
+	for _, path := range paths {
+		require.NoError(t, path.Close())
+	}
+	holdFor(t, noticeSeconds)
+	f.start(t, 0, dsn)
+	c := f.awaitCall(t, time.Time{}, func(c call) bool { return isWrite(c) && c.Instance == f.job.Instance })
+	require.Contains(t, c.Err, "the one writer: ", "port %d", c.Port)
 	holdFor(t, noticeSeconds)
 }
 

@@ -2,6 +2,7 @@ package instances
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -97,6 +98,8 @@ func TestMeshFaults(t *testing.T) {
 		{name: "backend crashes", play: backendCrashes, only: withTable},
 		{name: "no key", play: noKeyIsSet, on: subscriptions{}},
 		{name: "PgBouncer", play: behindPgBouncer},
+		{name: "PgBouncer with one server connection", play: poolerHasOneConnection, only: withTable},
+		{name: "prepared transaction", play: transactionIsPrepared},
 		{name: "start behind PgBouncer while the writer is down", play: startBehindPgBouncer, only: withTable},
 		{name: "start while a reserve is down", play: startWhileReserveIsDown},
 	})
@@ -442,10 +445,13 @@ func noKeyIsSet(t testing.TB, f *fleet) {
 }
 
 // usePgBouncer puts a pooler in transaction mode before each server.
-func (f *fleet) usePgBouncer(t testing.TB) {
+func (f *fleet) usePgBouncer(t testing.TB) { f.usePgBouncerWith(t, map[string]string{}) }
+
+func (f *fleet) usePgBouncerWith(t testing.TB, settings map[string]string) {
+	settings["pool_mode"], settings["server_login_retry"] = "transaction", "1"
 	for _, s := range f.servers {
 		s.authenticateBy(t, "trust")
-		b := s.Bouncer(t, pgtest.BouncerOptions{Users: []string{"app"}, Settings: map[string]string{"pool_mode": "transaction", "server_login_retry": "1"}})
+		b := s.Bouncer(t, pgtest.BouncerOptions{Users: []string{"app"}, Settings: settings})
 		f.job.DSN = strings.Replace(f.job.DSN, s.Addr(), b.Addr(), 1)
 	}
 }
@@ -454,6 +460,30 @@ func behindPgBouncer(t testing.TB, f *fleet) {
 	f.usePgBouncer(t)
 	writerIsKilled(t, f)
 	f.handOverAndBack(t)
+}
+
+// All instances share one session on each server, so an instance that kept it would stop the others. A session's
+// lock would make other poolers keep it.
+func poolerHasOneConnection(t testing.TB, f *fleet) {
+	f.usePgBouncerWith(t, map[string]string{"default_pool_size": "1"})
+	writerIsReadOnly(t, f)
+	for _, s := range f.servers {
+		assert.Equal(t, 1, value[int](t, s, "select count(*) from pg_stat_activity where usename = 'app'"))
+		assert.Zero(t, value[int](t, s, "select count(*) from pg_locks where locktype = 'advisory'"))
+	}
+}
+
+// A prepared transaction has no session, and its update reaches the other servers only at its commit.
+func transactionIsPrepared(t testing.TB, f *fleet) {
+	f.first.exec(t, "alter system set max_prepared_transactions = 1")
+	f.revive(t, f.first)
+	f.begin(t)
+	f.first.exec(t, fmt.Sprintf("begin; with recorded as (insert into updates values (%d, 0, 0)) "+
+		"update counters set n = n + 1 where run = %[1]d; prepare transaction 'raise'", f.job.Run))
+	setReadOnlyAtOnce(t, f.first)
+	f.awaitFailedWrites(t, "prepared transaction")
+	f.first.exec(t, "commit prepared 'raise'")
+	f.awaitWriter(t, f.second, f.third)
 }
 
 // A pooler without its server looks like one whose path to the server has failed.

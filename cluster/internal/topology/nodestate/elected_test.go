@@ -30,8 +30,10 @@ func TestWhereTheWriterIsElected(t *testing.T) {
 		"pgactive":                          {engine: "pgactive", want: true},
 		"PGD":                               {engine: "pgd", want: true},
 		"engine=independent":                {engine: "pglogical", policy: Policy{Engine: "independent"}, linked: true},
+		"the table proves a mesh":           {engine: "postgres", policy: Policy{Elected: Elected{Evidence: Evidence{HasTable: true}}}, silent: true, want: true},
+		"a peer overrules a chain":          {engine: "pglogical", policy: Policy{Elected: Elected{Evidence: Evidence{IsChain: true}}}, linked: true, want: true},
 		"one server only may be a mesh":     {engine: "postgres", linked: true, silent: true},
-		"one server's record proves a mesh": {engine: "postgres", policy: Policy{Elected: Elected{HasRecords: true}}, linked: true, silent: true, want: true},
+		"one server's record proves a mesh": {engine: "postgres", policy: Policy{Elected: Elected{Evidence: Evidence{HasRecords: true}}}, linked: true, silent: true, want: true},
 	} {
 		cluster := newCluster(t, 2)
 		cluster.policy = c.policy
@@ -89,7 +91,7 @@ func TestFirstHostWithoutLinksWaitsForTheOthers(t *testing.T) {
 // An operator has dropped b's subscription to a, in order to create it again.
 func TestMissingSubscriptionEndsNoElection(t *testing.T) {
 	c := newCluster(t, 2)
-	c.policy = Policy{Engine: "mesh", DeclaresMesh: true, Elected: Elected{Writer: "a", Ready: true, HasRecords: true, Recorded: "a\nb\n"}}
+	c.policy = Policy{Engine: "mesh", DeclaresMesh: true, Elected: Elected{Writer: "a", Ready: true, Evidence: Evidence{HasRecords: true, Recorded: "a\nb\n"}}}
 	c.review(0, identified(t, "", "a/1"), Probed{SelfReport: role.SelfReport{Role: role.Writer, RunID: "a", UpstreamSlots: "ba"}}, up)
 	c.review(1, identified(t, "", "b/1"), Probed{SelfReport: role.SelfReport{Role: role.Writer, RunID: "b", Slots: "ba"}}, up)
 	require.True(t, c.nodes[0].Subscriber())
@@ -97,7 +99,7 @@ func TestMissingSubscriptionEndsNoElection(t *testing.T) {
 }
 
 func TestReserveAndItsStandbyElectToo(t *testing.T) {
-	c := clusterOf(t, "W S", Policy{Engine: "mesh", DeclaresMesh: true, Elected: Elected{HasRecords: true, Recorded: "a\n"}})
+	c := clusterOf(t, "W S", Policy{Engine: "mesh", DeclaresMesh: true, Elected: Elected{Evidence: Evidence{HasRecords: true, Recorded: "a\n"}}})
 	require.Empty(t, c.oneWriter())
 }
 
