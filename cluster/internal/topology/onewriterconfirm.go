@@ -104,6 +104,24 @@ func (t *Topology) electionError(waited time.Duration, cause error) *Unavailable
 	return e
 }
 
+// describeElection says what a search that has failed was waiting for, or returns "" if that wasn't an elected writer.
+func (s *search) describeElection() string {
+	switch v := s.topology.view.Load(); {
+	case s.Node != "":
+		return ""
+	case v.elected.Why != "":
+		return v.elected.Why
+	case s.awaitedElection != "":
+		return "it has only just been found; before that: " + s.awaitedElection
+	case !v.elects || !s.needsElectedWriter():
+		return ""
+	case v.oneWriterPending:
+		return "the former writer takes no writes"
+	default:
+		return "it is " + v.pinnedOneWriter.addr + ", and the call was waiting for a connection to it"
+	}
+}
+
 // electionReason returns the line of an error that says what the election waits for.
 func electionReason(why string) NodeReason { return NodeReason{Addr: "the one writer", Reason: why} }
 

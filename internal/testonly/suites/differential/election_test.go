@@ -1,8 +1,12 @@
 package differential_test
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
+	"net"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -140,6 +144,59 @@ func TestWriteThatWaitsForAHandoverSaysSo(t *testing.T) {
 			require.ErrorContains(p.t, err, "that are open on db1:5432 must end first")
 		}
 	})
+}
+
+func TestWriteThatWaitsForTheNewWritersLoginSaysSo(t *testing.T) {
+	onMesh(t, "", func(p *meshProgram) {
+		p.holdOnSecond()
+		p.env.apply(func(e *environment) { e.addresses[1].dialTime = time.Second })
+		_, err := p.write(p.db, 300*time.Millisecond)
+		require.ErrorContains(p.t, err, "the one writer: it is db1:5432, and the call was waiting for a connection to it")
+	})
+}
+
+// writerConn counts the bytes that the client sends on a connection, from its first INSERT on.
+type writerConn struct {
+	net.Conn
+	hasWritten atomic.Bool
+	sent       *atomic.Int64
+}
+
+func (c *writerConn) Write(b []byte) (int, error) {
+	if c.hasWritten.Load() || bytes.Contains(b, []byte(insertSQL)) {
+		c.hasWritten.Store(true)
+		c.sent.Add(int64(len(b)))
+	}
+	return c.Conn.Write(b)
+}
+
+// A list of one host has no election. The writes go on for longer than a report is valid.
+func TestElectionAddsNoByteToAWrite(t *testing.T) {
+	const writes, warmUp = 50, 10 // at first, a probe may borrow the connection
+	sentWith := func(targets ...target) (perWrite []int64) {
+		var sent atomic.Int64
+		virtualtime.Test(t, func(t *testing.T) {
+			env := newEnvironment(t, setup{servers: 2, targets: targets, front: noPooler, replication: pglogicalMesh})
+			config, err := cluster.ParseConfig(env.dsn())
+			require.NoError(t, err)
+			config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				conn, err := env.dial(ctx, network, addr)
+				return &writerConn{Conn: conn, sent: &sent}, err
+			}
+			p := &meshProgram{t: t, env: env, db: sql.OpenDB(driver.NewConnector(config))}
+			defer func() { require.NoError(t, p.db.Close()) }()
+			for range writes {
+				p.writesGoTo(0, p.db)
+				virtualtime.Sleep(100 * time.Millisecond)
+				perWrite = append(perWrite, sent.Swap(0))
+			}
+			require.Equal(t, len(targets) > 1, drivertest.ClusterOf(t, p.db).Stats().Placement.Elected)
+		})
+		return perWrite[warmUp:]
+	}
+	alone := slices.Min(sentWith(0)) // an only server's probes share the connection
+	require.Positive(t, alone)
+	require.Equal(t, []int64{alone}, slices.Compact(sentWith(0, 1)))
 }
 
 func TestReadsElectNoWriter(t *testing.T) {
