@@ -271,7 +271,11 @@ func (e *events) retry(n *topology.Node, kind sqlstate.Kind) {
 }
 
 func (e *events) resolved(n *topology.Node, out Outcome, took time.Duration) {
-	e.log.Load().Info("anywriter: lost commit resolved", "node", n.Addr(), "outcome", out.String(), "took", took)
+	if out == CommitSent {
+		e.log.Load().Warn("anywriter: the outcome of a lost commit is unknown", "node", n.Addr(), "took", took)
+	} else {
+		e.log.Load().Info("anywriter: lost commit resolved", "node", n.Addr(), "outcome", out.String(), "took", took)
+	}
 	e.notify("Resolved", func(l *EventListener) {
 		if l.Resolved != nil {
 			l.Resolved(n.Addr(), out, took)

@@ -182,6 +182,10 @@ func (tr *trialRunner) try(hookCtx context.Context, mayDial bool) {
 		n.perform(nodestate.Effects{ProbeNow: true})
 		return
 	}
+	if state.FenceRefusal != nil && state.Health.State.Serving() { // a session of the pool may have another role
+		n.perform(nodestate.Effects{ProbeNow: true})
+		return
+	}
 	if !state.WorkingAlias() && state.Role.Role != role.Superseded {
 		r := connRequest{caller: logins.Trial}
 		if !mayDial {

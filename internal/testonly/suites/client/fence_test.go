@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"net"
 	"strings"
@@ -207,6 +208,8 @@ func TestFenceStaysUnknown(t *testing.T) {
 			cancel()
 		})
 		defer sim.Node(1).Thaw()
+		var log lockedBuffer
+		drivertest.ClusterOf(t, db).SetLogger(slog.New(slog.NewTextHandler(&log, nil)))
 
 		began := time.Now()
 		_, err := db.ExecContext(ctx, "insert into gone values (1)")
@@ -214,6 +217,8 @@ func TestFenceStaysUnknown(t *testing.T) {
 		require.ErrorIs(t, err, context.Canceled)
 		require.ErrorContains(t, err, "the commit fence gave no answer within 50ms")
 		require.Equal(t, untilCancel+resolveTimeout, time.Since(began))
+		assert.Contains(t, log.String(), `level=WARN msg="anywriter: the outcome of a lost commit is unknown" node=`+sim.Node(1).Addr())
+		assert.NotContains(t, log.String(), "resolved")
 	})
 }
 
@@ -324,6 +329,43 @@ func TestFenceHeals(t *testing.T) {
 		drivertest.InstallFence(t, dsn, "heals.t")
 		require.Eventually(t, func() bool { return db.Ping() == nil }, 10*time.Second, 10*time.Millisecond)
 	})
+}
+
+// A refusal from before the installation must not fail the next write, however rare the probes are.
+func TestWriteRightAfterInstallFence(t *testing.T) {
+	for i, c := range []struct {
+		keys string
+		// before runs between opening the pool and installing the table.
+		before func(t *testing.T, pool *cluster.Cluster)
+	}{
+		{"", func(*testing.T, *cluster.Cluster) {}},
+		{"", func(*testing.T, *cluster.Cluster) { virtualtime.Sleep(time.Second) }},
+		{"&probe_interval=1m", func(*testing.T, *cluster.Cluster) { virtualtime.Sleep(time.Second) }},
+		{"&probe_interval=1m", func(t *testing.T, pool *cluster.Cluster) {
+			for range 3 {
+				began := time.Now()
+				require.ErrorAs(t, pool.Ping(t.Context()), new(*cluster.FenceError))
+				require.Less(t, time.Since(began), time.Second/2, "a missing table is reported without a long wait")
+			}
+		}},
+	} {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			drivertest.WithShared(t, func(t *testing.T) {
+				_, err := drivertest.OpenPgx(t).Exec("drop schema if exists late cascade; create schema late; create table late.t (n int)")
+				require.NoError(t, err)
+				config := drivertest.Config(t, drivertest.WithParams(drivertest.SharedDSN(t), drivertest.FenceParams("late.fence")...)+c.keys)
+				pool, err := cluster.Open(t.Context(), config)
+				require.NoError(t, err)
+				defer pool.Close()
+				c.before(t, pool)
+				require.NoError(t, cluster.InstallFence(t.Context(), config))
+				began := time.Now()
+				_, err = pool.Exec(t.Context(), "insert into late.t values (1)")
+				require.NoError(t, err)
+				require.Less(t, time.Since(began), time.Second/2)
+			})
+		})
+	}
 }
 
 func TestFencePurge(t *testing.T) {
