@@ -16,7 +16,7 @@ func (s *State) WhyReadOnly() string {
 		return ErrOldPrimary.Error()
 	case s.successorIsStray:
 		return fmt.Sprintf("standby %s is on timeline %d, which no listed primary is known to have; "+
-			"if that standby was promoted by mistake, rebuild it, or stop it and call Cluster.Reset; "+
+			"if that standby was promoted by mistake, rebuild it, or stop it and then restart the program or call Cluster.Reset; "+
 			"if another server was promoted, this one gets no work because it is an old primary on timeline %d: list that server, and make this one a standby",
 			s.SupersededBy, r.NewTimeline, r.Timeline)
 	default:
