@@ -23,9 +23,17 @@ func Text(err error) string {
 	attempts := connecterr.Attempts(connect)
 	stillPostponed := errors.Is(attempts[len(attempts)-1], ErrPostponed)
 	var reasons []string
+	failedDials := map[string]bool{}
 	for _, attempt := range connecterr.Causes(connect) {
 		if errors.Is(attempt, ErrPostponed) && !stillPostponed {
 			continue
+		}
+		// With sslmode=prefer pgx dials an address twice. The second error only follows from the first.
+		if address, _, isDial := strings.Cut(attempt.Error(), "dial error: "); isDial {
+			if failedDials[address] {
+				continue
+			}
+			failedDials[address] = true
 		}
 		// pgx names its hook, and has no cause for a protocol that is too old.
 		reason := strings.TrimSuffix(strings.TrimPrefix(reasonOf(attempt), "ValidateConnect failed: "), ": %!w(<nil>)")

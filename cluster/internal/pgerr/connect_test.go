@@ -25,6 +25,13 @@ func TestTextOfConnections(t *testing.T) {
 	var connect *pgconn.ConnectError
 	require.ErrorAs(t, Short(err), &connect)
 	require.EqualError(t, Short(fmt.Errorf(Prefix+"login: %w", err)), "login: dial error: no route")
+	dials := 0
+	config.DialFunc = func(context.Context, string, string) (net.Conn, error) {
+		dials++
+		return nil, fmt.Errorf("failure %d", dials)
+	}
+	_, err = pgconn.ConnectConfig(t.Context(), config)
+	require.Equal(t, "dial error: failure 1", Text(err))
 	config.LookupFunc = func(context.Context, string) ([]string, error) { return nil, errors.New("no such host") }
 	config.Host = "absent"
 	config.Fallbacks = nil
