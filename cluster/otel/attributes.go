@@ -26,15 +26,22 @@ const (
 )
 
 // callAttributes returns the attributes that a call's span and metric share. Each has few
-// possible values.
-func (r *reporter) callAttributes(c cluster.CallEvent, operation string) []attribute.KeyValue {
+// possible values. summary may be empty.
+func (r *reporter) callAttributes(c cluster.CallEvent, summary string) []attribute.KeyValue {
 	system := semconv.DBSystemNamePostgreSQL
 	if c.Engine == "cockroachdb" {
 		system = semconv.DBSystemNameCockroachDB
 	}
 	out := append(r.result(c.Node, c.Outcome, c.Err), system, semconv.DBNamespace(c.Database))
-	if operation != "" {
-		out = append(out, semconv.DBOperationName(operation))
+	// The conventions advise against a name that is taken from the query's text.
+	switch {
+	case c.Command != "":
+		out = append(out, semconv.DBOperationName(c.Command))
+	case len(c.Batch) > 1:
+		out = append(out, semconv.DBOperationName("BATCH"))
+	}
+	if summary != "" {
+		out = append(out, semconv.DBQuerySummary(summary))
 	}
 	return out
 }

@@ -26,6 +26,8 @@
 //
 // Calls have the attributes db.system.name, db.namespace, db.operation.name,
 // db.operation.batch.size, db.query.summary and db.query.text of the semantic conventions 1.37.
+// db.operation.name is COMMIT, ROLLBACK, PREPARE, PING or BATCH for those methods. It is never
+// taken from a statement's text, so a statement has only its db.query.summary.
 // By default db.query.text has ? for each literal (strings, numbers, booleans, NULL and the
 // values of SET), no comments, and 4 KiB at most. anywriter.attempts is the number of attempts.
 // When [cluster.Cluster.RunTx] repeats a transaction, its statements are new calls.
@@ -46,7 +48,8 @@
 //
 // # Metrics
 //
-//   - db.client.operation.duration measures each call, by node, operation, outcome and error type.
+//   - db.client.operation.duration measures each call, by node, db.query.summary,
+//     db.operation.name, outcome and error type.
 //   - anywriter.attempt.duration measures each attempt, by node, outcome and error type.
 //   - db.client.connection.count, .max and .wait_time describe each node's pool, which is named
 //     NAME/ADDRESS.
@@ -54,6 +57,7 @@
 //   - anywriter.node.up, .retries, .replication_lag, .replication_stopped, .lagging and .reserve
 //     describe each node. They mean the same as the Prometheus metrics in the [monitoring guide].
 //   - anywriter.node.graces_kept and .graces_expired count each node's calls that waited for cancel_grace.
+//   - anywriter.writes_waiting is 1 while the writes of a mesh wait; see [cluster.Placement].
 //   - anywriter.hedge.reads, .sent, .won, .denied and .cancelled are [cluster.HedgeStats].
 //   - anywriter.causality.writes, .checks, .behind and .failed are [cluster.CausalityStats].
 //   - anywriter.discovery.failures counts failed requests for the list of nodes.

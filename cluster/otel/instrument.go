@@ -29,7 +29,7 @@ const (
 	TextSanitized Text = iota
 	// TextFull shows statements and error messages as they are.
 	TextFull
-	// TextNone shows neither.
+	// TextNone shows neither. A statement's summary has its operation, but no table.
 	TextNone
 )
 
@@ -83,11 +83,11 @@ type reporter struct {
 
 // calling starts the span of a call.
 func (r *reporter) calling(ctx context.Context, c cluster.CallEvent) (context.Context, func(cluster.CallEvent)) {
-	operation := cmp.Or(c.Command, nameOf(textsOf(c)))
-	ctx, span := r.tracer.Start(ctx, cmp.Or(operation, c.Database, "postgresql"),
-		trace.WithSpanKind(trace.SpanKindClient), trace.WithTimestamp(c.Start), trace.WithAttributes(r.callAttributes(c, operation)...))
+	summary := r.summarize(c)
+	ctx, span := r.tracer.Start(ctx, cmp.Or(strings.TrimSpace(c.Command+" "+summary), c.Database, "postgresql"),
+		trace.WithSpanKind(trace.SpanKindClient), trace.WithTimestamp(c.Start), trace.WithAttributes(r.callAttributes(c, summary)...))
 	return ctx, func(c cluster.CallEvent) {
-		attrs := r.callAttributes(c, operation)
+		attrs := r.callAttributes(c, summary)
 		if span.IsRecording() {
 			span.SetAttributes(attrs...)
 			r.describe(span, c)
@@ -95,6 +95,14 @@ func (r *reporter) calling(ctx context.Context, c cluster.CallEvent) (context.Co
 		span.End(trace.WithTimestamp(c.Start.Add(c.Duration)))
 		r.duration.Record(ctx, c.Duration.Seconds(), metric.WithAttributeSet(attribute.NewSet(attrs...)))
 	}
+}
+
+// summarize returns a call's db.query.summary, or "". With TextNone it names no table.
+func (r *reporter) summarize(c cluster.CallEvent) string {
+	if r.text == TextNone {
+		return operationsOf(textsOf(c))
+	}
+	return summaryOf(textsOf(c))
 }
 
 // textsOf returns the texts of a batch, or the one text of another call.
@@ -114,10 +122,6 @@ func (r *reporter) describe(span trace.Span, c cluster.CallEvent) {
 	}
 	if c.SQL == "" || r.text == TextNone {
 		return
-	}
-	if summary := summaryOf(textsOf(c)); summary != "" {
-		span.SetAttributes(semconv.DBQuerySummary(summary))
-		span.SetName(strings.TrimSpace(c.Command + " " + summary))
 	}
 	show := sanitize
 	if r.text == TextFull {

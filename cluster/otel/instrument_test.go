@@ -160,7 +160,7 @@ func TestSpanPerCallWithItsAttempts(t *testing.T) {
 		}
 		host, port, _ := net.SplitHostPort(f.node.Addr())
 		require.Equal(t, map[string]string{
-			"db.system.name": "postgresql", "db.namespace": "postgres", "db.operation.name": "INSERT",
+			"db.system.name": "postgresql", "db.namespace": "postgres",
 			"db.query.summary": "INSERT t", "db.query.text": "insert into t values (?, $1)", "server.address": host, "server.port": port,
 			"anywriter.cluster": "default", "anywriter.node": f.node.Addr(), "anywriter.attempts": "2", "anywriter.outcome": "Committed",
 		}, attributesOf(f.calls()[0]))
@@ -170,6 +170,34 @@ func TestSpanPerCallWithItsAttempts(t *testing.T) {
 			"anywriter.outcome": "DefinitelyAborted",
 		}, attributesOf(f.spans.Ended()[0]))
 	})
+}
+
+// The conventions advise against an operation's name that is taken from the query's text.
+func TestDurationHasTheSummary(t *testing.T) {
+	for text, summary := range map[Text]string{TextSanitized: "DELETE t", TextNone: "DELETE"} {
+		instrumented(t, text, func(t *testing.T, f *fixture) {
+			tx, err := f.db.Begin()
+			require.NoError(t, err)
+			_, err = tx.Exec("delete from t where a = 'secret'")
+			require.NoError(t, err)
+			require.NoError(t, tx.Commit())
+			var data metricdata.ResourceMetrics
+			require.NoError(t, f.metrics.Collect(t.Context(), &data))
+			i := slices.IndexFunc(data.ScopeMetrics[0].Metrics, func(m metricdata.Metrics) bool { return m.Name == "db.client.operation.duration" })
+			var series, spans []string
+			for _, p := range data.ScopeMetrics[0].Metrics[i].Data.(metricdata.Histogram[float64]).DataPoints {
+				name, _ := p.Attributes.Value("db.operation.name")
+				summary, _ := p.Attributes.Value("db.query.summary")
+				series = append(series, name.AsString()+"|"+summary.AsString())
+			}
+			for _, span := range f.calls() {
+				spans = append(spans, attributesOf(span)["db.operation.name"]+"|"+attributesOf(span)["db.query.summary"])
+			}
+			require.ElementsMatch(t, []string{"|" + summary, "COMMIT|"}, series)
+			require.ElementsMatch(t, series, spans)
+			require.Equal(t, summary, f.calls()[0].Name())
+		})
+	}
 }
 
 func TestSpanOfQueryEndsWithItsRows(t *testing.T) {
@@ -195,7 +223,7 @@ func TestSpansOfThePool(t *testing.T) {
 		_, err := f.cluster.CopyFrom(t.Context(), pgx.Identifier{"t"}, []string{"a"}, pgx.CopyFromRows([][]any{{"x"}}))
 		require.NoError(t, err)
 		require.Equal(t, []string{"BATCH Committed, 1 Committed", `COPY "t" Committed, 1 Committed`}, f.lines())
-		require.Subset(t, attributesOf(f.calls()[0]), map[string]string{"db.operation.batch.size": "2", "db.query.text": "delete from t; select ?"})
+		require.Subset(t, attributesOf(f.calls()[0]), map[string]string{"db.operation.name": "BATCH", "db.operation.batch.size": "2", "db.query.text": "delete from t; select ?"})
 	})
 }
 
@@ -238,7 +266,7 @@ func TestMetrics(t *testing.T) {
 			"db.client.connection.max": 1, "db.client.connection.pending_requests": 0, "db.client.connection.timeouts": 0,
 			"anywriter.attempt.duration": 3, "anywriter.node.up": 1, "anywriter.node.retries": 0,
 			"anywriter.node.replication_stopped": 0, "anywriter.node.lagging": 0, "anywriter.node.reserve": 0,
-			"anywriter.node.graces_kept": 0, "anywriter.node.graces_expired": 0,
+			"anywriter.node.graces_kept": 0, "anywriter.node.graces_expired": 0, "anywriter.writes_waiting": 0,
 		}
 		for _, total := range totalsOf(cluster.Stats{}) {
 			want["anywriter."+total.name] = 0

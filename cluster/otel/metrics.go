@@ -21,6 +21,7 @@ func (r *reporter) register(meter metric.Meter, c *cluster.Cluster) (metric.Regi
 		limit    = b.level("db.client.connection.max", "{connection}", "The limit of a node's pool.")
 		pending  = b.level("db.client.connection.pending_requests", "{request}", "Operations that wait for a connection.")
 		timeouts = b.total("db.client.connection.timeouts", "{timeout}", "Operations for which no node was found.")
+		waiting  = b.level("anywriter.writes_waiting", "{cluster}", "1 if the writes of a mesh wait for an election, or would wait.")
 		up       = b.level("anywriter.node.up", "{node}", "1 if the node is Up or Recovering and accepts this client.")
 		stopped  = b.level("anywriter.node.replication_stopped", "{node}", "1 if the node receives or applies no changes.")
 		lagging  = b.level("anywriter.node.lagging", "{node}", "1 if max_lag has taken the node out.")
@@ -42,6 +43,7 @@ func (r *reporter) register(meter metric.Meter, c *cluster.Cluster) (metric.Regi
 		whole := metric.WithAttributes(semconv.DBClientConnectionPoolName(r.name)) // one queue serves all nodes
 		o.ObserveInt64(pending, int64(stats.Queue), whole)
 		o.ObserveInt64(timeouts, stats.NoNode, whole)
+		o.ObserveInt64(waiting, bit(stats.Placement.WaitsFor != ""), metric.WithAttributes(clusterKey.String(r.name)))
 		for i, t := range totalsOf(stats) {
 			o.ObserveInt64(totals[i], t.value, metric.WithAttributes(clusterKey.String(r.name)))
 		}

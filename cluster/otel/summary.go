@@ -9,9 +9,9 @@ import (
 // maxSummaryBytes is the conventions' limit for db.query.summary.
 const maxSummaryBytes = 255
 
-// nameOf returns db.operation.name for one text, or for the texts of a batch. A text of
-// several commands has none.
-func nameOf(texts []string) string {
+// operationsOf returns a summary without targets for one text, or for the texts of a batch. A
+// text of several commands has none.
+func operationsOf(texts []string) string {
 	return describeBatch(texts, func(sql string) string {
 		if parts := commandsOf(sql); len(parts) == 1 {
 			return operationOf(parts[0])

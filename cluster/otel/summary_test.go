@@ -45,7 +45,7 @@ func TestSummary(t *testing.T) {
 		{"grant select, update on t to r", "GRANT", "GRANT"},
 		{"select 1)) from t", "SELECT", "SELECT t"},
 	} {
-		assert.Equal(t, c.name, nameOf([]string{c.sql}), c.sql)
+		assert.Equal(t, c.name, operationsOf([]string{c.sql}), c.sql)
 		assert.Equal(t, c.summary, summaryOf([]string{c.sql}), c.sql)
 	}
 }

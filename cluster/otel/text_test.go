@@ -39,7 +39,7 @@ func TestBatchesAndSeveralCommands(t *testing.T) {
 		{[]string{"; select ';' from t; -- end"}, "SELECT", "SELECT t", "; select ? from t;"},
 		{[]string{""}, "", "", ""},
 	} {
-		require.Equal(t, []string{c.name, c.summary, c.text}, []string{nameOf(c.texts), summaryOf(c.texts), joined(c.texts, sanitize)})
+		require.Equal(t, []string{c.name, c.summary, c.text}, []string{operationsOf(c.texts), summaryOf(c.texts), joined(c.texts, sanitize)})
 	}
 	require.Equal(t, strings.Repeat("DELETE t ", 28)[:251], summaryOf([]string{strings.Repeat("delete from t;", 100)}))
 }
