@@ -13,7 +13,16 @@ import (
 )
 
 // This file has the records of the debug level. They hold no text of a statement, a key or an
-// error, because a server's message can quote the application's values.
+// error, because a server's message can quote the application's values. They go only to
+// the application's own logger, even if slog's default logger has the debug level.
+//
+// A retry's kind is its cause, such as Conflict, Connection (it broke), Draining (the server is
+// shutting down), NotWritable, NoNode or AttemptTimeout. Its sqlstate is empty if the server didn't
+// respond. The records agree with NodeStats.Retries, except for those with counted=false. Stats leaves
+// a retry out if a prepared statement was outdated, for example, if RunTx found no node, or if the
+// function of Retry began no transaction. Choosing another node after a failed connection is no retry,
+// and neither is a hedged read. Retry finds the logger through the work that uses its function's
+// context, so it logs nothing if the function uses another context.
 
 // retryRecord describes a failed attempt that another one follows.
 type retryRecord struct {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -77,6 +78,30 @@ func TestLag(t *testing.T) {
 		require.Contains(t, text, "\nanywriter_node_"+line+"\n")
 	}
 	require.NotContains(t, text, `lag_seconds{cluster="x",node="b"}`)
+}
+
+func TestMeshWhoseWritesWait(t *testing.T) {
+	nodes := []cluster.NodeStats{{Addr: "a", GetsWrites: true, GetsReads: true}}
+	waiting := fixed{Nodes: nodes, Placement: cluster.Placement{Elected: true, WaitsFor: "b is silent"}}
+	text := scrape(t, NewCollector(waiting, "x"), NewCollector(fixed{Nodes: nodes}, "y"))
+	for _, line := range []string{
+		`writes_waiting{cluster="x"} 1`, `node_eligible{cluster="x",node="a",work="writes"} 0`, `node_eligible{cluster="x",node="a",work="reads"} 1`,
+		`writes_waiting{cluster="y"} 0`, `node_eligible{cluster="y",node="a",work="writes"} 1`,
+	} {
+		require.Contains(t, text, "\nanywriter_"+line+"\n")
+	}
+}
+
+// promtool tests the rules on series that its own file invents. This test ties them to the collector's.
+func TestRulesSelectExportedSeries(t *testing.T) {
+	rules, err := os.ReadFile("alerts.yml")
+	require.NoError(t, err)
+	text := scrape(t, NewCollector(fixed{Nodes: []cluster.NodeStats{{Addr: "a", LagKnown: true}}}, "x"))
+	selectors := regexp.MustCompile(`(anywriter_\w+)(?:\{(.*?)\})?`).FindAllStringSubmatch(string(rules), -1)
+	require.NotEmpty(t, selectors)
+	for _, s := range selectors {
+		require.Regexp(t, "\n"+s[1]+`\{.*`+regexp.QuoteMeta(s[2]), text)
+	}
 }
 
 func TestHedgesAndCausality(t *testing.T) {

@@ -9,7 +9,8 @@
 //	http.Handle("/metrics", promhttp.Handler())
 //
 // The collector takes one snapshot of [cluster.Stats] for each scrape. It adds nothing to the cost
-// of a statement and never queries a server. The [monitoring guide] lists the metrics.
+// of a statement and never queries a server. The [monitoring guide] lists the metrics, and
+// alerts.yml in this folder has alerting rules for them.
 //
 // The package is a module of its own, so that the driver doesn't depend on the Prometheus client.
 //

@@ -18,6 +18,7 @@ func samplesOf(stats cluster.Stats) []sample {
 			continue
 		}
 		seen[n.Addr] = true
+		n.GetsWrites = n.GetsWrites && stats.Placement.WaitsFor == ""
 		for _, s := range nodeSamples(n) {
 			s.name, s.labels = "node_"+s.name, append(s.labels, label{"node", n.Addr})
 			out = append(out, s)
@@ -31,6 +32,7 @@ func clusterSamples(s cluster.Stats) []sample {
 		one("queue_length", "Operations that wait for a connection.", s.Queue),
 		one("max_connections_per_node", "The limit of each node's pool.", s.MaxConnsPerNode),
 		one("no_node_total", "Operations for which no node was found.", s.NoNode),
+		one("writes_waiting", "1 if the writes of a mesh wait for an election, or would wait.", bit(s.Placement.WaitsFor != "")),
 		one("stalls_total", "Times that this process stood still.", s.Stalls),
 		one("discovery_failures_total", "Failed requests for the list of nodes.", s.Discovery.Failures),
 		one("learned_rows", "Statements whose conflicts are remembered.", s.LearnedRows),
