@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 )
 
@@ -11,19 +12,19 @@ import (
 // set.
 var errEmpty = errors.New("dsn: the data source name is empty, and no environment variable names a server (PGHOST, PGSERVICE, …)")
 
+func isSet(variable string) bool { return os.Getenv(variable) != "" }
+
+// EnvironmentNamesServer reports whether libpq's variables make an empty data source name valid.
+func EnvironmentNamesServer() bool {
+	return slices.ContainsFunc([]string{"PGHOST", "PGHOSTADDR", "PGPORT", "PGDATABASE", "PGUSER", "PGSERVICE"}, isSet)
+}
+
 // checkEnvironment refuses an empty data source name if the environment doesn't name a
 // server either. It also refuses variables of libpq that demand security features that
 // the driver lacks.
 func checkEnvironment(text string) error {
-	isSet := func(variable string) bool { return os.Getenv(variable) != "" }
-	if text == "" {
-		named := false
-		for _, variable := range []string{"PGHOST", "PGHOSTADDR", "PGPORT", "PGDATABASE", "PGUSER", "PGSERVICE"} {
-			named = named || isSet(variable)
-		}
-		if !named {
-			return errEmpty
-		}
+	if text == "" && !EnvironmentNamesServer() {
+		return errEmpty
 	}
 	for _, variable := range []string{"PGSSLCRL", "PGSSLCRLDIR", "PGREQUIREPEER"} {
 		if isSet(variable) {
