@@ -52,25 +52,27 @@ func NewBank(cfg BankConfig) (*Bank, error) {
 	return &Bank{engine: e, rules: rules, accounts: e.cfg.Table + "_accounts", ledger: e.cfg.Table + "_ledger"}, nil
 }
 
+// Tables returns the tables that Setup makes.
+func (b *Bank) Tables() []Table {
+	return []Table{
+		{b.accounts, "id int primary key, balance bigint not null"},
+		{b.ledger, "id text primary key, src int not null, dst int not null, amount bigint not null"},
+	}
+}
+
 // Setup makes the tables anew and opens the accounts.
 func (b *Bank) Setup(ctx context.Context) error {
-	err := execAll(ctx, b.cfg.Control,
-		"drop table if exists "+b.accounts,
-		"drop table if exists "+b.ledger,
-		"create table "+b.accounts+" (id int primary key, balance bigint not null)",
-		"create table "+b.ledger+" (id text primary key, src int not null, dst int not null, amount bigint not null)",
-	)
-	if err != nil {
+	if err := b.cfg.makeTables(ctx, b.Tables()); err != nil {
 		return err
 	}
-	_, err = b.cfg.Control.ExecContext(ctx,
+	_, err := b.cfg.Control.ExecContext(ctx,
 		"insert into "+b.accounts+" (id, balance) select g, $2::bigint from generate_series(1, $1::int) g", b.rules.Accounts, b.rules.Initial)
 	return err
 }
 
 // Teardown drops the tables.
 func (b *Bank) Teardown(ctx context.Context) error {
-	return execAll(ctx, b.cfg.Control, "drop table if exists "+b.accounts, "drop table if exists "+b.ledger)
+	return b.cfg.removeTables(ctx, b.Tables())
 }
 
 // Run lets the clients work and returns when all have ended; faults are no

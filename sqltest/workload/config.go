@@ -46,6 +46,10 @@ type Config struct {
 	// Table is the prefix of the tables' names; empty means "aw" and the name of
 	// the workload. Workloads on one database at a time need different ones.
 	Table string
+	// KeepTables says that the tables exist, and must stay. Setup and Teardown
+	// then only delete their rows. It is for logical replication, which copies no
+	// DDL; the workload's Tables says what to create on each server.
+	KeepTables bool
 	// Replay is the command that repeats the run; it ends the error of a failed
 	// check. Empty means the seed.
 	Replay string

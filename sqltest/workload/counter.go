@@ -24,18 +24,22 @@ func NewCounter(cfg Config) (*Counter, error) {
 	return &Counter{engine: e, table: e.cfg.Table}, nil
 }
 
+// Tables returns the table that Setup makes.
+func (w *Counter) Tables() []Table {
+	return []Table{{w.table, "id int primary key, n bigint not null"}}
+}
+
 // Setup makes the table anew.
 func (w *Counter) Setup(ctx context.Context) error {
-	return execAll(ctx, w.cfg.Control,
-		"drop table if exists "+w.table,
-		"create table "+w.table+" (id int primary key, n bigint not null)",
-		"insert into "+w.table+" (id, n) values (1, 0)",
-	)
+	if err := w.cfg.makeTables(ctx, w.Tables()); err != nil {
+		return err
+	}
+	return execAll(ctx, w.cfg.Control, "insert into "+w.table+" (id, n) values (1, 0)")
 }
 
 // Teardown drops the table.
 func (w *Counter) Teardown(ctx context.Context) error {
-	return execAll(ctx, w.cfg.Control, "drop table if exists "+w.table)
+	return w.cfg.removeTables(ctx, w.Tables())
 }
 
 // Run lets the clients work and returns when all have ended. It may be called

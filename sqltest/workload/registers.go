@@ -25,22 +25,23 @@ func NewRegisters(cfg Config) (*Registers, error) {
 	return &Registers{engine: e, table: e.cfg.Table}, nil
 }
 
+// Tables returns the table that Setup makes.
+func (w *Registers) Tables() []Table {
+	return []Table{{w.table, "id int primary key, v bigint not null"}}
+}
+
 // Setup makes the table anew.
 func (w *Registers) Setup(ctx context.Context) error {
-	err := execAll(ctx, w.cfg.Control,
-		"drop table if exists "+w.table,
-		"create table "+w.table+" (id int primary key, v bigint not null)",
-	)
-	if err != nil {
+	if err := w.cfg.makeTables(ctx, w.Tables()); err != nil {
 		return err
 	}
-	_, err = w.cfg.Control.ExecContext(ctx, "insert into "+w.table+" (id, v) select g, 0 from generate_series(0, $1::int) g", w.cfg.Clients-1)
+	_, err := w.cfg.Control.ExecContext(ctx, "insert into "+w.table+" (id, v) select g, 0 from generate_series(0, $1::int) g", w.cfg.Clients-1)
 	return err
 }
 
 // Teardown drops the table.
 func (w *Registers) Teardown(ctx context.Context) error {
-	return execAll(ctx, w.cfg.Control, "drop table if exists "+w.table)
+	return w.cfg.removeTables(ctx, w.Tables())
 }
 
 // Run lets the clients work and returns when all have ended. It may be called
