@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 )
 
 // dsnVariable is where fence finds the data source name if no argument gives it: every user
@@ -19,9 +20,7 @@ const fenceUsage = `usage: anywriter fence <install|status|purge> [flags] [DSN]
   install  make the schema and the table of the commit fence, unless they exist
   status   ask every node whether the fence can be used there, and count its rows
   purge    delete old rows; may run while the cluster is in use
-
-Without a DSN it takes ` + dsnVariable + `.
-`
+` + targetUsage
 
 // fenceFlags are the command line of one fence command.
 type fenceFlags struct {
@@ -42,19 +41,19 @@ func parseFence(args []string, stderr io.Writer) (action string, f fenceFlags, e
 	if err != nil {
 		return "", f, err
 	}
-	f.dsn = dsns[0]
 	switch {
 	case action != "install" && action != "status" && action != "purge":
 		return "", f, badUsage(stderr, "fence %q: want install, status or purge", action)
 	case len(dsns) > 1:
 		return "", f, badUsage(stderr, "fence takes one data source name, which may list several hosts")
-	case f.dsn == "":
-		return "", f, badUsage(stderr, "fence needs a data source name: give it as an argument or in %s", dsnVariable)
+	case dsns == nil:
+		return "", f, lacksDSN(stderr, "fence")
 	case f.olderThan < cluster.MinFenceAge:
 		return "", f, badUsage(stderr, "--older-than must be at least %v, got %v: younger rows may still be needed", cluster.MinFenceAge, f.olderThan)
 	case f.timeout <= 0:
 		return "", f, badUsage(stderr, "--timeout must be positive, got %v", f.timeout)
 	}
+	f.dsn = dsns[0]
 	return action, f, nil
 }
 
@@ -71,6 +70,9 @@ func runFence(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 	cfg.Settings.CommitFence = "table"
 	ctx, cancel := context.WithTimeout(ctx, flags.timeout)
 	defer cancel()
+	if err := checkCommits(ctx, cfg); err != nil {
+		return err
+	}
 	if action == "install" {
 		if err := cluster.InstallFence(ctx, cfg); err != nil {
 			return err
@@ -91,6 +93,22 @@ func runFence(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 	return fenceStatus(ctx, c, stdout)
 }
 
+// checkCommits fails if commits wait for a standby. An installation or a purge would hang then, and
+// the fence can confirm no commit.
+func checkCommits(ctx context.Context, config cluster.Config) error {
+	config.Settings.CommitFence = "off" // the table may not exist yet
+	observer, err := status.Open(ctx, config)
+	if err != nil {
+		return err
+	}
+	defer observer.Close()
+	observer.Settle(ctx, answerPatience)
+	if problems := observer.CheckCommits(ctx, answerPatience).Problems; len(problems) > 0 {
+		return errors.New(problems[0].String())
+	}
+	return nil
+}
+
 // errFenceUnusable says that status found a node without a usable fence.
 var errFenceUnusable = errors.New("the commit fence can't be used on every node")
 
@@ -106,6 +124,8 @@ func fenceStatus(ctx context.Context, c *cluster.Cluster, stdout io.Writer) erro
 		case n.Err != nil:
 			usable = false
 			printLine(stdout, "%s (%s): %s", n.Addr, n.Engine, textOf(n.Err))
+		case n.Standby:
+			printLine(stdout, "%s (%s): is a standby, which the driver checks after a promotion", n.Addr, n.Engine)
 		case n.Autocommit:
 			printLine(stdout, "%s (%s): fences transactions and single statements", n.Addr, n.Engine)
 		default:
@@ -115,10 +135,10 @@ func fenceStatus(ctx context.Context, c *cluster.Cluster, stdout io.Writer) erro
 	if !usable {
 		return errFenceUnusable
 	}
-	status, err := c.FenceStatus(ctx)
+	table, err := c.FenceStatus(ctx)
 	if err != nil {
 		return err
 	}
-	printLine(stdout, "%v", status)
+	printLine(stdout, "%v", table)
 	return nil
 }

@@ -58,6 +58,20 @@ func TestFenceCommand(t *testing.T) {
 	require.Contains(t, stderr, "give it as an argument or in ANYWRITER_DSN")
 }
 
+func TestFenceBesideServersThatTakeNoWrites(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	primary := pgtest.Start(t, pgtest.Options{})
+	standby := primary.Standby(t)
+	dsn := drivertest.Patient(drivertest.Listed([]*pgtest.Server{standby, primary}))
+	want := standby.Addr() + ` \(postgres\): is a standby.*\n` + primary.Addr() + ` \(postgres\): fences transactions`
+	expectOf(t, []string{"fence install"}, dsn, exitOK, want)
+	expectOf(t, []string{"fence status"}, dsn, exitOK, want)
+	runScript(t, primary, "alter role postgres set default_transaction_read_only = on")
+	expectOf(t, []string{"fence status"}, dsn, exitOK, want)
+	expectOf(t, []string{"fence status"}, standby.DSN()+"&acquire_timeout=1s", exitFailed, "standby")
+}
+
 func TestFenceTakesDSNAsArgument(t *testing.T) {
 	t.Setenv(dsnVariable, "host=environment")
 	for _, args := range [][]string{
@@ -70,7 +84,7 @@ func TestFenceTakesDSNAsArgument(t *testing.T) {
 		require.Equal(t, time.Second, flags.timeout)
 	}
 	for _, args := range [][]string{
-		{"install", "host=a", "password=secret"}, {"install", ""},
+		{"install", "host=a", "host=b password=secret"}, {"install", ""},
 	} {
 		var stderr strings.Builder
 		_, _, err := parseFence(args, &stderr)

@@ -41,7 +41,8 @@ func parseStatus(args []string, stderr io.Writer) (f statusFlags, err error) {
 }
 
 // runStatus reports on a cluster. A single report fails if no node takes writes, or with
-// target_session_attrs=standby or read-only, if none gets reads.
+// target_session_attrs=standby or read-only, if none gets reads. It also fails if commits wait, or
+// changes don't replicate.
 func runStatus(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	f, err := parseStatus(args, stderr)
 	if err != nil {
@@ -68,7 +69,8 @@ func runStatus(ctx context.Context, args []string, stdout, stderr io.Writer) err
 	if config.Settings.TargetSessionAttrs != "" {
 		usable = report.Reads
 	}
-	if err := f.print(stdout, report, ""); err != nil || len(usable) > 0 {
+	isHealthy := len(usable) > 0 && len(report.Findings().Problems) == 0
+	if err := f.print(stdout, report, ""); err != nil || isHealthy {
 		return err
 	}
 	return errVerdict

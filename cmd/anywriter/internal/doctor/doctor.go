@@ -28,6 +28,8 @@ type examination struct {
 	config   cluster.Config
 	observer *status.Observer
 	physical func() bool // see onlyPhysical
+	// writes has the nodes that get the writes.
+	writes []string
 	// hasWriter is set if a listed node is a writer.
 	hasWriter bool
 
@@ -50,15 +52,16 @@ func Examine(ctx context.Context, config cluster.Config, limit time.Duration) Di
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	e.physical = sync.OnceValue(func() bool { return e.onlyPhysical(ctx, report) })
+	e.writes = report.Writes
 	e.hasWriter = slices.ContainsFunc(report.Nodes, func(n status.Node) bool { return n.Role == cluster.RoleWriter })
 	d := make(Diagnosis, len(report.Nodes))
 	var all sync.WaitGroup
 	for i, n := range report.Nodes {
-		all.Go(func() { d[i] = Section{"node " + n.Addr, e.node(ctx, n)} }) // ends with ctx at the latest
+		all.Go(func() { d[i] = Section{"node " + n.Addr, append(e.node(ctx, n), reported(report, n)...)} }) // ends with ctx at the latest
 	}
 	rivals := e.rivals(ctx, report)
 	all.Wait()
-	return append(d, Section{"cluster", slices.Concat(rivals, e.whole(report), meshWarnings(report), placement(report), e.foreignKeys(ctx, report), limits(report))})
+	return append(d, Section{"cluster", slices.Concat(rivals, e.whole(report), meshWarnings(report), placement(report), e.foreignKeys(ctx, report), limits(report, config.Settings))})
 }
 
 // placement says which work the driver keeps on one writer, how to spread it, and how to choose that writer.
@@ -77,8 +80,12 @@ const lockLimit = "SERIALIZABLE, locks and NOTIFY hold only within one node, so 
 	"It can't do so for the locks of triggers, foreign keys and plain UPDATEs if writes are spread, behind one address for all nodes, " +
 	"or while that node fails or returns."
 
-// limits returns the cases in which the nodes' engines break a guarantee of the driver.
-func limits(r status.Report) (out []Finding) {
+// limits returns the cases in which the nodes' engines break a guarantee that the program may rely on.
+func limits(r status.Report, settings cluster.Settings) (out []Finding) {
+	// A mesh has neither feature. No key turns tokens on, but they matter only if work is spread.
+	usesFence := !r.Placement.Elected && cmp.Or(settings.CommitFence, "off") != "off"
+	spreadsWork := len(r.Nodes) > 1 && cmp.Or(settings.ReadFrom, "writers") != "writers" || writersInUse(r) > 1
+	mayUseTokens := !r.Placement.Elected && spreadsWork
 	for _, p := range engine.All() {
 		if !slices.ContainsFunc(r.Nodes, func(n status.Node) bool { return n.Engine == p.Name }) {
 			continue
@@ -88,8 +95,12 @@ func limits(r status.Report) (out []Finding) {
 				out = append(out, Finding{Level: Note, What: fmt.Sprintf("%s on %s: %s", feature, p.Name, limit)})
 			}
 		}
-		note("Commit fence", p.Fence.Limit)
-		note("Causality tokens", p.Causality.Limit)
+		if usesFence {
+			note("Commit fence", p.Fence.Limit)
+		}
+		if mayUseTokens {
+			note("Causality tokens", p.Causality.Limit)
+		}
 		if p.NodeLocalLocks {
 			note("Locks", lockLimit)
 		}
@@ -320,10 +331,6 @@ func (e *examination) settings(ctx context.Context, n status.Node) (out []Findin
 	if profile, _ := engine.ByName(n.Engine); profile.PartialCatalog {
 		return nil
 	}
-	holds := func(condition string) bool {
-		row, _ := e.observer.Ask(ctx, n.Addr, "select 1 where "+condition) // other engines may not know
-		return row != nil
-	}
 	if pool := int64(cmp.Or(e.config.Settings.MaxConnsPerNode, dsn.DefaultMaxConnsPerNode)); !n.Pooler && n.MaxConnections != nil && n.Connections != nil {
 		demand, remedy := fmt.Sprintf("A program may open %d connections", pool), "Lower max_conns_per_node"
 		if e.config.Settings.MaxConnsPerNode == 0 {
@@ -339,15 +346,6 @@ func (e *examination) settings(ctx context.Context, n status.Node) (out []Findin
 			out = append(out, warning(fmt.Sprintf("%s, but its role or database allows %d.", demand, *limit),
 				remedy+", or raise CONNECTION LIMIT with ALTER ROLE or ALTER DATABASE."))
 		}
-	}
-	if n.Engine != "postgres" {
-		return out
-	}
-	if holds(`not pg_is_in_recovery() and current_setting('synchronous_standby_names') <> ''
-		and current_setting('synchronous_commit') not in ('off', 'local')
-		and not exists (select from pg_stat_replication where sync_state is distinct from 'async')`) {
-		out = append(out, problem("Commits wait for a synchronous standby, and none is connected.",
-			"Start the standby, or correct synchronous_standby_names."))
 	}
 	return out
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
@@ -18,6 +19,12 @@ func TestLimitsOfTheEngineAreNoted(t *testing.T) {
 		require.NoError(t, err)
 		defer sim.Close()
 		text := diagnose(t, sim.Dial, sim.DSN()+"&max_conns_per_node=4")
+		assert.NotRegexp(t, "Commit fence|Causality", text, "the program can use neither")
+		dsn := sim.DSN() + "&max_conns_per_node=4&commit_fence=table&read_from=any"
+		config := drivertest.Config(t, dsn)
+		config.DialFunc = sim.Dial
+		require.NoError(t, cluster.InstallFence(t.Context(), config))
+		text = diagnose(t, sim.Dial, dsn)
 		assert.Regexp(t, "\ncluster\n.*\n +note +Commit fence on aurora: .*global database.*\n +note +Causality tokens on aurora: .*global database.*\n\n", text)
 		assert.Contains(t, text, "Problems: 0. Warnings: 0.")
 	})
@@ -34,7 +41,7 @@ func TestPlacementIsNoted(t *testing.T) {
 }
 
 func TestLimitsOfTheFenceOnDSQLAreNoted(t *testing.T) {
-	notes := limits(status.Report{Nodes: []status.Node{{Engine: "dsql"}}})
+	notes := limits(status.Report{Nodes: []status.Node{{Engine: "dsql"}}}, cluster.Settings{CommitFence: "table"})
 	require.Len(t, notes, 1)
 	assert.Regexp(t, "^Commit fence on dsql: .*DDL.*3,000 changed rows", notes[0].What)
 }

@@ -18,13 +18,28 @@ const idleSubscriptions = `select nullif(count(*), 0) from pg_catalog.pg_subscri
 	where d.oid = s.subdbid and datname = current_database()
 	and not exists (select from pg_catalog.pg_stat_subscription where subid = s.oid and pid is not null)`
 
+// reported returns the report's problems and warnings about a node.
+func reported(r status.Report, n status.Node) (out []Finding) {
+	for _, f := range r.Problems {
+		if f.Node == n.Addr {
+			out = append(out, problem(f.What, f.Remedy))
+		}
+	}
+	for _, f := range r.Warnings {
+		if f.Node == n.Addr {
+			out = append(out, warning(f.What, f.Remedy))
+		}
+	}
+	return out
+}
+
 // replication returns what is wrong with the replication to a node.
 func (e *examination) replication(ctx context.Context, n status.Node) []Finding {
 	var out []Finding
 	if states := e.standbyStates(ctx, n); len(states) > 0 {
 		out = standbyFindings(states)
 	} else {
-		out = append(e.subscriptions(ctx, n), e.initialCopy(ctx, n)...)
+		out = e.subscriptions(ctx, n)
 	}
 	const causes = "Check its load, its link to the other servers, and long queries that hold up replay."
 	behind := fmt.Sprintf("Its replication lags by %v", n.Stats.Lag.Round(100*time.Millisecond))
@@ -32,6 +47,10 @@ func (e *examination) replication(ctx context.Context, n status.Node) []Finding 
 		behind = "It may lack changes of unknown age"
 	}
 	switch {
+	case n.Stats.Lagging && slices.Contains(e.writes, n.Addr):
+		out = append(out, problem(behind+". The writes still go to "+n.Addr+", because max_lag moves neither the one writer of a mesh nor the last writer.", causes))
+	case n.Stats.Lagging && n.Stats.GetsReads:
+		out = append(out, problem(behind+". It still gets reads, because no better node can take them.", causes))
 	case n.Stats.Lagging:
 		out = append(out, problem(behind+", so max_lag keeps work from it.", causes))
 	case n.Stats.Lag >= status.NotableLag:
@@ -95,8 +114,8 @@ func standbyFindings(states []standbyState) (out []Finding) {
 
 // subscriptions finds logical subscriptions that have stopped.
 func (e *examination) subscriptions(ctx context.Context, n status.Node) []Finding {
-	const remedy = "Look for a disabled subscription, and in this server's log for a conflict, a failing login or a failed initial copy. " +
-		"Don't drop the subscription or its slot: the changes that it lacks would be lost."
+	const remedy = "Look for a disabled subscription, and in this server's log for a schema that differs from the provider's, " +
+		"such as a missing table or column, or for a conflict, a failing login or a failed initial copy. Don't drop the subscription or its slot: the changes that it lacks would be lost."
 	if profile, _ := engine.ByName(n.Engine); profile.Quorum {
 		return nil // its subscriptions are always disabled, and only name the other nodes
 	}
@@ -105,35 +124,6 @@ func (e *examination) subscriptions(ctx context.Context, n status.Node) []Findin
 	}
 	if idle := e.count(ctx, n, idleSubscriptions); idle > 0 {
 		return []Finding{warning(fmt.Sprintf("Replication has stopped for %d of its subscriptions.", idle), remedy)}
-	}
-	return nil
-}
-
-const (
-	// uncopiedTables counts the tables whose initial copy isn't finished.
-	uncopiedTables = "select count(*) from pg_catalog.pg_subscription_rel where srsubstate not in ('s', 'r')"
-	// failedCopies counts those of them whose subscription has had copy errors. It needs PostgreSQL 15.
-	// Version 19 renames the column, so the query finds it in the row's JSON.
-	failedCopies = uncopiedTables + " and srsubid in (select s.subid from pg_catalog.pg_stat_subscription_stats s, pg_catalog.to_jsonb(s) j " +
-		"where coalesce(j ->> 'sync_table_error_count', j ->> 'sync_error_count') <> '0')"
-	// unfinishedSyncs counts the unfinished copies in the schema of pglogical or Spock.
-	unfinishedSyncs = "select count(*) from %s.local_sync_status where sync_status not in ('y', 'r')"
-)
-
-// initialCopy finds tables that a subscriber hasn't copied yet. Its slot shows no lag meanwhile.
-func (e *examination) initialCopy(ctx context.Context, n status.Node) []Finding {
-	const remedy = "Look in this server's log for the copy's error, such as a duplicate key, a violated constraint or a missing column. " +
-		"Until the copy succeeds, reads on this node miss rows."
-	uncopied := e.count(ctx, n, uncopiedTables)
-	if uncopied > 0 {
-		if failed := e.count(ctx, n, failedCopies); failed > 0 {
-			return []Finding{problem(fmt.Sprintf("The initial copy of %d of its tables keeps failing.", failed), remedy)}
-		}
-	} else if n.Engine == "pglogical" || n.Engine == "spock" {
-		uncopied = e.count(ctx, n, fmt.Sprintf(unfinishedSyncs, n.Engine))
-	}
-	if uncopied > 0 {
-		return []Finding{warning("The initial copy of its data isn't finished: it is still running, or has failed.", remedy)}
 	}
 	return nil
 }

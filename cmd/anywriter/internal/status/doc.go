@@ -2,5 +2,5 @@
 //
 // A Report is a function of the driver's Stats (report.go). An Observer opens the cluster,
 // waits for the nodes' first answers and adds what the servers count themselves
-// (observer.go). Its own queries only read.
+// (observer.go), and what package replication finds (replication.go). Its queries change no data.
 package status

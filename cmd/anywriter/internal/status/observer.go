@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/replication"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/engine"
@@ -25,6 +26,7 @@ type Observer struct {
 	cluster  *cluster.Cluster
 	settings cluster.Settings
 	refused  sync.Map // questions that a node can't answer; repeating them would fill its log
+	commits  replication.CommitWatcher
 }
 
 type question struct{ node, sql string }
@@ -38,7 +40,12 @@ func Open(ctx context.Context, config cluster.Config) (*Observer, error) {
 		return nil, err
 	}
 	friend.Of(c).WatchReplication(c)
-	return &Observer{cluster: c, settings: config.Settings}, nil
+	return Attach(c, config.Settings), nil
+}
+
+// Attach returns an Observer of a cluster that is already open. Closing either closes both.
+func Attach(c *cluster.Cluster, settings cluster.Settings) *Observer {
+	return &Observer{cluster: c, settings: settings}
 }
 
 // Close closes all connections.
@@ -48,11 +55,14 @@ func (o *Observer) Close() { o.cluster.Close() }
 const settlePoll = 25 * time.Millisecond
 
 // Survey returns the report for a verdict on the cluster. It waits for the nodes' first answers, for
-// their lag, for late probes and for the servers' figures. Each step takes limit at most.
+// their lag, for late probes, for the standbys' confirmations and for the servers' figures.
+// Each step takes limit at most.
 func (o *Observer) Survey(ctx context.Context, limit time.Duration) Report {
 	timedOut := o.Settle(ctx, limit)
 	o.MeasureLag(ctx, limit)
-	return o.reportOf(ctx, o.awaitLateProbes(ctx, limit, timedOut), limit)
+	r := o.reportOf(ctx, o.awaitLateProbes(ctx, limit, timedOut), limit)
+	r.add(o.checkCommits(ctx, r, limit))
+	return r
 }
 
 // Settle waits until every node has answered or failed, for limit at most. It returns the addresses
@@ -160,9 +170,15 @@ func (o *Observer) awaitRound(ctx context.Context) {
 	all.Wait()
 }
 
-// Report returns the state now. Servers have limit to tell their own figures.
+// Report returns the state now. Servers have limit to tell their own figures. Commits that wait
+// show only in a series of reports.
 func (o *Observer) Report(ctx context.Context, limit time.Duration) Report {
-	return o.reportOf(ctx, o.cluster.Stats(), limit)
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	r := o.reportOf(ctx, o.cluster.Stats(), limit)
+	findings, _ := o.commits.Look(ctx, o.queryValue, r.cluster())
+	r.add(findings)
+	return r
 }
 
 func (o *Observer) reportOf(ctx context.Context, stats cluster.Stats, limit time.Duration) Report {
@@ -184,6 +200,8 @@ func (o *Observer) reportOf(ctx context.Context, stats cluster.Stats, limit time
 	}
 	all.Wait()
 	r.addRecords(records)
+	_, findings := replication.CheckTables(ctx, o.queryValue, r.cluster())
+	r.add(findings)
 	return r
 }
 
@@ -209,11 +227,16 @@ func (o *Observer) addFigures(ctx context.Context, n *Node) {
 
 // Ask runs a query for one integer on a node. It returns nil for NULL or no row.
 func (o *Observer) Ask(ctx context.Context, node, sql string) (*int64, error) {
+	var value *int64
+	err := o.queryValue(ctx, node, sql, &value)
+	return value, err
+}
+
+// queryValue is a [replication.Query].
+func (o *Observer) queryValue(ctx context.Context, node, sql string, value any) error {
 	s := o.cluster.NewSession()
 	defer s.Release()
-	var value *int64
-	err := o.scan(ctx, s, node, sql, &value)
-	return value, err
+	return o.scan(ctx, s, node, sql, value)
 }
 
 const (

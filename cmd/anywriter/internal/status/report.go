@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/replication"
 	"github.com/anywriter/anywriter/health"
 )
 
@@ -30,6 +31,10 @@ type Report struct {
 	DiscoveryError string `json:"discovery_error,omitempty"`
 	// MeshWarnings says what keeps the servers of a mesh from electing another writer.
 	MeshWarnings []MeshWarning `json:"mesh_warnings,omitempty"`
+	// Problems says why commits wait or tables don't replicate. Warnings has the lesser findings, and
+	// what couldn't be checked. [Report.Findings] adds the nodes whose replication has stopped.
+	Problems []replication.Finding `json:"problems,omitempty"`
+	Warnings []replication.Finding `json:"warnings,omitempty"`
 }
 
 // Node is one node of a Report.
@@ -154,7 +159,7 @@ func (r Report) String() string {
 	}
 	_, _ = fmt.Fprintln(table, header)
 	for _, n := range r.Nodes {
-		cells := []string{n.Addr, n.State, n.Role.String(), n.Zone, n.Server(), n.roundTrip(), n.connections(), n.Gets}
+		cells := []string{n.Addr, n.State, n.role(), n.Zone, n.Server(), n.roundTrip(), n.connections(), n.Gets}
 		if lags {
 			cells = append(cells, n.lag())
 		}
@@ -176,6 +181,7 @@ func (r Report) String() string {
 	for _, w := range r.MeshWarnings {
 		notes.WriteString(Printable("Warning: "+w.What+" "+w.Remedy) + "\n")
 	}
+	notes.WriteString(r.Findings().String())
 	routes := r.route("write", r.Writes)
 	if cause := r.Placement.WaitsFor; cause != "" {
 		routes = "A write would wait: " + Printable(cause) + ".\n"
@@ -212,6 +218,15 @@ func (n Node) Server() string {
 	default:
 		return n.Engine + " " + n.Version
 	}
+}
+
+// role tells a server that gets the writes from one that only would accept them.
+func (n Node) role() string {
+	isReserve := n.Stats.Reserve || strings.HasPrefix(n.Record, "reserve") && !strings.Contains(n.Gets, "writes")
+	if n.Role == cluster.RoleWriter && isReserve {
+		return "Reserve"
+	}
+	return n.Role.String()
 }
 
 func (n Node) roundTrip() string {

@@ -30,6 +30,7 @@ const progressInterval = 2 * time.Second
 
 // checkedWorkload is what sqltest's workloads have in common.
 type checkedWorkload interface {
+	Tables() []workload.Table
 	Setup(context.Context) error
 	Run(context.Context) error
 	Check(context.Context) (*check.Verdict, error)
@@ -98,7 +99,7 @@ func newLoad(ctx context.Context, c Config, schema string, control *sql.DB) (*lo
 	in := func(table string, isolation sql.IsolationLevel) workload.Config {
 		return workload.Config{
 			DB: l.db, Control: control, Table: schema + "." + table, Clients: clientsPerWorkload, Rate: clientRate,
-			Duration: c.Duration, Timeout: c.stepTimeout(), Isolation: isolation, Tx: RunTx,
+			Duration: c.Duration, Timeout: c.stepTimeout(), Isolation: isolation, Tx: RunTx, KeepTables: schema == keptSchema,
 		}
 	}
 	// At READ COMMITTED the bank would lock rows, which keeps work on one node of some engines.

@@ -32,6 +32,10 @@ type markers struct {
 	mayLag bool
 }
 
+func markersIn(schema string) workload.Table {
+	return workload.Table{Name: schema + ".markers", Columns: "id int primary key, updates int not null default 0"}
+}
+
 func (m *markers) countQuery() string { return "select count(*) from " + m.table + " where id = $1" }
 
 // await waits until a node has the row with an ID, or only the table if the ID is 0. promised
@@ -64,7 +68,8 @@ func (m *markers) await(ctx context.Context, node string, id int, token *driver.
 	}
 }
 
-// readEverywhere reads a write of one node on all nodes at once. The ID is as for await.
+// readEverywhere reads a write of one node on all nodes at once. The ID is as for await. A node that
+// lacks the write breaks a promise only if the nodes should be one database. On a mesh there is no verdict.
 func (m *markers) readEverywhere(ctx context.Context, writer string, nodes []string, id int, token *driver.Token) error {
 	promised, errs := make([]bool, len(nodes)), make([]error, len(nodes))
 	var all sync.WaitGroup
@@ -100,7 +105,7 @@ func (m *markers) readEverywhere(ctx context.Context, writer string, nodes []str
 			fallthrough
 		default:
 			m.facts.reached[node] = true
-			m.facts.reads += min(id, 1)
+			m.facts.reads += min(max(id, 0), 1)
 		}
 	}
 	if slices.Contains(errs, errBroken) {

@@ -29,7 +29,8 @@ type races struct {
 
 // createChildren creates the table for the races of the foreign key, unless the server refuses such keys.
 func (v *verifier) createChildren(ctx context.Context, writer string) error {
-	create := fmt.Sprintf("create table if not exists %s (parent int primary key references %s (id))", v.childrenTable(), v.markers.table)
+	children := childrenIn(v.facts.schema)
+	create := fmt.Sprintf("create table if not exists %s (%s)", children.Name, children.Columns)
 	refusal, err := v.prepare(ctx, writer, func(ctx context.Context) error { return v.markers.exec(ctx, writer, nil, create) })
 	if refusal != nil {
 		v.facts.skip(foreignKey, "the foreign key", refusal)
@@ -40,13 +41,15 @@ func (v *verifier) createChildren(ctx context.Context, writer string) error {
 	return nil
 }
 
-func (v *verifier) childrenTable() string { return v.facts.schema + ".children" }
+func childrenIn(schema string) workload.Table {
+	return workload.Table{Name: schema + ".children", Columns: "parent int primary key references " + markersIn(schema).Name + " (id)"}
+}
 
 // checkRaces runs the races on a pool of their own. The plain transactions come last, because they
 // make the pool send its other writes to one node too.
 func (v *verifier) checkRaces(ctx context.Context) error {
 	config, _ := withOwnFence(v.Cluster, v.facts.schema)
-	r := races{db: sql.OpenDB(driver.NewConnector(config)), markers: &v.markers, children: v.childrenTable()}
+	r := races{db: sql.OpenDB(driver.NewConnector(config)), markers: &v.markers, children: childrenIn(v.facts.schema).Name}
 	defer r.db.Close()
 	if err := v.awaitWriters(ctx, r.db); err != nil {
 		return err
@@ -123,7 +126,8 @@ func (r races) raceForeignKey(ctx context.Context, parent int) error {
 	return nil
 }
 
-// racePlainTx updates a row in two transactions that aren't retried.
+// racePlainTx updates a row in two transactions that aren't retried. They conflict on DSQL, with a named
+// balancer, and at a default isolation level above READ COMMITTED.
 func (r races) racePlainTx(ctx context.Context, id int) error {
 	update := rival{statement: "update " + r.markers.table + " set updates = updates + 1 where id = $1"}
 	errs := overlap{db: r.db, inTx: workload.PlainTx, timeout: raceTimeout}.run(ctx, [2]rival{update, update}, id)

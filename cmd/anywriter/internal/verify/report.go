@@ -28,8 +28,10 @@ const (
 	Warning  Result = "warning"
 )
 
-// Report is the result of a run. Its JSON is the output of verify --json.
+// Report is the result of a run. Its JSON is the output of verify --json. A wrong command line or
+// data source name prints an error and no report.
 type Report struct {
+	// Version is jsonVersion. Result is Held, Broken or Unjudged, for the exit statuses 0, 1 and 2.
 	Version  int       `json:"version"`
 	Result   Result    `json:"result"`
 	Promises []Promise `json:"promises"`
@@ -38,15 +40,19 @@ type Report struct {
 	Cuts     Cuts      `json:"cuts"`
 	Fence    Fence     `json:"fence"`
 	// Problems are what has kept the run from being complete.
-	Problems   []string `json:"problems"`
-	Schema     string   `json:"schema"`
-	SchemaLeft bool     `json:"schema_left"`
+	Problems []string `json:"problems"`
+	// Schema is the name of the run's schema. SchemaLeft is set if the run has created it, and it may still exist.
+	Schema     string `json:"schema"`
+	SchemaLeft bool   `json:"schema_left"`
 	// Notes say what the run doesn't cover on this engine.
 	Notes []string `json:"notes"`
+	// SetupSQL is a script that an administrator must run before there can be a verdict.
+	SetupSQL string `json:"setup_sql,omitempty"`
 }
 
-// Promise is the verdict on one promise, with its evidence or with examples of its violations.
+// Promise is the verdict on one promise, with its evidence or with up to three of its violations.
 type Promise struct {
+	// Name is not_lost, not_twice, no_effect, atomic, visible, unique_key, fence, foreign_key or plain_tx.
 	Name       string   `json:"name"`
 	Text       string   `json:"text"`
 	Result     Result   `json:"result"`
@@ -108,6 +114,13 @@ func (r Report) problemsOnly() string {
 	var text strings.Builder
 	for _, problem := range r.Problems {
 		text.WriteString("PROBLEM: " + status.Printable(problem) + "\n")
+	}
+	if r.SetupSQL != "" {
+		text.WriteString("\n")
+		for line := range strings.SplitSeq(r.SetupSQL, "\n") {
+			text.WriteString(status.Printable(line) + "\n")
+		}
+		return text.String() + "Nothing was checked, so there is no verdict.\n"
 	}
 	problems := text.String()
 	for _, n := range r.Nodes {

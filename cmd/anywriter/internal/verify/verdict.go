@@ -51,6 +51,11 @@ type facts struct {
 	// schemaLeft is set while the schema may exist. dropErr says why it couldn't be dropped.
 	schemaLeft bool
 	dropErr    error
+	// holdsKeptSchema is set if the run has written to keptSchema. emptyErr says why its rows are left.
+	holdsKeptSchema bool
+	emptyErr        error
+	// setupSQL is the script that creates keptSchema, if the run needs that.
+	setupSQL string
 	// err says why the run has stopped early, unless that was for a violation.
 	err error
 	// violations holds a few examples for each broken promise.
@@ -139,7 +144,7 @@ func (f *facts) addVerdict(node string, verdict *check.Verdict, err error) error
 
 // judge returns the report of a run. A promise holds only if the run could have seen it broken.
 func judge(f *facts) Report {
-	r := Report{Version: jsonVersion, Schema: f.schema, Cuts: f.cuts, Fence: f.fence, Nodes: []Node{}, Problems: []string{}, Notes: notesOf(f)}
+	r := Report{Version: jsonVersion, Schema: f.schema, Cuts: f.cuts, Fence: f.fence, Nodes: []Node{}, Problems: []string{}, Notes: notesOf(f), SetupSQL: f.setupSQL}
 	problem := func(format string, args ...any) {
 		r.Problems = append(r.Problems, strings.NewReplacer("anywriter: ", "", "\n  ", "; ", "\n", "; ").Replace(fmt.Sprintf(format, args...)))
 	}
@@ -170,6 +175,9 @@ func judge(f *facts) Report {
 	}
 	if r.SchemaLeft = f.schemaLeft || f.dropErr != nil; r.SchemaLeft {
 		problem("the schema %s may be left (%v); remove it with: drop schema %[1]s cascade", f.schema, f.dropErr)
+	}
+	if f.emptyErr != nil {
+		problem("rows may be left in the schema %s (%v); the next run says how to delete them", keptSchema, f.emptyErr)
 	}
 	add := func(name, text string, result Result, detail string, args ...any) {
 		p := Promise{Name: name, Text: text, Result: result, Violations: append([]string{}, f.violations[name]...)}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/replication"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
@@ -71,6 +72,10 @@ func Run(ctx context.Context, c Config) (Report, error) {
 	v.load.addFacts(&v.facts)
 	_ = v.load.db.Close() // an open transaction would block DROP TABLE
 	v.facts.nodes = status.Of(v.cluster.Stats(), time.Time{}).Nodes
+	if v.facts.holdsKeptSchema {
+		v.Progress("Deleting the rows in the schema %s.", keptSchema)
+		v.facts.emptyErr = v.emptyKeptSchema(context.WithoutCancel(ctx))
+	}
 	if v.facts.schemaLeft {
 		v.Progress("Dropping the schema %s.", v.facts.schema)
 		v.facts.dropErr = v.drop(context.WithoutCancel(ctx))
@@ -85,7 +90,7 @@ func open(ctx context.Context, c Config) (*verifier, error) {
 	v.facts = facts{schema: schema, reached: map[string]bool{}, compared: map[string]bool{}, violations: map[string][]string{}}
 	v.facts.skipped = map[string]string{}
 	v.facts.races.keysSpread = c.Cluster.Settings.Balancer != "" || c.Cluster.Settings.MaxWriters > 1
-	v.markers = markers{db: v.control, table: schema + ".markers", timeout: c.Timeout, facts: &v.facts}
+	v.markers = markers{db: v.control, table: markersIn(schema).Name, timeout: c.Timeout, facts: &v.facts}
 	var err error
 	if v.load, err = newLoad(ctx, c, schema, v.control); err == nil {
 		v.cluster, err = connector.Cluster()
@@ -115,8 +120,11 @@ func (v *verifier) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	v.Progress("Creating the schema %s.", v.facts.schema)
-	if err := v.createSchema(ctx, writer); err != nil {
+	primaries, err := v.checkReplication(ctx)
+	if err != nil {
+		return err
+	}
+	if err := v.provideSchema(ctx, writer, primaries); err != nil {
 		return err
 	}
 	v.Progress("Reading each node's writes on the others.")
@@ -171,6 +179,37 @@ func (v *verifier) connect(ctx context.Context) (writer string, err error) {
 	return "", errNoWriter
 }
 
+// checkReplication fails if commits wait or tables don't replicate. A verdict on the run's own tables
+// would hide that.
+func (v *verifier) checkReplication(ctx context.Context) (replication.Catalogs, error) {
+	observer := status.Attach(v.cluster, v.Cluster.Settings)
+	commits := observer.CheckCommits(ctx, v.Timeout)
+	primaries, tables := observer.CheckTables(ctx, v.Timeout)
+	var errs []error
+	for _, problem := range append(commits.Problems, tables.Problems...) {
+		errs = append(errs, errors.New(problem.String()))
+	}
+	return primaries, errors.Join(errs...)
+}
+
+// provideSchema creates the run's schema, or takes keptSchema where logical replication needs that.
+func (v *verifier) provideSchema(ctx context.Context, writer string, primaries replication.Catalogs) error {
+	if !slices.ContainsFunc(primaries, func(c replication.Catalog) bool { return isProvider(primaries, c) }) {
+		return v.createSchema(ctx, writer)
+	}
+	switch ready, err := v.hasKeptSchema(ctx); {
+	case err != nil:
+		return err
+	case ready:
+		return v.takeKeptSchema(ctx, writer)
+	case slices.ContainsFunc(primaries, mayCopyDDL):
+		if err := v.createSchema(ctx, writer); !errors.Is(err, errAbsent) {
+			return err
+		}
+	}
+	return v.askForKeptSchema(ctx, writer, primaries)
+}
+
 // inUse reports whether the driver would send a read to a node if that were named.
 func inUse(n cluster.NodeStats) bool {
 	return status.Usable(n) && n.SameAs == "" && (n.Role == cluster.RoleWriter || n.Role == cluster.RoleReadOnly)
@@ -215,12 +254,13 @@ func pause(ctx context.Context) {
 // createSchema creates the schema and the markers' table, and waits until all nodes have that. No
 // row is written before, because a row without a table stops logical replication.
 func (v *verifier) createSchema(ctx context.Context, writer string) error {
+	v.Progress("Creating the schema %s.", v.facts.schema)
 	token := new(driver.Token)
 	// An interruption must not leave it unknown whether there is a schema to drop.
 	err := v.markers.exec(context.WithoutCancel(ctx), writer, token, "create schema "+v.facts.schema)
 	v.facts.schemaLeft = !driver.OutcomeOf(err).SafeToRepeat()
 	if err == nil {
-		err = v.markers.exec(ctx, writer, token, "create table "+v.markers.table+" (id int primary key, updates int not null default 0)")
+		err = v.markers.exec(ctx, writer, token, markersIn(v.facts.schema).Create())
 	}
 	if hasCode(err, sqlstate.InsufficientPrivilege) {
 		return fmt.Errorf("the role needs the privilege CREATE on the database, to create a schema: %w", err)
@@ -275,11 +315,13 @@ func (v *verifier) checkNodes(ctx context.Context) error {
 
 // setUp creates the other tables on one node, waits until all nodes have them, and opens the load's pool.
 func (v *verifier) setUp(ctx context.Context, writer string) error {
-	if err := v.setUpFence(ctx, writer); err != nil {
-		return err
-	}
-	if err := v.createChildren(ctx, writer); err != nil {
-		return err
+	if !v.facts.holdsKeptSchema {
+		if err := v.setUpFence(ctx, writer); err != nil {
+			return err
+		}
+		if err := v.createChildren(ctx, writer); err != nil {
+			return err
+		}
 	}
 	for _, w := range v.load.workloads {
 		refusal, err := v.prepare(ctx, writer, w.Setup)
@@ -388,7 +430,7 @@ func (v *verifier) dropOn(ctx context.Context, node string) error {
 			return err
 		}
 	}
-	for _, table := range []string{v.childrenTable(), v.markers.table, v.facts.schema + ".fence"} {
+	for _, table := range []string{childrenIn(v.facts.schema).Name, v.markers.table, v.facts.schema + ".fence"} {
 		if err := v.markers.exec(ctx, node, nil, "drop table if exists "+table); err != nil {
 			return err
 		}

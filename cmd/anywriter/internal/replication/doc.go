@@ -1,0 +1,7 @@
+// Package replication finds the faults in which every server answers, and yet commits can't finish
+// or their changes don't reach the other servers.
+//
+// A CommitWatcher finds commits that wait for a synchronous standby (commits.go). CheckTables finds
+// tables that logical replication leaves out or hasn't copied yet (tables.go). Both say what the role couldn't see, and
+// neither changes data. Open finding.go first.
+package replication

@@ -1,0 +1,180 @@
+package replication
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+const tablesSubject = "Whether all tables replicate"
+
+const (
+	// isUserTable leaves out this project's tables, which needn't replicate, and those of extensions.
+	isUserTable = `n.nspname not in ('anywriter', 'information_schema') and n.nspname !~ '^(pg_|anywriter_verify_)' and c.relpersistence = 'p'
+	and not exists (select from pg_catalog.pg_depend where classid = 'pg_catalog.pg_class'::pg_catalog.regclass and objid = c.oid and deptype = 'e')`
+
+	// publishedSQL returns a publishing. Of a partitioned table, a publication lists either the partitions
+	// or one of their ancestors.
+	publishedSQL = `with p as (select pubname, c.oid, ` + tableName + ` as name from pg_catalog.pg_publication_tables
+		join ` + tablesWithSchemas + ` on n.nspname = schemaname and c.relname = tablename where ` + isUserTable + `)
+	select pg_catalog.json_build_object(
+	'published', array(select pg_catalog.json_build_object('table', name, 'by', pg_catalog.quote_ident(pubname)) from p),
+	'unpublished', array(select ` + tableName + ` from ` + tablesWithSchemas + ` where c.relkind = 'r' and ` + isUserTable + `
+		and c.oid not in (select oid from p) and not exists (select from pg_catalog.pg_partition_ancestors(c.oid) a where a.relid in (select oid from p))))`
+
+	// inSetsSQL is publishedSQL for pglogical and Spock. @ stands for the extension's schema.
+	inSetsSQL = `with p as (select set_name, ` + tableName + ` as name from @.tables t
+		join ` + tablesWithSchemas + ` on c.oid = t.relid where ` + isUserTable + `)
+	select pg_catalog.json_build_object(
+	'published', array(select pg_catalog.json_build_object('table', name, 'by', set_name) from p where set_name is not null),
+	'unpublished', array(select name from p where set_name is null))`
+)
+
+// publishing says which tables a provider offers.
+type publishing struct {
+	Published   []publishedTable
+	Unpublished []string
+}
+
+// publishedTable is a table, and a publication or replication set that has it.
+type publishedTable struct{ Table, By string }
+
+// tablesOf returns the tables of some publications.
+func (p publishing) tablesOf(publications []string) map[string]bool {
+	tables := map[string]bool{}
+	for _, entry := range p.Published {
+		if slices.Contains(publications, entry.By) {
+			tables[entry.Table] = true
+		}
+	}
+	return tables
+}
+
+// CheckTables finds the tables whose changes don't reach a subscriber, although its slot shows no lag. It
+// compares a subscription with its publications only if both servers are listed. It also returns what it
+// has read.
+func CheckTables(ctx context.Context, query Query, c Cluster) (Catalogs, Findings) {
+	all, f := readCatalogs(ctx, query, c)
+	offers := map[Server]publishing{}
+	for _, provider := range all {
+		addr, extension := provider.Server.Addr, provider.Server.Extension()
+		sql, remedy := publishedSQL, "Add them with ALTER PUBLICATION, and then run ALTER SUBSCRIPTION … REFRESH PUBLICATION on the other servers."
+		if len(all.PublicationsInUse(provider)) == 0 {
+			if extension == "" || !c.IsMesh || len(provider.Slots) == 0 {
+				continue
+			}
+			sql, remedy = strings.ReplaceAll(inSetsSQL, "@", extension), "Add them to a replication set, as with pglogical's replication_set_add_table."
+		}
+		var offer publishing
+		if err := query(ctx, addr, sql, &offer); err != nil {
+			f.unchecked(addr, tablesSubject, err)
+			continue
+		}
+		offers[provider.Server] = offer
+		if c.IsMesh {
+			f.addUnpublished(addr, offer, remedy)
+		}
+	}
+	for _, subscriber := range all {
+		for _, s := range subscriber.Subscriptions {
+			f.addUnsubscribed(subscriber.Server.Addr, s, lackedTables(s, all.ProvidersOf(subscriber, s), offers), c.IsMesh)
+		}
+		f.addUncopied(ctx, query, subscriber)
+	}
+	return all, f
+}
+
+// lackedTables returns the tables that a subscription doesn't apply, whichever of the providers it reads.
+func lackedTables(s Subscription, providers Catalogs, offers map[Server]publishing) (lacked []string) {
+	publishers := map[string]int{}
+	for _, p := range providers {
+		for table := range offers[p.Server].tablesOf(s.Publications) {
+			publishers[table]++
+		}
+	}
+	for _, table := range s.Tables {
+		delete(publishers, table)
+	}
+	for table, count := range publishers {
+		if count == len(providers) {
+			lacked = append(lacked, table)
+		}
+	}
+	return lacked
+}
+
+func (f *Findings) addUnsubscribed(addr string, s Subscription, lacked []string, isMesh bool) {
+	if len(lacked) == 0 {
+		return
+	}
+	remedy := "Create them here if they are missing, and run: ALTER SUBSCRIPTION " + s.Name + " REFRESH PUBLICATION"
+	if isMesh { // each of the server's subscriptions would copy the same rows
+		remedy += " WITH (copy_data = false); then copy the rows that were written so far"
+	}
+	f.Problems = append(f.Problems, Finding{
+		Node: addr, What: fmt.Sprintf("Its subscription %s gets no changes of these published tables: %s.", s.Name, listOf(lacked)),
+		Remedy: remedy + ".", LacksRows: true,
+	})
+}
+
+// addUnpublished only warns if other tables are published, because a mesh keeps some tables local on
+// purpose, such as a migration tool's.
+func (f *Findings) addUnpublished(addr string, offer publishing, remedy string) {
+	what := "It publishes no changes of these tables: " + listOf(offer.Unpublished) + "."
+	switch {
+	case len(offer.Unpublished) == 0:
+	case len(offer.Published) == 0:
+		f.problem(addr, what, remedy)
+	default:
+		f.warn(addr, what, "Ignore this if they should stay on their server. "+remedy)
+	}
+}
+
+// listOf returns the first names in order, and counts the others.
+func listOf(names []string) string {
+	const shown = 10 // a line that can still be read
+	names = slices.Sorted(slices.Values(names))
+	if len(names) > shown {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+	}
+	return strings.Join(names, ", ")
+}
+
+const (
+	// uncopiedTables counts the tables whose initial copy isn't finished.
+	uncopiedTables = "select count(*) from pg_catalog.pg_subscription_rel where srsubstate not in ('s', 'r')"
+	// failedCopies counts those of them whose subscription has had copy errors. It needs PostgreSQL 15.
+	// Version 19 renames the column, so the query finds it in the row's JSON.
+	failedCopies = uncopiedTables + " and srsubid in (select s.subid from pg_catalog.pg_stat_subscription_stats s, pg_catalog.to_jsonb(s) j " +
+		"where coalesce(j ->> 'sync_table_error_count', j ->> 'sync_error_count') <> '0')"
+	// unfinishedSyncs counts the unfinished copies in the schema of pglogical or Spock.
+	unfinishedSyncs = "select count(*) from %s.local_sync_status where sync_status not in ('y', 'r')"
+)
+
+// addUncopied finds tables that a subscriber hasn't copied yet.
+func (f *Findings) addUncopied(ctx context.Context, query Query, subscriber Catalog) {
+	const remedy = "Look in this server's log for the copy's error, such as a duplicate key, a violated constraint or a missing column. " +
+		"Until the copy succeeds, reads on this node miss rows."
+	addr := subscriber.Server.Addr
+	count := func(sql string) (n int64) {
+		_ = query(ctx, addr, sql, &n) // the server's version or the role may lack the view
+		return n
+	}
+	var uncopied int64
+	if len(subscriber.Subscriptions) > 0 {
+		uncopied = count(uncopiedTables)
+	}
+	if uncopied > 0 {
+		if failed := count(failedCopies); failed > 0 {
+			what := fmt.Sprintf("The initial copy of %d of its tables keeps failing.", failed)
+			f.Problems = append(f.Problems, Finding{Node: addr, What: what, Remedy: remedy, LacksRows: true})
+			return
+		}
+	} else if extension := subscriber.Server.Extension(); extension != "" {
+		uncopied = count(fmt.Sprintf(unfinishedSyncs, extension))
+	}
+	if uncopied > 0 {
+		f.warn(addr, "The initial copy of its data isn't finished: it is still running, or has failed.", remedy)
+	}
+}
