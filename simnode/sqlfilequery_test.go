@@ -106,6 +106,31 @@ func TestSeparateQueriesAreSeparateTransactions(t *testing.T) {
 	}
 }
 
+func TestDrizzleRunsAllFilesInOneTransaction(t *testing.T) {
+	const concurrently = "create index concurrently on log (v);"
+	for name, test := range map[string]struct{ a, b, c, values, refusal string }{
+		"a new enum value":      {logs("a"), addsValue, usesValue, "", `(?s)^2_c.sql:1: .*55P04.*Drizzle runs all pending migrations in one transaction`},
+		"a mistake":             {logs("a"), logs("b"), "select 1 / 0", "", `^2_c.sql:1: .*22012`},
+		"a deferred key":        {"insert into child values (1)", "insert into parent values (1)", logs("c"), "c", ""},
+		"a file that commits":   {addsValue + "--> statement-breakpoint\ncommit;", usesValue, logs("c"), "b,c", ""},
+		"nothing begins anew":   {"commit;", addsValue, usesValue, "b", ""},
+		"a file that can't fit": {addsValue, concurrently, usesValue, "b", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, values, err := loadOver(t, startWithLog(t), files{
+				"0_a.sql": test.a, "1_b.sql": test.b, "2_c.sql": test.c,
+				"meta/_journal.json": `{"entries": [{"tag": "0_a"}, {"tag": "1_b"}, {"tag": "2_c"}]}`,
+			})
+			if test.refusal == "" {
+				require.NoError(t, err)
+			} else {
+				require.Regexp(t, test.refusal, err)
+			}
+			require.Equal(t, test.values, values)
+		})
+	}
+}
+
 // queryCase is a file that dbmate sends as one query.
 type queryCase struct {
 	sql, values string

@@ -47,6 +47,9 @@ type Step struct {
 	Statements []Statement // never empty
 	// Transaction is true if the statements run between BEGIN and COMMIT.
 	Transaction bool
+	// SharesTransaction is true if the step goes on in the previous step's transaction, which has no COMMIT then.
+	// If a file has ended that transaction, the step has none.
+	SharesTransaction bool
 	// OptOutAdvice says how the file can turn its tool's transaction off. It is empty if it can't.
 	OptOutAdvice string
 	// Dump is true if pg_dump wrote the file.

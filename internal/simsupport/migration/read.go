@@ -245,6 +245,9 @@ func (r *reader) apply(t *tool, f *folder, names ...string) error {
 			r.plan.Applied = append(r.plan.Applied, name)
 		}
 	}
+	if t.oneTransaction {
+		shareTransaction(all)
+	}
 	if len(all) > 0 {
 		versions := t.versionTable(f)
 		if versions.Name != "" {

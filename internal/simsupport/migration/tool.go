@@ -63,6 +63,8 @@ type tool struct {
 	transaction   bool
 	noTransaction *regexp.Regexp
 	optsOut       func(f *folder, name string) (bool, error)
+	// oneTransaction is true if all migrations share that transaction.
+	oneTransaction bool
 	// wraps says when the tool is known to use a transaction even for a statement that can't run in one.
 	wraps wrapping
 	// needsOpenTransaction is true if the tool fails unless its transaction is still open at the end of a file, as

@@ -16,12 +16,10 @@ var upFiles = &tool{name: plain.name, transaction: true}
 // example is a layout that several tools share, and can't be named.
 var tools = []*tool{
 	{
-		// Drizzle runs all pending migrations in one transaction. A transaction for each file is what a
-		// database that grew with the project has seen, and lets a file use an earlier file's enum value.
 		name: "Drizzle", example: "0000_init.sql with meta/_journal.json", command: "drizzle-kit migrate", versions: drizzleTable, config: drizzleConfig,
 		layout: isDrizzle, confirmed: isDrizzle, list: listDrizzle, split: splitDrizzle, createsVersionSchema: true,
-		transaction: true,
-		wraps:       wrapsAll, sends: sendsPieces, optOutAdvice: "use a runner that commits each statement and check with --migration-tool plain (in Go, simtest.Migrations)",
+		transaction: true, oneTransaction: true,
+		wraps: wrapsAll, sends: sendsPieces, optOutAdvice: "use a runner that commits each statement and check with --migration-tool plain (in Go, simtest.Migrations)",
 	},
 	{
 		name: "Sqitch", example: "deploy/users.sql with sqitch.plan", command: "sqitch deploy", versions: sqitchTable, config: sqitchConfig,
@@ -152,7 +150,7 @@ var tools = []*tool{
 		wraps: wrapsAll, sends: sendsBlocks, optOutAdvice: "begin it with the line -- atlas:txmode none",
 	},
 	{
-		// As for Drizzle, each file gets a transaction of its own.
+		// Its command runs all files in one transaction, but its API doesn't, and no file shows which is used.
 		name: "node-pg-migrate", example: "1735732800000_init.sql", command: "node-pg-migrate up", versions: nodeTable, config: nodeConfig,
 		signature: re(`(?i)^--[\s-]*(up|down)\s+migration[\s-]*$`), weakSignature: true, layout: hasNodeProgram,
 		files: numberedSQL, order: compareTimestamps, programs: nodePrograms,

@@ -42,6 +42,17 @@ func fitsTransaction(statements []Statement) bool {
 	return firstNonTransactional(statements) == nil && len(statements) > 1
 }
 
+// shareTransaction puts neighbouring steps into one transaction. A step that can't run in one stays apart, and
+// has its warning.
+func shareTransaction(steps []Step) {
+	fits := func(step Step) bool { return !step.Dump && firstNonTransactional(step.Statements) == nil }
+	for i := 1; i < len(steps); i++ {
+		if fits(steps[i-1]) && fits(steps[i]) {
+			steps[i-1].Transaction, steps[i].Transaction, steps[i].SharesTransaction = true, true, true
+		}
+	}
+}
+
 // firstNonTransactional returns the first statement that would fail in a transaction around the file, or nil.
 func firstNonTransactional(statements []Statement) *Statement {
 	for i, st := range statements {

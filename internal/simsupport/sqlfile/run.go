@@ -126,15 +126,15 @@ func (l *loader) runSession(ctx context.Context, url string, steps []migration.S
 	if l.check == nil && isDSQL(ctx, conn) {
 		l.check = new(dsqlCheck)
 	}
-	run := s.runStep
-	if l.check != nil {
-		run = func(ctx context.Context, step migration.Step) error {
+	for i, step := range steps {
+		var err error
+		if l.check != nil { // it reports each file's problems, so each file has its own transaction
 			warnOfQueriesOnDSQL(l.plan, step)
-			return l.check.runStep(ctx, conn, step)
+			err = l.check.runStep(ctx, conn, step)
+		} else {
+			err = s.runStep(ctx, step, i+1 < len(steps) && steps[i+1].SharesTransaction)
 		}
-	}
-	for _, step := range steps {
-		if err := run(ctx, step); err != nil {
+		if err != nil {
 			return err
 		}
 	}
@@ -178,11 +178,12 @@ func (s *session) runStatement(ctx context.Context, st migration.Statement) erro
 
 var errNeverCommitted = errors.New("the transaction that begins here is never committed; add COMMIT after its last statement, or remove its BEGIN")
 
-func (s *session) runStep(ctx context.Context, step migration.Step) error {
+// runStep runs a step. With staysOpen it leaves its transaction to the next one.
+func (s *session) runStep(ctx context.Context, step migration.Step, staysOpen bool) error {
 	conn := s.conn
 	first, last := step.Statements[0], step.Statements[len(step.Statements)-1]
 	before, after := step.Prepare, step.Reset
-	if step.Transaction && !first.BeginsTransaction() {
+	if step.Transaction && !step.SharesTransaction && !first.BeginsTransaction() {
 		before = slices.Concat(before, []string{"begin"})
 	}
 	if err := runCommands(ctx, conn, first, before); err != nil {
@@ -199,7 +200,7 @@ func (s *session) runStep(ctx context.Context, step migration.Step) error {
 		}
 		rest = rest[n:]
 	}
-	if conn.TxStatus() != 'I' {
+	if conn.TxStatus() != 'I' && !staysOpen {
 		if !step.Transaction {
 			return &Error{File: begun.File, Line: begun.Line, Err: errNeverCommitted}
 		}
@@ -268,6 +269,10 @@ func hintFor(step migration.Step, st migration.Statement, err error) string {
 	const undefinedDatabase = "3D000"
 	if refused != nil && refused.Code == undefinedDatabase {
 		return "If that is the schema's own database, give its name with --database, or in Go with simtest.Database."
+	}
+	if refused != nil && step.SharesTransaction && slices.Contains(needsOwnTransaction, refused.Code) {
+		return step.Tool + " runs all pending migrations in one transaction, so it fails here too on a new database. " +
+			"To commit each statement instead, use --migration-tool plain (in Go, simtest.Migrations)."
 	}
 	if step.Tool != "" {
 		return "The file was read by the rules of " + step.Tool + ". If they are the cause, " + migration.RunTheTool(step.Tool) + "."
