@@ -145,9 +145,16 @@ func (s *Snapshot) restore(ctx context.Context, conn *pgx.Conn, surplus record.D
 	}
 	// The role replica turns triggers and foreign keys off.
 	const begin = "begin; set local session_replication_role = replica; set local standard_conforming_strings = on;"
+	var end strings.Builder
 	deletions, missing := begin, map[string][]record.Row{}
 	for name, rows := range differing {
-		from := "delete from only " + s.base.tables[name].identifier.Sanitize()
+		table := s.base.tables[name]
+		from := "delete from only " + table.identifier.Sanitize()
+		if table.lackingIdentity != "" {
+			alter := "alter table " + table.identifier.Sanitize() + " replica identity "
+			deletions += alter + "full;"
+			end.WriteString(alter + table.lackingIdentity + ";")
+		}
 		if !byKey || rows[0].Key() == "" || len(rows) > maxRowsByKey {
 			deletions, missing[name] = deletions+from+";", s.rowsOf(name)
 			continue
@@ -167,7 +174,6 @@ func (s *Snapshot) restore(ctx context.Context, conn *pgx.Conn, surplus record.D
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	var end strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(s.sequences)) {
 		fmt.Fprintf(&end, "select setval(%s, %d, %t);", quoteLiteral(name), s.sequences[name].last, s.sequences[name].isCalled)
 	}
@@ -210,24 +216,30 @@ type tableInfo struct {
 	identifier pgx.Identifier
 	generated  []string // the columns that can't be set
 	parents    []string // without their schemas
+	// lackingIdentity is the table's REPLICA IDENTITY if a publication refuses deletions with that, and otherwise "".
+	lackingIdentity string
 }
 
 const (
 	userSchemas = `n.nspname not in ('pg_catalog', 'information_schema') and n.nspname not like 'pg\_t%'`
 	tablesQuery = `select n.nspname::text, c.relname::text,
 		array(select a.attname::text from pg_attribute a where a.attrelid = c.oid and a.attgenerated <> ''),
-		array(select p.relname::text from pg_inherits i join pg_class p on p.oid = i.inhparent where i.inhrelid = c.oid)
+		array(select p.relname::text from pg_inherits i join pg_class p on p.oid = i.inhparent where i.inhrelid = c.oid),
+		case when not exists (select from pg_publication where pubdelete) then ''
+			when c.relreplident = 'n' then 'nothing'
+			when c.relreplident = 'd' and not exists (select from pg_index where indrelid = c.oid and indisprimary and indimmediate) then 'default'
+			else '' end
 		from pg_class c join pg_namespace n on n.oid = c.relnamespace where c.relkind in ('r', 'p') and ` + userSchemas
 )
 
 // readTables returns the tables of a database by hook.Table.Name.
 func readTables(ctx context.Context, conn *pgx.Conn) (map[string]tableInfo, error) {
-	var schema, name string
+	var schema, name, lackingIdentity string
 	var generated, parents []string
 	tables := map[string]tableInfo{}
 	rows, _ := conn.Query(ctx, tablesQuery) // the rows have the error
-	_, err := pgx.ForEachRow(rows, []any{&schema, &name, &generated, &parents}, func() error {
-		tables[record.TableName(schema, name)] = tableInfo{pgx.Identifier{schema, name}, slices.Clone(generated), slices.Clone(parents)}
+	_, err := pgx.ForEachRow(rows, []any{&schema, &name, &generated, &parents, &lackingIdentity}, func() error {
+		tables[record.TableName(schema, name)] = tableInfo{pgx.Identifier{schema, name}, slices.Clone(generated), slices.Clone(parents), lackingIdentity}
 		return nil
 	})
 	return tables, err
@@ -254,6 +266,20 @@ func (t tableInfo) insert(ctx context.Context, conn *pgx.Conn, rows []record.Row
 		}
 		lines.WriteString(strings.Join(fields, "\t") + "\n")
 	}
-	_, err := conn.PgConn().CopyFrom(ctx, &lines, "copy "+t.identifier.Sanitize()+" from stdin")
+	_, err := conn.PgConn().CopyFrom(ctx, &lines, "copy "+t.identifier.Sanitize()+t.columnList(rows[0].Table.Columns)+" from stdin")
 	return err
+}
+
+// columnList returns the list of the columns that COPY sets, or "" if there are none.
+func (t tableInfo) columnList(columns []hook.Column) string {
+	var names []string
+	for _, c := range columns {
+		if !slices.Contains(t.generated, c.Name) {
+			names = append(names, pgx.Identifier{c.Name}.Sanitize())
+		}
+	}
+	if names == nil {
+		return ""
+	}
+	return " (" + strings.Join(names, ", ") + ")"
 }
