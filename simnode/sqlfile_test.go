@@ -164,17 +164,17 @@ func TestTheSummaryNamesAMissingFeatureThatAHandlerHasCaught(t *testing.T) {
 	const call = "insert into log (v) select title('<a/>') from generate_series(1, 2);\n"
 	summary, values, err := loadOver(t, startWithLog(t), files{
 		"a.sql": `set client_min_messages = error; create function title(body xml) returns text language plpgsql as
-			$$ begin return xpath('/a', body); exception when others then return 'none'; end $$;` + "\n" + call + call,
+			$$ begin create extension postgis; return 'some'; exception when others then return 'none'; end $$;` + "\n" + call + call,
 		"b.sql": call + "do $$ begin raise feature_not_supported; exception when others then raise warning 'mine'; end $$",
 	})
 	require.NoError(t, err)
 	require.Equal(t, "none,none,none,none,none,none", values)
-	require.Regexp(t, `^plain SQL, 2 files applied, 0 skipped; a.sql:3: an exception handler has caught [^;]*function xpath\([^;]*$`, summary)
+	require.Regexp(t, `^plain SQL, 2 files applied, 0 skipped; a.sql:3: an exception handler has caught [^;]*extension "postgis"[^;]*$`, summary)
 }
 
 func TestAMistakeNamesAMissingFeatureThatMayHaveCausedIt(t *testing.T) {
 	_, _, err := loadOver(t, startWithLog(t), files{"a.sql": `create function id() returns int language plpgsql as
-		$$ begin return xpath('/a', '<a/>'); exception when others then return null; end $$;
+		$$ begin create extension postgis; return 1; exception when others then return null; end $$;
 		insert into parent values (id())`})
-	require.Regexp(t, `(?s)^a.sql:3: .*23502.*an exception handler has caught the error for function xpath\(`, err)
+	require.Regexp(t, `(?s)^a.sql:3: .*23502.*an exception handler has caught the error for extension "postgis"`, err)
 }

@@ -148,12 +148,12 @@ func TestMigratingAgainIsExplainedOnce(t *testing.T) {
 func TestACaughtMissingFeatureIsPrintedOnce(t *testing.T) {
 	w := newWorkplace(t, map[string]string{
 		"schema.sql": `create table docs (); create function title() returns text language plpgsql as
-			$$ begin return xpath('/a', '<a/>'); exception when others then return null; end $$`,
+			$$ begin create extension postgis; return 'some'; exception when others then return null; end $$`,
 		"seed.sql": "select title()",
 	})
 	const (
 		call    = `client 'select title(), count(*) from docs'`
-		warning = `an exception handler has caught .*function xpath\(`
+		warning = `an exception handler has caught .*extension .*postgis`
 	)
 	for line, want := range map[string]string{
 		`anywriter sim --init schema.sql -- sh -c "` + call + ";" + call + `"`: "(?m)^anywriter: " + warning,
@@ -164,6 +164,6 @@ func TestACaughtMissingFeatureIsPrintedOnce(t *testing.T) {
 		status, stdout, stderr := w.run(line)
 		require.Equal(t, exitOK, status, "%s\n%s", line, stderr)
 		require.Regexp(t, want, stdout+stderr, line)
-		require.Equal(t, 1, strings.Count(stdout+stderr, "function xpath("), "%s\n%s", line, stdout+stderr)
+		require.Equal(t, 1, strings.Count(stdout+stderr, "postgis"), "%s\n%s", line, stdout+stderr)
 	}
 }

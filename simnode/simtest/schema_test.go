@@ -146,10 +146,19 @@ func TestMigratingAgainIsExplainedOnce(t *testing.T) {
 	}))
 }
 
+func TestExploreResetsTablesThatRefusePlainCommands(t *testing.T) {
+	schema := sqlText(`create table events (n int); insert into events values (0); create publication sent for all tables;
+		create table parted (k int primary key, v text) partition by list (k); create table rest (v text, k int primary key);
+		alter table parted attach partition rest default; insert into parted values (1, 'old')`)
+	simtest.Explorer{Schema: schema, Budget: explore.Budget{Runs: 8}}.Run(t, func(ctx context.Context, c *simtest.Copy) (any, error) {
+		return nil, execOn(ctx, c.DSN(), `with changed as (update parted set v = 'new' where v = 'old' returning k) insert into events table changed`)
+	})
+}
+
 func TestAPassingTestLogsACaughtMissingFeatureOnce(t *testing.T) {
 	const (
 		function = `create table docs (title text); create function title(body xml) returns text language plpgsql as
-			$$ begin return xpath('/a', body); exception when others then return null; end $$;`
+			$$ begin create extension postgis; return 'some'; exception when others then return null; end $$;`
 		call = "insert into docs values (title('<a/>'));"
 	)
 	migrate := simtest.Migrate(func(ctx context.Context, dsn string) error { return execOn(ctx, dsn, function+call) })
@@ -176,7 +185,7 @@ func TestAPassingTestLogsACaughtMissingFeatureOnce(t *testing.T) {
 		} {
 			passed := runInner(t, run)
 			require.False(t, passed.failed, passed.log.String())
-			assert.Equal(t, test.want, strings.Count(passed.log.String(), "function xpath("), "%s, %s: %s", name, how, &passed.log)
+			assert.Equal(t, test.want, strings.Count(passed.log.String(), `extension "postgis"`), "%s, %s: %s", name, how, &passed.log)
 		}
 	}
 }

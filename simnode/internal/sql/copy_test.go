@@ -47,6 +47,24 @@ func TestCopyBinary(t *testing.T) {
 	require.Equal(t, "0", simbed.Value(t, c, "select count(*) from u"))
 }
 
+func TestVersion18EndOfCopyMarker(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	postgres, err := pgconn.Connect(t.Context(), refereeOf(t, 18).DSN())
+	require.NoError(t, err)
+	defer postgres.Close(t.Context())
+	simulator := simbed.Connect(t, simbed.Start(t, simnode.Config{InMemory: true, Nodes: 1, ServerVersion: 18}), 1).PgConn()
+	for _, conn := range []*pgconn.PgConn{postgres, simulator} {
+		require.NoError(t, conn.Exec(t.Context(), "create table t (v text)").Close())
+		_, err := conn.CopyFrom(t.Context(), strings.NewReader("a\\.\nb\n"), "copy t from stdin")
+		simbed.ServerError(t, err, "22P04")
+		for format, want := range map[string]string{"text": "COPY 1", "csv": "COPY 3"} {
+			tag, err := conn.CopyFrom(t.Context(), strings.NewReader("a\n\\.\nb\n"), "copy t from stdin (format "+format+")")
+			require.NoError(t, err)
+			require.Equal(t, want, tag.String(), format)
+		}
+	}
+}
+
 // TestCopyGivenUp ends a COPY from the client's side: nothing of it stays.
 func TestCopyGivenUp(t *testing.T) {
 	sim := simbed.Start(t, simnode.Config{InMemory: true})

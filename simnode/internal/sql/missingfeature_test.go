@@ -2,6 +2,7 @@ package sql_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -12,7 +13,51 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
-func TestAHandlerThatCatchesAMissingFeatureCausesAWarning(t *testing.T) {
+const createWorks = `create function works(body text) returns bool immutable language plpgsql as $$
+	begin execute body; return true; exception when others then return false; end $$`
+
+func block(body string) string { return "do $do$ begin " + body + "; end $do$" }
+
+func TestNoHandlerCatchesAMissingFeature(t *testing.T) {
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{InMemory: true, Nodes: 1}), 1)
+	simbed.Exec(t, conn, "create extension amcheck; "+createWorks+"; create table docs (body text); create unique index on docs (works(body))")
+	for body, feature := range map[string]string{
+		"select xmlparse(document '<a/>')":            "XMLPARSE",
+		"select xpath('/a', '<a/>')":                  "function xpath(",
+		"select bt_index_check('pg_class_oid_index')": "bt_index_check",
+	} {
+		for _, sql := range []string{"select works($$" + body + "$$)", "insert into docs values ($$" + body + "$$)"} {
+			assert.Contains(t, simbed.Fails(t, conn, "0A000", sql).Message, feature)
+		}
+	}
+	simbed.Fails(t, conn, "0A000", block("perform xpath('/a', '<a/>'); exception when feature_not_supported then null"))
+}
+
+// These commands would get another result than PostgreSQL's.
+func TestCommandsThatWouldDifferAreRefused(t *testing.T) {
+	const (
+		attached = `create table parent (a int, b int) partition by list (a); create table swapped (b int, a int);
+			alter table parent attach partition swapped default; insert into swapped (b, a) values (1, 2); insert into swapped default values`
+		replaced = `create function f(n int) returns int immutable return n; create table t (n int); create unique index by_f on t (f(n));
+			insert into t values (1), (-1); create or replace function f(n int) returns int immutable return abs(n)`
+		watched = `create table t (n int primary key); create function note() returns event_trigger language plpgsql as 'begin end';
+			create event trigger note on ddl_command_end execute function note()`
+	)
+	for sql, test := range map[string]struct{ schema, feature string }{
+		"insert into swapped values (1, 2)":         {attached, "INSERT without a list of columns"},
+		"copy swapped to stdout":                    {attached, "COPY without a list of columns"},
+		"vacuum full t":                             {replaced, "duplicates from a replaced function"},
+		"cluster t using by_f":                      {replaced, "duplicates from a replaced function"},
+		"reindex table t":                           {watched, "REINDEX while an event trigger"},
+		"select age(timestamp 'infinity', 'epoch')": {"select", "infinite interval"},
+	} {
+		conn := simbed.Connect(t, simbed.Start(t, simnode.Config{InMemory: true, Nodes: 1, ServerVersion: 17}), 1)
+		simbed.Exec(t, conn, test.schema)
+		assert.Contains(t, simbed.Fails(t, conn, "0A000", sql).Message, test.feature)
+	}
+}
+
+func TestAHandlerThatCatchesAMissingExtensionCausesAWarning(t *testing.T) {
 	cfg, err := pgconn.ParseConfig(simbed.Start(t, simnode.Config{Nodes: 1}).DSN())
 	require.NoError(t, err)
 	var warnings []string
@@ -22,20 +67,15 @@ func TestAHandlerThatCatchesAMissingFeatureCausesAWarning(t *testing.T) {
 	conn, err := pgconn.ConnectConfig(t.Context(), cfg)
 	require.NoError(t, err)
 	defer conn.Close(context.Background())
-	require.NoError(t, conn.Exec(t.Context(), `create extension amcheck; create function works(body text) returns bool language plpgsql as $$
-		begin execute body; return true; exception when others then return false; end $$`).Close())
+	require.NoError(t, conn.Exec(t.Context(), strings.Replace(createWorks, "immutable ", "", 1)).Close())
 
-	const xpath = `perform xpath('/a', '<a/>')`
-	block := func(body string) string { return "do $do$ begin " + body + "; end $do$" }
+	const postgis = "create extension postgis"
 	for body, feature := range map[string]string{
-		"select xmlparse(document '<a/>')":                                  "XMLPARSE",
-		"select xpath('/a', '<a/>')":                                        `function xpath\(`,
-		"create extension postgis":                                          `extension "postgis"`,
-		"select bt_index_check('pg_class_oid_index')":                       "bt_index_check",
-		"select uuidv4()":                                                   "uuidv4",
-		"set local client_min_messages = error; select xpath('/a', '<a/>')": "xpath",
-		block(xpath + "; exception when feature_not_supported then raise"):  "xpath",
-		block(xpath + "; exception when others then raise 'no XML'"):        "xpath",
+		postgis:           `extension "postgis"`,
+		"select uuidv4()": "uuidv4", // PostgreSQL 15 has the same error
+		"set local client_min_messages = error; " + postgis:                  "postgis",
+		block(postgis + "; exception when feature_not_supported then raise"): "postgis",
+		block(postgis + "; exception when others then raise 'no maps'"):      "postgis",
 
 		block("raise feature_not_supported"):                                                     "",
 		block("raise 'xpath is not supported by the simulated cluster' using errcode = '0A000'"): "",
@@ -57,15 +97,6 @@ func TestAHandlerThatCatchesAMissingFeatureCausesAWarning(t *testing.T) {
 	}
 
 	warnings = nil
-	results, err := conn.Exec(t.Context(), `create table docs (ok bool); create function is_xml(body text) returns bool language plpgsql as $$
-		begin perform xmlparse(document body); return true; exception when others then return false; end $$;
-		insert into docs values (is_xml('<a/>')) returning ok`).ReadAll()
-	require.NoError(t, err)
-	require.Equal(t, "f", string(results[2].Rows[0][0]))
-	require.Len(t, warnings, 1)
-	require.Regexp(t, "XMLPARSE", warnings[0])
-
-	warnings = nil
-	require.ErrorContains(t, conn.Exec(t.Context(), block(xpath+"; exception when division_by_zero then null")).Close(), "0A000")
+	require.ErrorContains(t, conn.Exec(t.Context(), block(postgis+"; exception when division_by_zero then null")).Close(), "0A000")
 	require.Empty(t, warnings, "the client has the error itself")
 }

@@ -21,6 +21,8 @@ type ownTable struct {
 	unread int // rows added since the last scan
 	// growth is the sum of ownState.growth over all states, by the Visibility.lastCommand of their writing.
 	growth rowCounts[int32]
+	// copied is set if a change of the schema has filled the table with copies; see MarkCopied.
+	copied *copiedRows
 }
 
 type ownIndexEntry struct {

@@ -48,12 +48,18 @@ func (c *rowCounts[T]) prune(horizon T) {
 
 // count returns how many rows of a user's table the running command sees. In a transaction that can't
 // commit, a row that another node has inserted or deleted too counts twice.
-func (t *Txn) count(table *catalog.Table) (rows int) {
-	if td := t.store.table(table.Place()); td != nil {
-		rows = td.countAt(t.Visibility.snapshot)
-	}
+func (t *Txn) count(table *catalog.Table) int {
+	rows := t.CommittedRows(table)
 	if own := t.writes.tables[table.Place()]; own != nil {
 		rows += own.growth.at(t.Visibility.command - 1)
 	}
 	return rows
+}
+
+// CommittedRows returns how many rows a user's table has at the snapshot. They don't count as read.
+func (t *Txn) CommittedRows(table *catalog.Table) int {
+	if td := t.store.table(table.Place()); td != nil {
+		return td.countAt(t.Visibility.snapshot)
+	}
+	return 0
 }

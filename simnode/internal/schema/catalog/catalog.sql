@@ -63,7 +63,7 @@ SELECT c.oid AS relid, n.nspname AS schemaname, c.relname, 0 AS seq_scan, /*16 N
        0 AS seq_tup_read, CASE WHEN c.relhasindex THEN 0 END AS idx_scan, /*16 NULL::timestamptz AS last_idx_scan, */
        CASE WHEN c.relhasindex THEN 0 END AS idx_tup_fetch, 0 AS n_tup_ins, 0 AS n_tup_upd, 0 AS n_tup_del, 0 AS n_tup_hot_upd,
        /*16 0 AS n_tup_newpage_upd, */
-       0 AS n_live_tup, 0 AS n_dead_tup, 0 AS n_mod_since_analyze, 0 AS n_ins_since_vacuum, NULL::timestamptz AS last_vacuum,
+       pg_stat_get_live_tuples(c.oid) AS n_live_tup, 0 AS n_dead_tup, 0 AS n_mod_since_analyze, 0 AS n_ins_since_vacuum, NULL::timestamptz AS last_vacuum,
        NULL::timestamptz AS last_autovacuum, NULL::timestamptz AS last_analyze, NULL::timestamptz AS last_autoanalyze,
        0 AS vacuum_count, 0 AS autovacuum_count, 0 AS analyze_count, 0 AS autoanalyze_count
        /*18 , 0 AS total_vacuum_time, 0 AS total_autovacuum_time, 0 AS total_analyze_time, 0 AS total_autoanalyze_time */

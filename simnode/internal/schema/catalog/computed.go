@@ -45,10 +45,10 @@ func (t *Table) Computed() Computed {
 	return nil
 }
 
-// Ready gives what Compute has made, nil if nothing.
-func (t *Table) Ready() Computed {
-	if t.derived == nil || t.derived.computed.Load() == nil {
-		return nil
+// Compiled is Computed without the store's wrapper, so that the compiler's package can look at the expressions.
+func (t *Table) Compiled() Computed {
+	if wrapper, ok := t.Computed().(interface{ Unwrap() Computed }); ok {
+		return wrapper.Unwrap()
 	}
 	return t.Computed()
 }

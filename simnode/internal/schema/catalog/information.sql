@@ -72,11 +72,15 @@ FROM pg_constraint o
      JOIN pg_class c ON c.oid = o.conrelid
      JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE o.contype NOT IN ('t', 'x') AND c.relkind IN ('r', 'p') AND NOT pg_is_other_temp_schema(n.oid)
+      AND (pg_has_role(c.relowner, 'USAGE') OR has_table_privilege(c.oid, 'DELETE, TRUNCATE, TRIGGER')
+           OR has_any_column_privilege(c.oid, 'INSERT, UPDATE, REFERENCES'))
 /*<18 UNION ALL
 SELECT current_database(), n.nspname, n.oid::text || '_' || c.oid::text || '_' || a.attnum::text || '_not_null', current_database(),
        n.nspname, c.relname, 'CHECK', 'NO', 'NO', 'YES', NULL
 FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE a.attnotnull AND a.attnum > 0 AND NOT a.attisdropped AND c.relkind IN ('r', 'p') AND NOT pg_is_other_temp_schema(n.oid) */
+WHERE a.attnotnull AND a.attnum > 0 AND NOT a.attisdropped AND c.relkind IN ('r', 'p') AND NOT pg_is_other_temp_schema(n.oid)
+      AND (pg_has_role(c.relowner, 'USAGE') OR has_table_privilege(c.oid, 'DELETE, TRUNCATE, TRIGGER')
+           OR has_any_column_privilege(c.oid, 'INSERT, UPDATE, REFERENCES')) */
 
 -- view key_column_usage
 SELECT current_database() AS constraint_catalog, cn.nspname AS constraint_schema, o.conname AS constraint_name, current_database() AS table_catalog,
@@ -90,6 +94,7 @@ FROM pg_constraint o
      JOIN pg_attribute a ON a.attrelid = o.conrelid AND a.attnum = k.num
      LEFT JOIN pg_index i ON o.contype = 'f' AND i.indexrelid = o.conindid
 WHERE o.contype IN ('p', 'u', 'f') AND c.relkind IN ('r', 'p') AND NOT a.attisdropped AND NOT pg_is_other_temp_schema(n.oid)
+      AND (pg_has_role(c.relowner, 'USAGE') OR has_column_privilege(c.oid, a.attnum, 'SELECT, INSERT, UPDATE, REFERENCES'))
 
 -- view constraint_column_usage
 SELECT current_database() AS table_catalog, n.nspname AS table_schema, c.relname AS table_name, a.attname AS column_name,
@@ -101,7 +106,7 @@ FROM (SELECT DISTINCT p.conname, p.connamespace, CASE WHEN p.contype = 'f' THEN 
      JOIN pg_class c ON c.oid = o.rel
      JOIN pg_namespace n ON n.oid = c.relnamespace
      JOIN pg_attribute a ON a.attrelid = o.rel AND a.attnum = o.num
-WHERE c.relkind IN ('r', 'p') AND NOT a.attisdropped
+WHERE c.relkind IN ('r', 'p') AND NOT a.attisdropped AND pg_has_role(c.relowner, 'USAGE')
 
 -- view constraint_table_usage
 SELECT DISTINCT current_database() AS table_catalog, n.nspname AS table_schema, c.relname AS table_name,
@@ -110,7 +115,7 @@ FROM pg_constraint o
      JOIN pg_namespace cn ON cn.oid = o.connamespace
      JOIN pg_class c ON c.oid = CASE WHEN o.contype = 'f' THEN o.confrelid ELSE o.conrelid END
      JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE o.contype IN ('f', 'p', 'u') AND c.relkind IN ('r', 'p')
+WHERE o.contype IN ('f', 'p', 'u') AND c.relkind IN ('r', 'p') AND pg_has_role(c.relowner, 'USAGE')
 
 -- view referential_constraints
 SELECT current_database() AS constraint_catalog, cn.nspname AS constraint_schema, o.conname AS constraint_name,
@@ -124,24 +129,29 @@ FROM pg_constraint o
      LEFT JOIN pg_constraint u ON u.conindid = o.conindid AND u.contype IN ('p', 'u') AND u.conrelid = o.confrelid
      LEFT JOIN pg_namespace un ON un.oid = u.connamespace
 WHERE o.contype = 'f'
+      AND (pg_has_role(c.relowner, 'USAGE') OR has_table_privilege(c.oid, 'DELETE, TRUNCATE, TRIGGER')
+           OR has_any_column_privilege(c.oid, 'INSERT, UPDATE, REFERENCES'))
 
 -- view check_constraints
 SELECT current_database() AS constraint_catalog, n.nspname AS constraint_schema, o.conname AS constraint_name,
        /*<17 substring(pg_get_constraintdef(o.oid) FROM 7) */ /*17 pg_get_expr(o.conbin, o.conrelid) */ AS check_clause
 FROM pg_constraint o LEFT JOIN pg_namespace n ON n.oid = o.connamespace
 WHERE o.contype = 'c'
+      AND pg_has_role(coalesce((SELECT relowner FROM pg_class WHERE oid = o.conrelid), (SELECT typowner FROM pg_type WHERE oid = o.contypid)), 'USAGE')
 /*17 UNION ALL
 SELECT current_database(), n.nspname, o.conname,
        coalesce((SELECT attname::text FROM pg_attribute WHERE attrelid = o.conrelid AND attnum = o.conkey[1]), 'VALUE') || ' IS NOT NULL'
 FROM pg_constraint o LEFT JOIN pg_namespace n ON n.oid = o.connamespace
-WHERE o.contype = 'n' */
+WHERE o.contype = 'n'
+      AND pg_has_role(coalesce((SELECT relowner FROM pg_class WHERE oid = o.conrelid), (SELECT typowner FROM pg_type WHERE oid = o.contypid)), 'USAGE') */
 /*<18 UNION ALL
 SELECT current_database(), n.nspname, n.oid::text || '_' || c.oid::text || '_' || a.attnum::text || '_not_null', a.attname || ' IS NOT NULL'
 FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE a.attnotnull AND a.attnum > 0 AND NOT a.attisdropped AND c.relkind IN ('r', 'p') */
+WHERE a.attnotnull AND a.attnum > 0 AND NOT a.attisdropped AND c.relkind IN ('r', 'p') AND pg_has_role(c.relowner, 'USAGE') */
 
 -- view views
-SELECT current_database() AS table_catalog, n.nspname AS table_schema, c.relname AS table_name, pg_get_viewdef(c.oid) AS view_definition,
+SELECT current_database() AS table_catalog, n.nspname AS table_schema, c.relname AS table_name,
+       CASE WHEN pg_has_role(c.relowner, 'USAGE') THEN pg_get_viewdef(c.oid) END AS view_definition,
        CASE WHEN 'check_option=cascaded' = ANY (c.reloptions) THEN 'CASCADED' WHEN 'check_option=local' = ANY (c.reloptions) THEN 'LOCAL' ELSE 'NONE' END AS check_option,
        CASE WHEN pg_relation_is_updatable(c.oid, false) & 20 = 20 THEN 'YES' ELSE 'NO' END AS is_updatable,
        CASE WHEN pg_relation_is_updatable(c.oid, false) & 8 = 8 THEN 'YES' ELSE 'NO' END AS is_insertable_into,
@@ -149,7 +159,9 @@ SELECT current_database() AS table_catalog, n.nspname AS table_schema, c.relname
        CASE WHEN EXISTS (SELECT FROM pg_trigger g WHERE g.tgrelid = c.oid AND g.tgtype & 73 = 73) THEN 'YES' ELSE 'NO' END AS is_trigger_deletable,
        CASE WHEN EXISTS (SELECT FROM pg_trigger g WHERE g.tgrelid = c.oid AND g.tgtype & 69 = 69) THEN 'YES' ELSE 'NO' END AS is_trigger_insertable_into
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE c.relkind = 'v'
+WHERE c.relkind = 'v' AND NOT pg_is_other_temp_schema(n.oid)
+      AND (pg_has_role(c.relowner, 'USAGE') OR has_table_privilege(c.oid, 'DELETE, TRUNCATE, TRIGGER')
+           OR has_any_column_privilege(c.oid, 'SELECT, INSERT, UPDATE, REFERENCES'))
 
 -- view view_table_usage
 SELECT DISTINCT current_database() AS view_catalog, vn.nspname AS view_schema, v.relname AS view_name, current_database() AS table_catalog,
@@ -160,7 +172,7 @@ FROM pg_class v
      JOIN pg_depend d ON d.classid = 2618 AND d.objid = r.oid AND d.refclassid = 1259 AND d.refobjid <> v.oid
      JOIN pg_class c ON c.oid = d.refobjid
      JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE v.relkind = 'v' AND c.relkind IN ('r', 'v', 'f', 'p')
+WHERE v.relkind = 'v' AND c.relkind IN ('r', 'v', 'f', 'p') AND pg_has_role(c.relowner, 'USAGE')
 
 -- view sequences
 SELECT current_database() AS sequence_catalog, n.nspname AS sequence_schema, c.relname AS sequence_name, format_type(s.seqtypid, NULL) AS data_type,
@@ -168,12 +180,13 @@ SELECT current_database() AS sequence_catalog, n.nspname AS sequence_schema, c.r
        s.seqmin::text AS minimum_value, s.seqmax::text AS maximum_value, s.seqincrement::text AS increment, CASE WHEN s.seqcycle THEN 'YES' ELSE 'NO' END AS cycle_option
 FROM pg_sequence s JOIN pg_class c ON c.oid = s.seqrelid JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE NOT EXISTS (SELECT FROM pg_depend d WHERE d.classid = 1259 AND d.objid = c.oid AND d.deptype = 'i') AND NOT pg_is_other_temp_schema(n.oid)
+      AND (pg_has_role(c.relowner, 'USAGE') OR has_sequence_privilege(s.seqrelid, 'SELECT, UPDATE, USAGE'))
 
 -- view triggers
 SELECT current_database() AS trigger_catalog, n.nspname AS trigger_schema, t.tgname AS trigger_name, e.name AS event_manipulation,
        current_database() AS event_object_catalog, n.nspname AS event_object_schema, c.relname AS event_object_table,
        rank() OVER (PARTITION BY n.nspname, c.relname, e.bit, t.tgtype & 1, t.tgtype & 66 ORDER BY t.tgname) AS action_order,
-       substring(pg_get_triggerdef(t.oid) FROM ' WHEN \((.*)\) EXECUTE ') AS action_condition,
+       CASE WHEN pg_has_role(c.relowner, 'USAGE') THEN substring(pg_get_triggerdef(t.oid) FROM ' WHEN \((.*)\) EXECUTE ') END AS action_condition,
        substring(pg_get_triggerdef(t.oid) FROM 'EXECUTE .*$') AS action_statement,
        CASE WHEN t.tgtype & 1 = 1 THEN 'ROW' ELSE 'STATEMENT' END AS action_orientation,
        CASE t.tgtype & 66 WHEN 2 THEN 'BEFORE' WHEN 64 THEN 'INSTEAD OF' ELSE 'AFTER' END AS action_timing,
@@ -183,7 +196,9 @@ FROM pg_trigger t
      JOIN pg_class c ON c.oid = t.tgrelid
      JOIN pg_namespace n ON n.oid = c.relnamespace
      JOIN (VALUES (4, 'INSERT'), (8, 'DELETE'), (16, 'UPDATE')) e(bit, name) ON t.tgtype & e.bit <> 0
-WHERE NOT t.tgisinternal
+WHERE NOT t.tgisinternal AND NOT pg_is_other_temp_schema(n.oid)
+      AND (pg_has_role(c.relowner, 'USAGE') OR has_table_privilege(c.oid, 'DELETE, TRUNCATE, TRIGGER')
+           OR has_any_column_privilege(c.oid, 'INSERT, UPDATE, REFERENCES'))
 
 -- view triggered_update_columns
 SELECT current_database() AS trigger_catalog, n.nspname AS trigger_schema, t.tgname AS trigger_name, current_database() AS event_object_catalog,
@@ -192,7 +207,8 @@ FROM pg_trigger t
      JOIN pg_class c ON c.oid = t.tgrelid
      JOIN pg_namespace n ON n.oid = c.relnamespace
      JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = ANY (t.tgattr)
-WHERE NOT t.tgisinternal
+WHERE NOT t.tgisinternal AND NOT pg_is_other_temp_schema(n.oid)
+      AND (pg_has_role(c.relowner, 'USAGE') OR has_column_privilege(c.oid, a.attnum, 'INSERT, UPDATE, REFERENCES'))
 
 -- view enabled_roles
 SELECT rolname AS role_name FROM pg_authid WHERE pg_has_role(oid, 'USAGE')
@@ -210,7 +226,8 @@ SELECT current_database() AS specific_catalog, n.nspname AS specific_schema, p.p
        CASE WHEN p.prokind <> 'p' THEN current_database() END AS type_udt_catalog, CASE WHEN p.prokind <> 'p' THEN tn.nspname END AS type_udt_schema,
        CASE WHEN p.prokind <> 'p' THEN t.typname END AS type_udt_name, NULL::name AS scope_catalog, NULL::name AS scope_schema, NULL::name AS scope_name,
        NULL::integer AS maximum_cardinality, CASE WHEN p.prokind <> 'p' THEN '0' END AS dtd_identifier,
-       CASE WHEN l.lanname = 'sql' THEN 'SQL' ELSE 'EXTERNAL' END AS routine_body, p.prosrc AS routine_definition,
+       CASE WHEN l.lanname = 'sql' THEN 'SQL' ELSE 'EXTERNAL' END AS routine_body,
+       CASE WHEN pg_has_role(p.proowner, 'USAGE') THEN p.prosrc END AS routine_definition,
        CASE WHEN l.lanname = 'c' THEN p.prosrc END AS external_name, upper(l.lanname::text) AS external_language, 'GENERAL' AS parameter_style,
        CASE WHEN p.provolatile = 'i' THEN 'YES' ELSE 'NO' END AS is_deterministic, 'MODIFIES' AS sql_data_access,
        CASE WHEN p.prokind <> 'p' THEN CASE WHEN p.proisstrict THEN 'YES' ELSE 'NO' END END AS is_null_call, NULL::varchar AS sql_path, 'YES' AS schema_level_routine,
@@ -231,7 +248,7 @@ FROM pg_proc p
      JOIN pg_language l ON l.oid = p.prolang
      LEFT JOIN pg_type t ON t.oid = p.prorettype AND p.prokind <> 'p'
      LEFT JOIN pg_namespace tn ON tn.oid = t.typnamespace
-WHERE p.prokind IN ('f', 'p')
+WHERE p.prokind IN ('f', 'p') AND (pg_has_role(p.proowner, 'USAGE') OR has_function_privilege(p.oid, 'EXECUTE'))
 
 -- view domains
 SELECT current_database() AS domain_catalog, n.nspname AS domain_schema, t.typname AS domain_name,
@@ -250,7 +267,7 @@ FROM pg_type t
      JOIN pg_type b ON b.oid = t.typbasetype
      JOIN pg_namespace bn ON bn.oid = b.typnamespace
      LEFT JOIN pg_collation l ON l.oid = t.typcollation AND l.collname <> 'default'
-WHERE t.typtype = 'd'
+WHERE t.typtype = 'd' AND (pg_has_role(t.typowner, 'USAGE') OR has_type_privilege(t.oid, 'USAGE'))
 
 -- view domain_constraints
 SELECT current_database() AS constraint_catalog, cn.nspname AS constraint_schema, o.conname AS constraint_name, current_database() AS domain_catalog,
@@ -260,6 +277,7 @@ FROM pg_constraint o
      JOIN pg_namespace cn ON cn.oid = o.connamespace
      JOIN pg_type t ON t.oid = o.contypid
      JOIN pg_namespace n ON n.oid = t.typnamespace
+WHERE (pg_has_role(t.typowner, 'USAGE') OR has_type_privilege(t.oid, 'USAGE'))
 
 -- view table_privileges
 SELECT pg_get_userbyid(p.grantor) AS grantor, CASE p.grantee WHEN 0 THEN 'PUBLIC' ELSE pg_get_userbyid(p.grantee) END AS grantee,
@@ -284,7 +302,7 @@ FROM pg_depend d
      JOIN pg_class v ON v.oid = d.objid JOIN pg_namespace vn ON vn.oid = v.relnamespace
      JOIN pg_class t ON t.oid = d.refobjid JOIN pg_namespace tn ON tn.oid = t.relnamespace
      JOIN pg_attribute a ON a.attrelid = t.oid AND a.attnum = d.refobjsubid
-WHERE d.classid = 'pg_rewrite'::regclass AND v.relkind = 'v'
+WHERE d.classid = 'pg_rewrite'::regclass AND v.relkind = 'v' AND pg_has_role(t.relowner, 'USAGE')
 
 -- view parameters
 SELECT current_database() AS specific_catalog, n.nspname AS specific_schema, p.proname || '_' || p.oid::text AS specific_name, a.place AS ordinal_position,
@@ -297,10 +315,11 @@ SELECT current_database() AS specific_catalog, n.nspname AS specific_schema, p.p
        NULL::integer AS datetime_precision, NULL::varchar AS interval_type, NULL::integer AS interval_precision,
        current_database() AS udt_catalog, tn.nspname AS udt_schema, t.typname AS udt_name, NULL::name AS scope_catalog, NULL::name AS scope_schema,
        NULL::name AS scope_name, NULL::integer AS maximum_cardinality, a.place::text AS dtd_identifier,
-       pg_get_function_arg_default(p.oid, a.place::integer) AS parameter_default
+       CASE WHEN pg_has_role(p.proowner, 'USAGE') THEN pg_get_function_arg_default(p.oid, a.place::integer) END AS parameter_default
 FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace,
      unnest(coalesce(p.proallargtypes, p.proargtypes::oid[])) WITH ORDINALITY a (type, place)
      JOIN pg_type t ON t.oid = a.type JOIN pg_namespace tn ON tn.oid = t.typnamespace
+WHERE (pg_has_role(p.proowner, 'USAGE') OR has_function_privilege(p.oid, 'EXECUTE'))
 
 -- view element_types
 SELECT current_database() AS object_catalog, n.nspname AS object_schema, o.name AS object_name, o.kind AS object_type, o.place::text AS collection_type_identifier,
@@ -315,11 +334,15 @@ SELECT current_database() AS object_catalog, n.nspname AS object_schema, o.name 
 FROM (SELECT c.relnamespace, c.relname::text, CASE c.relkind WHEN 'c' THEN 'USER-DEFINED TYPE' ELSE 'TABLE' END, a.attnum, a.atttypid, a.attcollation
       FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
       WHERE c.relkind IN ('r', 'v', 'f', 'c', 'p') AND a.attnum > 0 AND NOT a.attisdropped
+            AND (pg_has_role(c.relowner, 'USAGE') OR CASE c.relkind WHEN 'c' THEN has_type_privilege(c.reltype, 'USAGE')
+                 ELSE has_column_privilege(c.oid, a.attnum, 'SELECT, INSERT, UPDATE, REFERENCES') END)
       UNION ALL
-      SELECT typnamespace, typname::text, 'DOMAIN', 1, typbasetype, typcollation FROM pg_type WHERE typtype = 'd'
+      SELECT typnamespace, typname::text, 'DOMAIN', 1, typbasetype, typcollation FROM pg_type t
+      WHERE typtype = 'd' AND (pg_has_role(t.typowner, 'USAGE') OR has_type_privilege(t.oid, 'USAGE'))
       UNION ALL
       SELECT p.pronamespace, p.proname || '_' || p.oid::text, 'ROUTINE', a.place - 1, a.type, 0::oid
       FROM pg_proc p, unnest(p.prorettype || coalesce(p.proallargtypes, p.proargtypes::oid[])) WITH ORDINALITY a (type, place)
+      WHERE (pg_has_role(p.proowner, 'USAGE') OR has_function_privilege(p.oid, 'EXECUTE'))
      ) o (schema, name, kind, place, type, collator)
      JOIN pg_type t ON t.oid = o.type AND t.typlen = -1 JOIN pg_type e ON e.oid = t.typelem
      JOIN pg_namespace n ON n.oid = o.schema JOIN pg_namespace en ON en.oid = e.typnamespace

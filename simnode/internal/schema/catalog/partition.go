@@ -117,6 +117,14 @@ func (t *Table) AllParts(r Reader) []*Table {
 	return out
 }
 
+// Leaves returns the partitions of a table that have none of their own, or the table itself if it isn't partitioned.
+func (t *Table) Leaves(r Reader) []*Table {
+	if t.Kind() != KindPartitioned {
+		return []*Table{t}
+	}
+	return slices.DeleteFunc(t.AllParts(r), func(part *Table) bool { return part.Kind() == KindPartitioned })
+}
+
 // IndexIsComplete reports whether every partition of the table has its part of an index.
 func (t *Table) IndexIsComplete(r Reader, index uint32) bool {
 	if t.Partition == nil {

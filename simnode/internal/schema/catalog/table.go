@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -85,6 +86,14 @@ func (t *Table) Heirs(r Reader) []*Table {
 		}
 	}
 	return out
+}
+
+// RequireOwnOrder refuses a command that takes or gives values by the order of a Reordered table's columns.
+func (t *Table) RequireOwnOrder(command string) error {
+	if !t.Reordered {
+		return nil
+	}
+	return sqlerr.Unsupported(command + " without a list of columns, on a table that was attached with another order of columns than its parent's,")
 }
 
 // HasColumn reports whether the table has a column of that name.

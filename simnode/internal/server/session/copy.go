@@ -25,6 +25,7 @@ func (s *Session) copyCommand(ctx context.Context, node *ast.Copy, x execution) 
 	if err != nil {
 		return "", err
 	}
+	options.StrictMarker = s.cfg.ServerVersion >= 18
 	if node.Query != nil {
 		return s.copyQuery(ctx, *node.Query, options, x.out)
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 )
 
-// VACUUM, ANALYZE, REINDEX and CLUSTER change nothing here, but wait as they do in PostgreSQL.
+// VACUUM, ANALYZE, REINDEX and CLUSTER change little here, but wait as they do in PostgreSQL.
 
 // lockMaintained takes the locks of such a command. Without names it is about all tables that the
 // user owns, in its schema if it has one.

@@ -34,6 +34,9 @@ func (s *Session) otherCommand(ctx context.Context, node ast.Utility, x executio
 		if err := s.maintain(ctx, node); err != nil {
 			return "", err
 		}
+		if err := s.rebuildIndexes(ctx, node); err != nil {
+			return "", err
+		}
 		return node.Tag(), s.countRows(ctx, node)
 	case *ast.LockTable:
 		return node.Tag(), s.lockTable(ctx, node)
@@ -54,6 +57,15 @@ func carried(stmt *ast.Statement) *ast.Statement {
 		}
 	}
 	return nil
+}
+
+// rebuildIndexes lets REINDEX, CLUSTER and VACUUM FULL follow a function that has been replaced.
+func (s *Session) rebuildIndexes(ctx context.Context, node *ast.Maintenance) error {
+	if s.cfg.readOnly() || s.tx.modes().readOnly {
+		return nil
+	}
+	s.env.refresh(ctx)
+	return define.RebuildIndexes(ctx, &s.env.Env, s.tx.txn(), node)
 }
 
 // countRows lets ANALYZE, VACUUM, REINDEX and CLUSTER set pg_class.reltuples. As in PostgreSQL, ROLLBACK

@@ -48,17 +48,8 @@ insert into t select i, repeat('x', i) from generate_series(200, 900) i
 -- Differs: rows lie in memory, not in pages, and their size is estimated.
 select pg_total_relation_size('t')
 
-create function less(a text, b text) returns bool language plpgsql as 'begin return a < b; end'
-
--- Differs: the body of a function is compiled once, in the collation of the database. It
--- doesn't take over that of its arguments.
-select less('B' collate "C", 'a')
-
 -- Differs: Hangul is ordered as Unicode says. The C library's en_US puts it before Latin.
 select '가' < 'a'
-
--- Differs: arrays and rows as a whole are compared by their type, which has no collation.
-select array['B' collate "C"] < array['a']
 
 -- Differs: "C" and "POSIX" are one collation here, so they don't conflict.
 select 'a' collate "C" < 'b' collate "POSIX"
@@ -109,7 +100,7 @@ select generic_plans from pg_prepared_statements where name = 'counted'
 create table counted as select generate_series(1, 3) as n; analyze counted
 
 -- Differs: there are no pages and no buffers, so relpages and the counters of pg_stat and pg_statio
--- are 0. ANALYZE keeps only the number of a table's rows.
+-- are 0, except n_live_tup. ANALYZE keeps only the number of a table's rows.
 select relpages from pg_class where relname = 'counted'
 
 -- Differs: for the same reason, pg_stats is empty.
@@ -133,37 +124,19 @@ create type hidden as enum (); revoke usage on type hidden from public; set role
 -- Differs: USAGE on types is recorded but not checked, since it guards no data.
 create temporary table uses (h hidden)
 
--- Differs: of information_schema, only schemata, tables, columns and the views of privileges hide what a role can't use.
-select count(*) from information_schema.sequences
-
-reset role; create schema shut; create table shut.t (n int); create function shy(int) returns bool return true;
-revoke all on function shy from public; create table checked (n int check (shy(n))); grant insert on checked to guest; set role guest
+reset role; create schema shut; create table shut.t (n int); create table checked (n int); set role guest
 
 -- Differs: names of types and regclass values need no USAGE on their schema, since stored
 -- expressions are kept as text and read again for each user.
 select 'shut.t'::regclass
 
--- Differs: built-in functions and those of a constraint need no EXECUTE.
-insert into checked values (1)
-
 -- Differs: privileges are collected before unused WITH queries are dropped.
 with unused as (table checked) select 1
 
-reset role; create table sliced (k int) partition by list (k); create table rest partition of sliced default;
-create table pending (id int primary key, up int references pending initially deferred)
+reset role; create table sliced (k int) partition by list (k); create table rest partition of sliced default
 
 -- Differs: a cursor keeps only the tables that it names from being changed, not their partitions.
 do $$ declare c cursor for table sliced; begin open c; truncate rest; end $$
-
--- Differs: an update that keeps its foreign key defers no check, so the table can be altered. PostgreSQL
--- defers one if the transaction has written the row before, and refuses (55006).
-do $$ begin insert into pending values (1, 1); set constraints all immediate; set constraints all deferred;
-update pending set up = 1; alter table pending alter up set default 1; end $$
-
-reset role; create schema elsewhere; create extension citext schema elsewhere
-
--- Differs: the operators of an extension have no schema, and are found whatever the search path is.
-select 'a'::elsewhere.citext = 'A'::elsewhere.citext
 
 -- Differs: values of the type name are compared by their bytes, whatever COLLATE says.
 select relname > 'D' collate "default" from pg_class where relname = 'counted'
@@ -191,9 +164,6 @@ select count(*) from keyed where xmax = 0
 
 -- Differs: the grammar is that of a later PostgreSQL, where no parameter can have this name.
 create function named_json(json text) returns int return 1
-
--- Differs: a full join can have any condition. PostgreSQL has no plan for one without an equality.
-select count(*) from checked a full join checked b on a.n < b.n
 
 create table named (x int); create view part_of as select (null::named).x; alter table named rename x to y
 
@@ -286,9 +256,6 @@ create table half1 partition of halves for values with (modulus 2, remainder 1);
 -- Differs: the rows of all partitions lie in their parent, so no two have the same ctid.
 select count(distinct ctid) from halves
 
--- Differs: for the same reason, RETURNING can read their system columns. PostgreSQL refuses (0A000).
-insert into halves values (10) returning xmax
-
 create table ordered (a int, b int) partition by list (a); create table swapped (b int, a int); alter table ordered attach partition swapped default
 
 -- Differs: for the same reason, an attached partition takes its parent's order of columns.
@@ -299,12 +266,7 @@ create table tickets (k int, id int generated by default as identity) partition 
 -- Differs: a partition has its parent's identity columns, since a statement on it writes to the parent.
 insert into tickets1 (k) values (1)
 
-create table owners (id int primary key); create table pets (id int primary key, owner int); insert into pets values (1, 1);
-alter table pets add foreign key (owner) references owners not valid
-
--- Differs: an update that keeps its foreign key doesn't check it. PostgreSQL does if the transaction
--- has written the row before, so a row that already violated the key fails there (23503).
-update pets set owner = owner; update pets set owner = owner
+create table owners (id int primary key); create table pets (id int primary key, owner int)
 
 -- Differs: the columns of information_schema have the base types of its domains, and the domains'
 -- names stand for those. So a view of them is written back without casts to these types.
@@ -461,15 +423,6 @@ drop index repeats_a
 
 -- Differs: beyond ASCII the order is CLDR's, which puts some signs elsewhere than the C library does.
 select '™' < '2'
-
-create function folded(t text) returns text immutable language plpgsql as $$ begin return t; end $$;
-create table folds (v text); create unique index folds_key on folds (folded(v)); insert into folds values ('a'), ('A');
-create or replace function folded(t text) returns text immutable language plpgsql as $$ begin return lower(t); end $$
-
--- Differs: REINDEX rebuilds nothing, so it misses the duplicate keys of a replaced function.
-reindex index folds_key
-
-drop index folds_key; create unique index folds_key on folds (folded(v))
 
 begin; create schema first_ops; create operator first_ops.+ (function = int4mi, leftarg = int, rightarg = int); set local search_path = first_ops, pg_catalog
 

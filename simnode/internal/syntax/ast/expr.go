@@ -225,10 +225,10 @@ type WindowFrame struct {
 // AnyAll is op ANY (array) and op ALL (array).
 type AnyAll struct {
 	At
-	Name  string // the operator's
-	Left  Expr
-	Array Expr
-	All   bool
+	Schema, Name string // the operator's
+	Left         Expr
+	Array        Expr
+	All          bool
 }
 
 // SubKind says what a subquery in an expression is asked for.
@@ -248,10 +248,10 @@ const (
 // SubAny and SubAll.
 type Subquery struct {
 	At
-	Kind  SubKind
-	Left  Expr
-	Name  string
-	Query *Select
+	Kind         SubKind
+	Left         Expr
+	Schema, Name string // the operator's
+	Query        *Select
 }
 
 // Array is ARRAY[…].

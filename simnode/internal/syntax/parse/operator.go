@@ -29,8 +29,9 @@ func (t *translator) operator(e *pgquery.A_Expr) ast.Expr {
 		pgquery.A_Expr_Kind_AEXPR_BETWEEN_SYM, pgquery.A_Expr_Kind_AEXPR_NOT_BETWEEN_SYM:
 		return t.between(at, e)
 	case pgquery.A_Expr_Kind_AEXPR_OP_ANY, pgquery.A_Expr_Kind_AEXPR_OP_ALL:
+		schema, name := t.qualified(e.Name)
 		return &ast.AnyAll{
-			At: at, Name: t.operatorName(e.Name), Left: t.expr(e.Lexpr), Array: t.expr(e.Rexpr),
+			At: at, Schema: schema, Name: name, Left: t.expr(e.Lexpr), Array: t.expr(e.Rexpr),
 			All: e.Kind == pgquery.A_Expr_Kind_AEXPR_OP_ALL,
 		}
 	case pgquery.A_Expr_Kind_AEXPR_SIMILAR: // the grammar has wrapped the pattern in a call

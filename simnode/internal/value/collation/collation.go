@@ -19,14 +19,6 @@ type Collation struct {
 // IsICU reports whether c is an ICU collation.
 func (c Collation) IsICU() bool { return c.OID != 0 }
 
-// OnlyICU returns c if it is an ICU collation, and the database's collation otherwise.
-func (c Collation) OnlyICU() Collation {
-	if c.IsICU() {
-		return c
-	}
-	return Collation{}
-}
-
 // Nondeterministic reports whether texts with different bytes can be equal.
 func (c Collation) Nondeterministic() bool { return c.ICU.Loose }
 

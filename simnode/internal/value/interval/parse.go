@@ -364,3 +364,25 @@ func clockTime(s string, typmod int32) (int64, error) {
 	}
 	return out, nil
 }
+
+// HasStrayWord reports whether a text that ParseInterval takes has a unit without a number, or "ago" before its
+// end. PostgreSQL refuses those since version 17.
+func HasStrayWord(s string) bool {
+	if _, err := parseFields(s, -1); err != nil { // it has the form of ISO 8601
+		return false
+	}
+	fields, _ := Fields(s)
+	for i, f := range fields {
+		if f.Kind != FieldWord {
+			continue
+		}
+		isStray := i == 0 || fields[i-1].Kind == FieldWord
+		if unit, _ := UnitNamed(f.Text); unit == ago {
+			isStray = i < len(fields)-1
+		}
+		if isStray {
+			return true
+		}
+	}
+	return false
+}

@@ -3,6 +3,8 @@ package types
 import (
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
 	"github.com/anywriter/anywriter/simnode/internal/value/interval"
 )
@@ -72,7 +74,7 @@ func addTimes() {
 	}
 	tables.readers[IntervalOID] = reader{
 		text: func(s string, env Env) (Datum, error) {
-			v, err := interval.ParseInterval(s, NoTypmod)
+			v, err := parseInterval(s, NoTypmod, env)
 			if err == nil && env.Times.Intervals == interval.SQLStandard {
 				v = v.AsStandard(s)
 			}
@@ -122,12 +124,19 @@ func timeOfDay(t Timestamp) Datum {
 	return interval.Time(0).Add(interval.Interval{Micros: int64(t)})
 }
 
+func parseInterval(s string, typmod int32, env Env) (interval.Interval, error) {
+	if env.Version >= pgdata.V17 && interval.HasStrayWord(s) {
+		return interval.Interval{}, sqlerr.New("22007", "invalid input syntax for type interval: \"%s\"", s)
+	}
+	return interval.ParseInterval(s, typmod)
+}
+
 // ParseInterval reads an interval whose last number takes its unit from a type modifier.
-func ParseInterval(s string, typmod int32) (Datum, error) {
+func ParseInterval(s string, typmod int32, env Env) (Datum, error) {
 	if _, err := checkString(s); err != nil {
 		return nil, err
 	}
-	v, err := interval.ParseInterval(s, typmod)
+	v, err := parseInterval(s, typmod, env)
 	if err != nil {
 		return nil, err
 	}

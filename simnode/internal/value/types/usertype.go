@@ -146,6 +146,15 @@ func (e Env) Elem(oid OID) OID {
 	return 0
 }
 
+// Usable returns a label of the enum, or 55P04 if the transaction that has added it is still open.
+func (t *UserType) Usable(l Enum) (Datum, error) {
+	if slices.Contains(t.Uncommitted, l.Order) {
+		return nil, sqlerr.New("55P04", "unsafe use of new value \"%s\" of enum type %s", l.Label, t.SQLName).
+			WithHint("New enum values must be committed before they can be used.")
+	}
+	return l, nil
+}
+
 // parseUser reads a value of a type that a user made.
 func parseUser(t *UserType, s string, env Env) (Datum, error) {
 	switch {
@@ -153,12 +162,8 @@ func parseUser(t *UserType, s string, env Env) (Datum, error) {
 		return parseArray(t.OID, t.Elem, s, env)
 	case t.Kind == 'e':
 		for _, l := range t.Labels {
-			if l.Label == s && slices.Contains(t.Uncommitted, l.Order) {
-				return nil, sqlerr.New("55P04", "unsafe use of new value \"%s\" of enum type %s", s, t.SQLName).
-					WithHint("New enum values must be committed before they can be used.")
-			}
 			if l.Label == s {
-				return l, nil
+				return t.Usable(l)
 			}
 		}
 		return nil, sqlerr.New("22P02", "invalid input value for enum %s: \"%s\"", t.SQLName, s)

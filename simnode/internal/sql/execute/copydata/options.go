@@ -32,6 +32,8 @@ const (
 
 // Options are those of one COPY, with the defaults filled in.
 type Options struct {
+	// StrictMarker follows PostgreSQL 18: the end-of-copy marker must be alone on its line, and CSV has none.
+	StrictMarker     bool
 	Format           Format
 	Header           Header
 	Delimiter        byte

@@ -270,7 +270,7 @@ func (r *Reader) scanLine() ([]byte, error) {
 			if end, err := r.lineEnd(n, c); err != nil || end > 0 {
 				return r.took(n, end, err)
 			}
-		case c == '\\' && (!csv || n == 0):
+		case c == '\\' && (!csv || n == 0 && !r.o.StrictMarker):
 			end, err := r.marker(n)
 			if err != nil || end > 0 {
 				r.marked = true
@@ -330,6 +330,9 @@ func (r *Reader) marker(n int) (int, error) {
 	dot, ok, err := r.at(n + 1)
 	if err != nil || !ok || dot != '.' {
 		return 0, err
+	}
+	if n > 0 && r.o.StrictMarker {
+		return 0, sqlerr.New("22P04", "end-of-copy marker is not alone on its line")
 	}
 	corrupt := func(message string) (int, error) {
 		if r.o.Format == CSV {

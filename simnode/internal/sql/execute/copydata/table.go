@@ -108,7 +108,7 @@ func copyColumns(t *catalog.Table, names []string) ([]int, error) {
 				out = append(out, i)
 			}
 		}
-		return out, nil
+		return out, t.RequireOwnOrder("COPY")
 	}
 	used := map[int]bool{}
 	for _, name := range names {

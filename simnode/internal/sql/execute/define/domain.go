@@ -57,7 +57,7 @@ func (c *command) domainDefault(t *catalog.Type, e ast.Expr, sql string) error {
 		return err
 	}
 	var err error
-	t.Default, err = storedsql.BindDefault(c.Meaning(), sql, t.Base)
+	t.Default, err = storedsql.BindDefault(c.DefinitionMeaning(), sql, t.Base)
 	return err
 }
 
@@ -90,7 +90,7 @@ func (c *command) addDomainCheck(t *catalog.Type, check *ast.DomainCheck) error 
 	if err != nil {
 		return err
 	}
-	m := c.Meaning()
+	m := c.DefinitionMeaning()
 	x, _, err := analyze.OverTable(m, check.Expr, dml.DomainValue(t.Base, t.TypMod), analyze.InCheck)
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define/event"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/routine"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/pgcatalog"
@@ -61,13 +62,8 @@ func (c *command) withEvents(n ast.Definition, run func(*command) error) error {
 		return run(c)
 	}
 	triggers := catalog.EventTriggers(c.Tx)
-	if triggers == nil {
+	if triggers == nil || eventTriggersAreOff(c.Env) {
 		return run(c)
-	}
-	if c.Env.Setting != nil {
-		if on, _ := c.Env.Setting("event_triggers"); on == "off" {
-			return run(c)
-		}
 	}
 	if x, ok := n.(*ast.CreateExtension); ok && catalog.FindExtension(c.Tx, x.Name) == nil && event.WatchesScripts(triggers, c.Env.Replica) {
 		return sqlerr.Unsupported("CREATE EXTENSION while an event trigger would fire for the commands of its script")
@@ -96,6 +92,14 @@ func (c *command) withEvents(n ast.Definition, run func(*command) error) error {
 		}
 	}
 	return c.fire(&core.Event{Name: event.End, Tag: n.Tag(), Commands: change.Commands})
+}
+
+func eventTriggersAreOff(env *dml.Env) bool {
+	if env.Setting == nil {
+		return false
+	}
+	on, _ := env.Setting("event_triggers")
+	return on == "off"
 }
 
 func (c *command) fireBefore(e *core.Event, run func(*command) error) error {

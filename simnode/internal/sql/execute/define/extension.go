@@ -51,7 +51,9 @@ func (c *command) createExtension(n *ast.CreateExtension) error {
 
 // missingExtension is the error for an extension, or a version of one, that the simulator lacks.
 func missingExtension(what string) error {
-	return sqlerr.New("0A000", "the simulator does not have %s; %s", what, sqlerr.RealServerAdvice).ForMissing(what)
+	err := sqlerr.New("0A000", "the simulator does not have %s; %s", what, sqlerr.RealServerAdvice).ForMissing(what)
+	err.IsOptional = true
+	return err
 }
 
 // extensionVersion returns the version to record when a command asks for one, or for none with "".

@@ -60,7 +60,7 @@ func (c *command) policyCondition(t *catalog.Table, text string, to **catalog.Vi
 	if text == "" {
 		return nil
 	}
-	m := c.Meaning()
+	m := c.DefinitionMeaning()
 	m.User = ""
 	e, err := analyze.ParseExpr(m, text)
 	if err != nil {
@@ -74,7 +74,7 @@ func (c *command) policyCondition(t *catalog.Table, text string, to **catalog.Vi
 
 // queryOver keeps expressions over a table as a query, which survives renames as a view does.
 func (c *command) queryOver(t *catalog.Table, targets ...string) (*catalog.View, error) {
-	m := c.Meaning()
+	m := c.DefinitionMeaning()
 	m.Path = m.Path.Lasting()
 	return storedsql.BindQuery(m, "SELECT "+strings.Join(targets, ", ")+" FROM ONLY "+catalog.QuoteIdentifier(t.Schema)+"."+catalog.QuoteIdentifier(t.Name))
 }

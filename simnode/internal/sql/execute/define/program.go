@@ -289,7 +289,7 @@ type tableAs struct {
 func prepareTableAs(env *dml.Env, tx *mvcc.Txn, n *ast.CreateTableAs, used int, params []types.OID) (Program, error) {
 	query := ast.Statement{Node: n.Query, Kind: ast.KindSelect, Params: used}
 	m := env.Meaning(tx)
-	m.FollowsPath = !n.Materialized
+	m.FollowsPath, m.IsDefinition = !n.Materialized, true
 	analysed, err := analyze.Analyze(m, query, params)
 	if err != nil {
 		return nil, err

@@ -186,6 +186,7 @@ func (c *command) parameterDefault(f *catalog.Function, p *ast.Parameter, oid ty
 	if x, ok := p.Default.(*ast.ColumnRef); ok {
 		return sqlerr.New("42703", "column \"%s\" does not exist", x.Name).At(x.Position())
 	}
+	m.IsDefinition = true
 	x, _, err := analyze.Default(m, p.Default)
 	if err != nil {
 		return err

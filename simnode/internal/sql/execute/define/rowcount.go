@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define/relation"
@@ -67,8 +68,18 @@ func maintained(path catalog.Path, r catalog.Reader, n *ast.Maintenance) (all []
 				all = append(all, part.Relation())
 			}
 		}
+		if rel.Table != nil && reachesHeirs(r, n) {
+			for _, heir := range rel.Table.Heirs(r) {
+				all = append(all, heir.Relation())
+			}
+		}
 	}
 	return all
+}
+
+// reachesHeirs reports whether a command also processes the heirs of the tables that it names.
+func reachesHeirs(r catalog.Reader, n *ast.Maintenance) bool {
+	return (n.Command == "ANALYZE" || n.Command == "VACUUM") && catalog.ServerVersion(r) >= pgdata.V18
 }
 
 // countsRowsOf reports whether a command counts the rows of a table that maintained has returned.

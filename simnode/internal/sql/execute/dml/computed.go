@@ -1,6 +1,7 @@
 package dml
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -33,6 +34,7 @@ type stored struct {
 	tree  tree.Expr
 	code  eval.Eval
 	slots int
+	calls calls
 }
 
 // Computed compiles what a store needs to keep the indexes of a table. It implements
@@ -49,7 +51,7 @@ type Caller func(f *catalog.Function, args []types.Datum, call core.Call) (types
 func ComputedWith(t *catalog.Table, r catalog.Reader, caller func(catalog.Reader, catalog.Path) (Caller, error)) (catalog.Computed, error) {
 	users := catalog.NewUserTypes(r, storedPath(t))
 	values := types.Env{Location: time.UTC, Classes: catalog.Classes{Reader: r}, Types: users, Version: catalog.ServerVersion(r)}
-	c := analyze.Context{Catalog: r, Path: storedPath(t), Values: values, Parse: parse.For(values.Version), Inline: true}
+	c := analyze.Context{Catalog: r, Path: storedPath(t), CallerPath: bodyPath(t, r), Values: values, Parse: parse.For(values.Version), Inline: true}
 	out := &computed{keys: map[uint32][]stored{}, wheres: map[uint32]stored{}, values: types.Env{Location: time.UTC, Version: values.Version}}
 	for i := range t.Indexes {
 		ix := &t.Indexes[i]
@@ -85,7 +87,7 @@ func ComputedWith(t *catalog.Table, r catalog.Reader, caller func(catalog.Reader
 		return nil, sqlerr.Unsupported("a user's function in an index here")
 	}
 	var err error
-	out.call, err = caller(r, storedPath(t))
+	out.call, err = caller(r, c.CallerPath)
 	return out, err
 }
 
@@ -113,18 +115,36 @@ func storedPath(t *catalog.Table) catalog.Path {
 	return catalog.NewPath(t.Schema, catalog.SchemaPublic)
 }
 
+// bodyPath is the search path of the functions that an index calls. The nodes run them outside any session, so it
+// has the schemas that a writer's path is likely to have.
+func bodyPath(t *catalog.Table, r catalog.Reader) catalog.Path {
+	schemas := []string{t.Schema, catalog.SchemaPublic}
+	for _, rel := range catalog.OfKind(r, catalog.KindExtension) {
+		if x := rel.Extension; x != nil && x.Schema != catalog.SchemaCatalog {
+			schemas = append(schemas, x.Schema)
+		}
+	}
+	return catalog.NewPath(schemas...)
+}
+
 // storedOver compiles a stored expression over the columns of a table.
 func storedOver(c analyze.Context, t *catalog.Table, text string) (stored, error) {
 	e, err := analyze.ParseExpr(c, text)
 	if err != nil {
 		return stored{}, err
 	}
-	x, slots, err := analyze.OverTable(c, e, t, "index expressions")
+	return compileStored(c, func(c analyze.Context) (tree.Expr, int, error) { return analyze.OverTable(c, e, t, analyze.InIndex) })
+}
+
+// compileStored compiles the result of an analysis in c.
+func compileStored(c analyze.Context, analyse func(analyze.Context) (x tree.Expr, slots int, err error)) (stored, error) {
+	s, err := analyseStored(c, analyse)
 	if err != nil {
 		return stored{}, err
 	}
 	to := &compiler{}
-	return stored{x, to.Expr(x), slots}, to.Err
+	s.code = to.Expr(s.tree)
+	return s, to.Err
 }
 
 func (s stored) eval(row types.Row, c *computed) (types.Datum, error) {
@@ -235,7 +255,7 @@ func (e *Env) compileDomain(t *catalog.Type, out *domainChecks) error {
 
 func (e *Env) overValue(tx *mvcc.Txn, t *catalog.Type, sql string) (*Expression, error) {
 	check, err := e.analyseCheck(tx, checkText{t.Base, t.TypMod, sql})
-	if err != nil {
+	if err = cmp.Or(err, check.calls.permit(tx, e.User)); err != nil {
 		return nil, err
 	}
 	ctx := e.Ctx
@@ -263,8 +283,9 @@ func (e *Env) analyseCheck(tx *mvcc.Txn, text checkText) (stored, error) {
 	if err != nil {
 		return stored{}, err
 	}
-	var check stored
-	check.tree, check.slots, err = analyze.OverTable(m, x, DomainValue(text.base, text.typmod), analyze.InCheck)
+	check, err := analyseStored(m, func(m analyze.Context) (tree.Expr, int, error) {
+		return analyze.OverTable(m, x, DomainValue(text.base, text.typmod), analyze.InCheck)
+	})
 	if err != nil || text.base >= catalog.FirstUserOID || catalog.BoundObjects(text.sql) != nil {
 		return check, err
 	}

@@ -59,8 +59,7 @@ type Env struct {
 	Temporary Temporary
 	borrowed  bool // see RunAs
 	// callerPath is the session's search path while PrepareIn has replaced Path, and nil otherwise.
-	callerPath    catalog.Path
-	inMaintenance bool // see UseSafePath
+	callerPath catalog.Path
 	// classes and userTypes are kept here so that a statement need not allocate them.
 	classes   catalog.Classes
 	userTypes catalog.UserTypes
@@ -142,7 +141,7 @@ func (e *Env) Warn(n *sqlerr.Error) {
 func (e *Env) meaning(tx *mvcc.Txn) analyze.Context {
 	return analyze.Context{
 		Catalog: tx, Path: e.Path, CallerPath: e.callerPath, Values: e.values(tx), Parse: e.parse, Strings: e.Strings,
-		Variables: e.Variables, Refreshed: e.Refreshed, User: e.User, InMaintenance: e.inMaintenance,
+		Variables: e.Variables, Refreshed: e.Refreshed, User: e.User,
 	}
 }
 
@@ -150,7 +149,7 @@ func (e *Env) meaning(tx *mvcc.Txn) analyze.Context {
 func (e *Env) enter(ctx context.Context, tx *mvcc.Txn) outside {
 	if e.Describe == nil {
 		e.Describe, e.Definition, e.Writable = e.describe, e.definition, e.writable
-		e.LastValue = e.lastValue
+		e.LastValue, e.LiveRows = e.lastValue, e.liveRows
 	}
 	before := outside{e, e.Ctx, e.Catalog, e.Context.Values, e.classes}
 	e.Ctx, e.Catalog, e.domains = ctx, tx, nil
@@ -164,6 +163,30 @@ func (e *Env) lastValue(s *catalog.Sequence) (last int64, called bool, err error
 		return 0, false, sqlerr.Unsupported("the state of a sequence in this context")
 	}
 	return e.Sequences.Position(e.Ctx, s)
+}
+
+// liveRows is core.Context.LiveRows. The rows don't count as read, so no transaction conflicts with a statistic.
+func (e *Env) liveRows(t *catalog.Table) (n int64, err error) {
+	tx, ok := e.Catalog.(*mvcc.Txn)
+	if !ok {
+		return 0, sqlerr.Unsupported("the statistics of a table in this context")
+	}
+	if !t.IsPart() {
+		return int64(tx.CommittedRows(t)), nil
+	}
+	holds, err := e.Within(e.Ctx, tx, t)
+	if err != nil {
+		return 0, err
+	}
+	top, _ := t.Within(tx)
+	tx.Peek(top, mvcc.Search{}, func(row mvcc.Found) bool {
+		var in types.Datum
+		if in, err = holds.Eval(row.Row); in == true {
+			n++
+		}
+		return err == nil
+	})
+	return n, err
 }
 
 // outside is what an Env was before a statement.

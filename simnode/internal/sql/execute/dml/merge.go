@@ -33,6 +33,17 @@ type mergeWhen struct {
 	remove  bool
 }
 
+// publishedAction returns "update" or "delete" for a WHEN that needs a replica identity, and otherwise "".
+func (w *mergeWhen) publishedAction() string {
+	switch {
+	case w.set != nil:
+		return "update"
+	case w.remove:
+		return "delete"
+	}
+	return ""
+}
+
 func (c *compiler) merge(m *tree.Merge) command {
 	out := &mergeCommand{query: c.Query(m.Query), table: m.Table, on: c.Expr(m.On)}
 	var set []assignment // UPDATE OF goes by the columns of all actions
@@ -65,6 +76,13 @@ type merging struct {
 }
 
 func (c *mergeCommand) run(r *run, around *eval.Frame, _ func(types.Row) error) (string, error) {
+	for _, w := range c.whens {
+		if action := w.publishedAction(); action != "" {
+			if err := r.checkIdentity(c.table, nil, action); err != nil {
+				return "", err
+			}
+		}
+	}
 	f, err := c.query.Begin(&r.Run, around)
 	if err != nil {
 		return "", err

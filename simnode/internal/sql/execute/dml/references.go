@@ -96,6 +96,9 @@ type storing struct {
 func (s storing) Insert(ctx context.Context, t *catalog.Table, row types.Row, arbiters ...uint32) (txlog.Key, error) {
 	r := s.run
 	key, err := s.Txn.Insert(ctx, t, row, arbiters...)
+	if err == nil {
+		err = r.permitWritten(t, nil, row)
+	}
 	if err == nil && t.Compares() {
 		err = r.compare(t, key, nil, row)
 	}
@@ -107,13 +110,19 @@ func (s storing) Insert(ctx context.Context, t *catalog.Table, row types.Row, ar
 
 // replace stores a new state of a locked row, and looks at the foreign keys on both sides.
 func (r *run) replace(t *catalog.Table, key txlog.Key, next types.Row) error {
-	if len(t.ForeignKeys)+len(t.Referencing) == 0 && !t.Compares() && t.Partition == nil {
+	if len(t.ForeignKeys)+len(t.Referencing) == 0 && !t.Compares() && t.Partition == nil && !computes(t) {
 		_, err := r.Tx.Update(r.Ctx, t, key, next)
 		return err
 	}
-	old := r.Tx.Current(t, key)
+	old, wasWritten := r.Tx.Current(t, key), r.Tx.HasWritten(t, key)
+	if err := r.checkIdentityOfPart(t, old, "update"); err != nil {
+		return err
+	}
 	now, err := r.Tx.Update(r.Ctx, t, key, next)
 	if err != nil {
+		return err
+	}
+	if err := r.permitWritten(t, old, next); err != nil {
 		return err
 	}
 	if err := r.compare(t, now, old, next); err != nil {
@@ -122,19 +131,21 @@ func (r *run) replace(t *catalog.Table, key txlog.Key, next types.Row) error {
 	if err := r.leave(t, old, next); err != nil {
 		return err
 	}
-	// A row that the transaction has written may await a check, which would look under its former key.
-	if now != key && r.Tx.WrittenAt(key, old) == 0 {
-		return r.refer(t, now, nil, next)
+	if wasWritten { // its former state may await a check, so as in PostgreSQL every key counts as changed
+		old = make(types.Row, len(old))
 	}
 	return r.refer(t, now, old, next)
 }
 
 // remove deletes a locked row, and looks at the foreign keys that lead to it.
 func (r *run) remove(t *catalog.Table, key txlog.Key) error {
-	if len(t.Referencing) == 0 {
+	if len(t.Referencing) == 0 && t.Partition == nil {
 		return r.Tx.Delete(r.Ctx, t, key)
 	}
 	old := r.Tx.Current(t, key)
+	if err := r.checkIdentityOfPart(t, old, "delete"); err != nil {
+		return err
+	}
 	if err := r.Tx.Delete(r.Ctx, t, key); err != nil {
 		return err
 	}

@@ -29,8 +29,12 @@ type run struct {
 	keyed map[*catalog.Table][]*catalog.Table
 	// bounds has the conditions of the partitions that inPart was asked about.
 	bounds map[*catalog.Table]*Expression
+	// unidentified has the partitions that refuse an action for want of a replica identity.
+	unidentified map[publishedAction][]*catalog.Table
 	// needs are those of the program. They tell which tables the statement names, and which columns it assigns.
 	needs privilege.Needs
+	// permitted has the functions of stored expressions that the current role was found to have EXECUTE on.
+	permitted calls
 	// isAction is set for the statement of a foreign key, which PostgreSQL runs as the table's owner.
 	isAction bool
 }

@@ -52,10 +52,8 @@ func (e *Env) UseSafePath() (restore func(), err error) {
 		restoreSetting = func() { _, _ = e.SetSetting(key, before, true) }
 	}
 	e.Path = catalog.NewPath(catalog.SchemaCatalog, catalog.SchemaTemporary).WithTemporary(e.Temporary.Schema)
-	nested := e.inMaintenance
-	e.inMaintenance = true
 	return func() {
 		restoreSetting()
-		e.Path, e.inMaintenance = path, nested
+		e.Path = path
 	}, nil
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -317,13 +318,14 @@ func (f *firing) later(e *TriggerEvent) error {
 			return err
 		}
 	}
-	env, tx := f.env, f.Tx
+	env, tx, role := f.env, f.Tx, f.queuingRole()
 	if tx.Constraints.IsDeferred(e.Trigger.OID, e.Trigger.Deferrable, e.Trigger.Deferred) {
 		tx.Constraints.Defer(e.Trigger.OID, cmp.Or(e.Part, e.Table.OID), func(ctx context.Context) error {
 			now, ok := e.renewed(tx)
 			if !ok {
 				return nil
 			}
+			defer env.resume(role)()
 			_, _, err := env.Triggers.Fire(ctx, tx, now)
 			return err
 		})
@@ -338,10 +340,28 @@ func (f *firing) later(e *TriggerEvent) error {
 			f.queue.batches = slices.DeleteFunc(f.queue.batches, func(b *batch) bool { return b == f.batch })
 		}
 		e.OldRows, e.NewRows = f.oldRows, f.rows
+		defer env.resume(role)()
 		_, _, err := f.call(e)
 		return err
 	})
 	return nil
+}
+
+// queuingRole returns the role that a trigger queued now runs as. Before version 18 that is "", for whichever
+// role is current when the trigger fires.
+func (r *run) queuingRole() string {
+	if r.Values.Version < pgdata.V18 {
+		return ""
+	}
+	return r.env.User
+}
+
+// resume makes a result of queuingRole the current user until restore is called.
+func (e *Env) resume(role string) (restore func()) {
+	if role == "" || role == e.User {
+		return func() {}
+	}
+	return e.RunAs(role)
 }
 
 // done lets the triggers run that a statement fires at its end.

@@ -115,7 +115,10 @@ const (
 
 // compiled gives a function ready to run. on is the table of a trigger, nil for a call.
 func (r *runner) compiled(ctx context.Context, tx *mvcc.Txn, f *catalog.Function, call core.Call, on *catalog.Table) (*function, error) {
-	key := functionKey{of: f, on: on, collation: call.Collation.OnlyICU()}
+	if f.Atomic { // its collations were settled at its definition
+		call.Collation = collation.Collation{}
+	}
+	key := functionKey{of: f, on: on, collation: call.Collation}
 	for _, oid := range f.Args {
 		if convert.IsPolymorphic(oid) {
 			key.types = fmt.Sprint(call.Args)

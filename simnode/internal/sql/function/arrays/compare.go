@@ -41,6 +41,17 @@ func two(can func(types.OID) error, f func(a, b *types.Array) types.Datum) core.
 	}}
 }
 
+// ordered is two for a function of the arrays' order. core.Routine.InICU handles the ICU collations.
+func ordered(can func(types.OID) error, f func(order int, a, b types.Datum) types.Datum) core.Code {
+	return core.Code{Bind: func(call core.Call) core.Code {
+		var of types.OID
+		if call.Collation.Bytes {
+			of = types.ByteOrdered(call.Args[0])
+		}
+		return two(can, func(a, b *types.Array) types.Datum { return f(types.Compare(a, b, of), a, b) })
+	}}
+}
+
 func comparisons() map[string]core.Code {
 	out := map[string]core.Code{}
 	for name, ok := range map[string]func(order int) bool{
@@ -55,13 +66,13 @@ func comparisons() map[string]core.Code {
 		if name == "eq" || name == "ne" {
 			can = canEqual
 		}
-		out["array_"+name] = two(can, func(a, b *types.Array) types.Datum { return ok(types.Compare(a, b, 0)) })
+		out["array_"+name] = ordered(can, func(n int, _, _ types.Datum) types.Datum { return ok(n) })
 		out["oidvector"+name] = two(can, func(a, b *types.Array) types.Datum { return ok(compareVectors(a, b)) })
 	}
-	out["btarraycmp"] = two(canOrder, func(a, b *types.Array) types.Datum { return sign(types.Compare(a, b, 0)) })
+	out["btarraycmp"] = ordered(canOrder, func(n int, _, _ types.Datum) types.Datum { return sign(n) })
 	out["btoidvectorcmp"] = two(canOrder, func(a, b *types.Array) types.Datum { return sign(compareVectors(a, b)) })
-	out["array_larger"] = two(canOrder, func(a, b *types.Array) types.Datum { return larger(a, b, 1) })
-	out["array_smaller"] = two(canOrder, func(a, b *types.Array) types.Datum { return larger(a, b, -1) })
+	out["array_larger"] = ordered(canOrder, func(n int, a, b types.Datum) types.Datum { return pick(n >= 0, a, b) })
+	out["array_smaller"] = ordered(canOrder, func(n int, a, b types.Datum) types.Datum { return pick(n <= 0, a, b) })
 	out["arraycontains"] = core.Code{Two: func(c *core.Context, l, r types.Datum) (types.Datum, error) { return includes(c, l, r, true) }}
 	out["arraycontained"] = core.Code{Two: func(c *core.Context, l, r types.Datum) (types.Datum, error) { return includes(c, r, l, true) }}
 	out["arrayoverlap"] = core.Code{Two: func(c *core.Context, l, r types.Datum) (types.Datum, error) { return includes(c, l, r, false) }}
@@ -76,13 +87,6 @@ func sign(n int) types.Datum {
 		return int32(1)
 	}
 	return int32(0)
-}
-
-func larger(a, b *types.Array, want int) types.Datum {
-	if types.Compare(a, b, 0)*want >= 0 {
-		return a
-	}
-	return b
 }
 
 // compareVectors orders by the length first.

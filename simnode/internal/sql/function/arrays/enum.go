@@ -12,8 +12,8 @@ func EnumTable() core.Table {
 		"enum_cmp":     compared(func(n int, _, _ types.Datum) types.Datum { return int32(n) }),
 		"enum_larger":  compared(func(n int, l, r types.Datum) types.Datum { return pick(n > 0, l, r) }),
 		"enum_smaller": compared(func(n int, l, r types.Datum) types.Datum { return pick(n < 0, l, r) }),
-		"enum_first":   labels(func(all []types.Enum) types.Datum { return all[0] }),
-		"enum_last":    labels(func(all []types.Enum) types.Datum { return all[len(all)-1] }),
+		"enum_first":   labels(func(all []types.Enum) types.Enum { return all[0] }),
+		"enum_last":    labels(func(all []types.Enum) types.Enum { return all[len(all)-1] }),
 	}
 	for name, ok := range map[string]func(n int) bool{
 		"enum_eq": func(n int) bool { return n == 0 },
@@ -44,43 +44,48 @@ func pick(left bool, l, r types.Datum) types.Datum {
 }
 
 // labels is code for a function that looks at the type of its argument only.
-func labels(f func(all []types.Enum) types.Datum) core.Code {
+func labels(f func(all []types.Enum) types.Enum) core.Code {
 	return core.Code{Bind: func(call core.Call) core.Code {
 		return core.Code{Fn: func(c *core.Context, _ []types.Datum) (types.Datum, error) {
-			all, err := labelsOf(c, call)
+			t, err := enumOf(c, call)
 			if err != nil {
 				return nil, err
 			}
-			return f(all), nil
+			if len(t.Labels) == 0 {
+				return nil, sqlerr.New("55000", "enum %s contains no values", t.SQLName)
+			}
+			return t.Usable(f(t.Labels))
 		}}
 	}}
 }
 
-func labelsOf(c *core.Context, call core.Call) ([]types.Enum, error) {
+func enumOf(c *core.Context, call core.Call) (*types.UserType, error) {
 	t := c.Values.User(c.Values.BaseType(call.Args[0]))
 	if t == nil {
 		return nil, sqlerr.New("22023", "could not determine actual enum type")
 	}
-	if len(t.Labels) == 0 {
-		return nil, sqlerr.New("55000", "enum %s contains no values", t.SQLName)
-	}
-	return t.Labels, nil
+	return t, nil
 }
 
 // bindRange is enum_range, with one argument or two; a NULL is no bound.
 func bindRange(call core.Call) core.Code {
 	return core.Code{Fn: func(c *core.Context, args []types.Datum) (types.Datum, error) {
-		t := c.Values.User(c.Values.BaseType(call.Args[0]))
-		if t == nil {
-			return nil, sqlerr.New("22023", "could not determine actual enum type")
+		t, err := enumOf(c, call)
+		if err != nil {
+			return nil, err
 		}
 		var out []types.Datum
 		for _, l := range t.Labels {
 			above := len(args) < 2 || args[0] == nil || types.Compare(l, args[0], 0) >= 0
 			below := len(args) < 2 || args[1] == nil || types.Compare(l, args[1], 0) <= 0
-			if above && below {
-				out = append(out, l)
+			if !above || !below {
+				continue
 			}
+			d, err := t.Usable(l)
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, d)
 		}
 		return types.NewArray(t.OID, out), nil
 	}}

@@ -52,6 +52,8 @@ type Context struct {
 	Setval  func(ctx context.Context, name string, value int64, called bool) (int64, error)
 	// LastValue gives the last value of a sequence, and whether it was given out.
 	LastValue func(s *catalog.Sequence) (last int64, called bool, err error)
+	// LiveRows counts the rows of a table or a partition for the statistics.
+	LiveRows func(t *catalog.Table) (int64, error)
 	// Setting gives a setting's value; SetSetting changes one, only for the
 	// transaction if local, and gives the new value.
 	Setting    func(name string) (string, bool)

@@ -77,8 +77,8 @@ type Accumulator interface {
 // BindAggregate finds the code of an aggregate for one call. ok is false if the cluster
 // has none.
 func BindAggregate(p *pgdata.Proc, call Call) (NewAccumulator, bool) {
-	if sign := map[string]int{"min": -1, "max": 1}[p.Name]; sign != 0 && (call.Collation.IsICU() || call.Collation.Bytes && p.Args[0] != types.AnyArray) {
-		order := types.Name // which is compared by its bytes
+	if sign := map[string]int{"min": -1, "max": 1}[p.Name]; sign != 0 && (call.Collation.IsICU() || call.Collation.Bytes) {
+		order := types.ByteOrdered(call.Args[0])
 		if call.Collation.IsICU() {
 			order = types.Collated(call.Args[0], call.Collation.ICU)
 		}

@@ -260,7 +260,7 @@ func (s *Source) defaults(to *rows) error {
 	for _, t := range s.tables() {
 		for i := range t.Columns {
 			if c := &t.Columns[i]; hasDefault(c) {
-				to.add("oid", defaultOID(t, i), "adrelid", t.OID, "adnum", t.Number(i), "adbin", KeepDefault(t.Number(i), s.DefaultOf(c)))
+				to.add("oid", defaultOID(t, i), "adrelid", t.OID, "adnum", t.Number(i), "adbin", KeepDefault(t.Number(i), defaultSQL(c, catalog.BoundClass)))
 			}
 		}
 	}
@@ -275,14 +275,20 @@ func derived(oid uint32, n int) uint32 { return 1<<31 | (oid*1600+uint32(n))&(1<
 
 // DefaultOf gives the SQL of a column's default, "" for none.
 func (s *Source) DefaultOf(c *catalog.Column) string {
+	return defaultSQL(c, func(sequence uint32) string {
+		return "'" + strings.ReplaceAll(s.ClassOf(sequence).Name, "'", "''") + "'"
+	})
+}
+
+// defaultSQL is DefaultOf with a function that writes the literal for the sequence of a serial column.
+func defaultSQL(c *catalog.Column, literal func(sequence uint32) string) string {
 	switch {
 	case c.Generated != "":
 		return c.Generated
 	case c.Default != "" || c.Serial == 0 || c.Identity != 0:
 		return c.Default
 	}
-	name := strings.ReplaceAll(s.ClassOf(c.Serial).Name, "'", "''")
-	return "nextval('" + name + "'::regclass)"
+	return "nextval(" + literal(c.Serial) + "::regclass)"
 }
 
 func (s *Source) inherits(to *rows) error {

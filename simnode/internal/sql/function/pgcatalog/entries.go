@@ -40,7 +40,7 @@ func (s *Source) publications(to *rows) error {
 			"pubviaroot", catalog.IsOn(e.Options, "publish_via_partition_root"), "pubgencols", "n",
 		}
 		for _, action := range []string{"insert", "update", "delete", "truncate"} {
-			cells = append(cells, "pub"+action, strings.Contains(catalog.Option(e.Options, "publish"), action))
+			cells = append(cells, "pub"+action, e.Publishes(action))
 		}
 		to.add(cells...)
 	}
@@ -62,15 +62,12 @@ func (s *Source) eventTriggers(to *rows) error {
 // PublishedTables lists the tables whose changes a publication would send. A partitioned table stands
 // for its partitions, unless the publication has publish_via_partition_root.
 func (s *Source) PublishedTables(e *catalog.Entry) []*catalog.Table {
-	listed := func(t *catalog.Table) bool {
-		return slices.Contains(e.OIDs, t.OID) || catalog.IsOn(e.Options, "all") && t.View == nil && persistence(t) == "p"
-	}
 	return slices.DeleteFunc(s.tables(), func(t *catalog.Table) bool {
-		byParent := slices.ContainsFunc(t.Lineage(s.Reader), func(above *catalog.Table) bool { return above.OID != t.OID && listed(above) })
+		byParent := slices.ContainsFunc(t.Lineage(s.Reader), func(above *catalog.Table) bool { return above.OID != t.OID && e.Lists(above) })
 		if catalog.IsOn(e.Options, "publish_via_partition_root") {
-			return byParent || !listed(t)
+			return byParent || !e.Lists(t)
 		}
-		return t.Kind() == catalog.KindPartitioned || !byParent && !listed(t)
+		return t.Kind() == catalog.KindPartitioned || !byParent && !e.Lists(t)
 	})
 }
 

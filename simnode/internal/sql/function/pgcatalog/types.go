@@ -137,8 +137,9 @@ func (s *Source) userType(to *rows, t *catalog.Type) {
 			"typcategory", letter(byte(info.Category)), "typnotnull", t.NotNull, "typbasetype", t.Base, "typtypmod", t.TypMod,
 			"typndims", dims)
 		if t.Default != "" && !strings.EqualFold(t.Default, "null") {
-			text, _ := s.write(core.Kept{SQL: t.Default, To: t.Base, TypMod: t.TypMod})
-			cells = append(cells, "typdefault", text, "typdefaultbin", text)
+			kept := core.Kept{SQL: t.Default, To: t.Base, TypMod: t.TypMod}
+			text, _ := s.write(kept)
+			cells = append(cells, "typdefault", text, "typdefaultbin", keepList(kept))
 		}
 	}
 	to.add(cells...)

@@ -1,8 +1,6 @@
 package systems
 
 import (
-	"cmp"
-
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
@@ -98,11 +96,7 @@ func statisticsExpressions(s *pgcatalog.Source, args []types.Datum) (types.Datum
 
 func replicaIdentityIndex(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
 	for _, t := range catalog.Tables(s.Reader, []uint32{args[0].(types.Regclass).OID}) {
-		ix := t.Index(t.ReplicaIndex)
-		if cmp.Or(t.Replica, 'd') == 'd' {
-			ix = t.Primary()
-		}
-		if ix != nil && !ix.Deferrable {
+		if ix := t.IdentityIndex(); ix != nil {
 			return s.ClassOf(ix.OID), nil
 		}
 	}

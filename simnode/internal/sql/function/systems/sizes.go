@@ -22,7 +22,7 @@ func sizes() map[string]core.Code {
 		"pg_indexes_size":  over(relationSize(func(r room) int64 { return r.indexes })), "pg_total_relation_size": over(relationSize(room.total)),
 		"pg_database_size_name": over(databaseSize), "pg_database_size_oid": over(databaseSize),
 		"pg_tablespace_size_name": over(tablespaceSize), "pg_tablespace_size_oid": over(tablespaceSize),
-		"pg_column_size": {Bind: columnSize},
+		"pg_column_size": {Bind: columnSize}, "pg_stat_get_live_tuples": over(liveRows),
 		"pg_size_pretty": {Fn: sizePretty}, "pg_size_pretty_numeric": {Fn: sizePretty}, "pg_size_bytes": {Fn: sizeBytes},
 	}
 }
@@ -77,6 +77,15 @@ func rowsOf(s *pgcatalog.Source, t *catalog.Table) int {
 		return counts.Size(t)
 	}
 	return 0
+}
+
+// liveRows is n_live_tup. It is current, where PostgreSQL's count follows within about a second.
+func liveRows(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
+	rel, ok := s.Reader.RelationByOID(args[0].(uint32))
+	if !ok || rel.Kind != catalog.KindTable && rel.Kind != catalog.KindMaterialized || rel.Table.System() || s.Session.LiveRows == nil {
+		return int64(0), nil
+	}
+	return s.Session.LiveRows(rel.Table)
 }
 
 // indexSize is what an index takes: the pages that its method begins with, and its keys.

@@ -3,6 +3,8 @@ package times
 import (
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
 	"github.com/anywriter/anywriter/simnode/internal/value/interval"
@@ -12,6 +14,10 @@ import (
 // ages has the difference of two timestamps in years, months and days of the calendar.
 func ages() map[string]two {
 	since := func(c *core.Context, l, r types.Datum) (types.Datum, error) {
+		if c.Values.Version >= pgdata.V17 && (isInfinite(l) || isInfinite(r)) {
+			const feature = "An infinite interval"
+			return nil, sqlerr.Unsupported(feature).Since(17, feature)
+		}
 		earlier := micros(l) < micros(r)
 		if t, ok := l.(time.Time); ok {
 			var err error

@@ -106,6 +106,9 @@ func extract(c *core.Context, name string, d types.Datum, oid types.OID) (part, 
 	switch v := d.(type) {
 	case interval.Interval:
 		p, ok = intervalPart(u, v)
+		if u == interval.Quarters && v.Months < 0 && c.Values.Version >= pgdata.V18 { // it mirrors that of the negated interval
+			p = whole(v.Months%12/3 - 1)
+		}
 	case interval.Time:
 		if p, ok = secondsPart(u, int64(v)); u == epoch {
 			p, ok = part{n: int64(v), scale: 6}, true

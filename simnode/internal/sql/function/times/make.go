@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
@@ -34,7 +35,7 @@ func makers() map[string]many {
 			}
 			return inZone(t, args[6].(string))
 		},
-		"make_interval": func(_ *core.Context, args []types.Datum) (types.Datum, error) { return makeInterval(args) },
+		"make_interval": makeInterval,
 	}
 }
 
@@ -111,14 +112,29 @@ func makeTimestamp(args []types.Datum) (types.Timestamp, error) {
 	return t.(types.Timestamp), nil
 }
 
+// overflowsInterval reports whether the arguments of makeInterval exceed a part of an interval.
+func overflowsInterval(part func(int) int32, seconds float64) bool {
+	exceeds := func(large, factor, small int32) bool {
+		product := int64(large) * int64(factor)
+		sum := product + int64(small)
+		return product != int64(int32(product)) || sum != int64(int32(sum))
+	}
+	micros := math.RoundToEven(seconds * 1e6)
+	_, fits := interval.AddInt(int64(part(4))*interval.Hour+int64(part(5))*interval.Minute, int64(micros))
+	return exceeds(part(0), 12, part(1)) || exceeds(part(2), 7, part(3)) || math.Abs(micros) >= math.MaxInt64 || !fits
+}
+
 // makeInterval takes years, months, weeks, days, hours, minutes and seconds.
-func makeInterval(args []types.Datum) (types.Datum, error) {
+func makeInterval(c *core.Context, args []types.Datum) (types.Datum, error) {
 	bad := sqlerr.New("22008", "interval out of range")
 	seconds := args[6].(float64)
 	if seconds != seconds || math.IsInf(seconds, 0) {
 		return nil, bad
 	}
-	part := func(i int) int32 { return args[i].(int32) } // months and days may go round
+	part := func(i int) int32 { return args[i].(int32) }
+	if c.Values.Version >= pgdata.V17 && overflowsInterval(part, seconds) { // before that, the parts go round
+		return nil, bad
+	}
 	micros := int64(part(4))*interval.Hour + int64(part(5))*interval.Minute + int64(math.RoundToEven(seconds*1e6))
 	return interval.Interval{Months: part(0)*12 + part(1), Days: part(2)*7 + part(3), Micros: micros}, nil
 }

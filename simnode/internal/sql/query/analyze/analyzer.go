@@ -35,9 +35,12 @@ type Context struct {
 	FollowsPath bool
 	// CallerPath is the search path of the bodies that are inlined. Nil means the Path at the start.
 	CallerPath catalog.Path
-	// InMaintenance is true while the safe search path is set for an index or a materialized view. With FollowsPath,
-	// Path then also limits the operators and dictionaries of extensions, which are otherwise found in any schema.
-	InMaintenance bool
+	// IsDefinition marks a client's text that is going to be stored. As with FollowsPath, Path then limits the
+	// operators of extensions. Stored SQL finds those in any schema, because IN or LIKE can't be qualified.
+	IsDefinition bool
+	// PassedOver is called if stored SQL would choose an extension's operator where Path has led to another one.
+	// It may be nil.
+	PassedOver func()
 	// Values says how literals are read: the session's time zone and the time of
 	// the transaction.
 	Values types.Env
@@ -146,9 +149,7 @@ func newAnalyzer(c Context) *analyzer {
 	a := &analyzer{Context: c, Converter: convert.New(c.Values), invoker: c.User}
 	a.Casts, a.Operators = a, a
 	a.SchemaOf = a.schemaOf
-	if c.InMaintenance {
-		a.OffPath = a.isOffPath
-	}
+	a.Misses = a.missesExtension
 	if c.Literal != nil {
 		a.LiteralAt = func(position int32, text string, of types.OID, value types.Datum) {
 			if a.Literal != nil {
@@ -171,7 +172,7 @@ func newAnalyzer(c Context) *analyzer {
 func (a *analyzer) elsewhere(path catalog.Path, frozen []catalog.ViewTable) (leave func()) {
 	context, before, reads := a.Context, a.frozen, a.reads
 	a.Path, a.Variables, a.Found, a.Literal, a.frozen, a.reads = path, nil, nil, nil, frozen, nil
-	a.FollowsPath = false
+	a.FollowsPath, a.IsDefinition, a.PassedOver = false, false, nil
 	return func() { a.Context, a.frozen, a.reads = context, before, reads }
 }
 

@@ -75,9 +75,10 @@ func fieldCollation(x tree.Expr) collation.Collation {
 	return tree.CommonCollation(x)
 }
 
-// withICU gives x the implicit collation c, if that is an ICU collation and the type of x takes one.
-func (a *analyzer) withICU(x tree.Expr, c collation.Collation) tree.Expr {
-	if !c.IsICU() || !tree.Collatable(a.Values.BaseType(x.Type())) {
+// withCollation gives x the implicit collation c, if that isn't the database's and the type of x takes one.
+func (a *analyzer) withCollation(x tree.Expr, c collation.Collation) tree.Expr {
+	of := a.Values.BaseType(x.Type())
+	if isDefault := !c.IsICU() && (!c.Bytes || a.byteOrder(of)); isDefault || !tree.Collatable(of) {
 		return x
 	}
 	return &tree.Collate{Arg: x, Collation: c.Stored(), Implicit: true}

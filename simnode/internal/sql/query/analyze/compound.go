@@ -303,7 +303,7 @@ func (s *scope) anyAll(e *ast.AnyAll) (tree.Expr, error) {
 	if array.Type() == types.Unknown {
 		// An untyped array is one of what the operator takes.
 		t := s.Values.BaseType(left.Type())
-		if o, err := s.Operator("", e.Name, []types.OID{t, types.Unknown}, e.Position()); err == nil && !convert.IsPolymorphic(o.Args[1]) && o.Args[1] != types.RecordOID {
+		if o, err := s.operator(e.Schema, e.Name, []types.OID{t, types.Unknown}, e.Position()); err == nil && !convert.IsPolymorphic(o.Args[1]) && o.Args[1] != types.RecordOID {
 			t = o.Args[1]
 		} else if t == types.Unknown {
 			t = types.Text
@@ -322,7 +322,7 @@ func (s *scope) anyAll(e *ast.AnyAll) (tree.Expr, error) {
 		}
 	}
 	out := &tree.AnyAll{Arg: left, Array: array, All: e.All, Slot: s.slot(), ItemSlot: s.slot()}
-	where := &ast.Op{At: e.At, Left: e.Left, Right: e.Array}
+	where := &ast.Op{At: e.At, Schema: e.Schema, Left: e.Left, Right: e.Array}
 	item := &tree.Held{T: elem, Slot: out.ItemSlot, Collation: tree.CommonCollation(array)}
 	test, err := s.apply(e.Name, hold(left, out.Slot), item, where)
 	if err != nil {

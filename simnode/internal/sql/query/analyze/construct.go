@@ -221,7 +221,7 @@ func (s *scope) nullIf(e *ast.NullIf) (tree.Expr, error) {
 	}
 	left := args[0]
 	if left.Type() == types.Unknown {
-		o, err := s.Operator("", "=", typesOf(args), e.Position())
+		o, err := s.operator("", "=", typesOf(args), e.Position())
 		if err != nil {
 			return nil, err
 		}
@@ -334,7 +334,7 @@ func (s *scope) cast(e *ast.Cast) (tree.Expr, error) {
 		return nil, err
 	}
 	if c, ok := arg.(*tree.Const); ok && c.T == types.Unknown && c.Value != nil && to == types.IntervalOID && typmod >= 0 {
-		v, err := types.ParseInterval(c.Value.(string), typmod) // "interval '1' year"
+		v, err := types.ParseInterval(c.Value.(string), typmod, s.Values) // "interval '1' year"
 		return &tree.Cast{To: to, TypMod: typmod, Arg: &tree.Const{T: to, Value: v}, Explicit: true}, sqlerr.Placed(err, ast.Locate(e.Arg))
 	}
 	if arg.Type() == types.RecordOID && catalog.SystemFields(s.Catalog, to) != nil {

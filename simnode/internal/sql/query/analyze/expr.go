@@ -225,7 +225,7 @@ func (s *scope) rowQuery(e *ast.Op, l *ast.Row, r *ast.Subquery) (tree.Expr, err
 	if err != nil {
 		return nil, err
 	}
-	out, err := s.compareQuery(&ast.Subquery{At: e.At, Kind: ast.SubAny, Left: l, Name: e.Name, Query: r.Query}, &tree.Subquery{Query: q, T: types.Bool})
+	out, err := s.compareQuery(&ast.Subquery{At: e.At, Kind: ast.SubAny, Left: l, Schema: e.Schema, Name: e.Name, Query: r.Query}, &tree.Subquery{Query: q, T: types.Bool})
 	if sub, ok := out.(*tree.Subquery); ok {
 		sub.Kind, sub.Equal = tree.SubCompare, false
 	}
@@ -251,11 +251,8 @@ func (s *scope) apply(name string, left, right tree.Expr, where *ast.Op) (tree.E
 	if left != nil {
 		args, places = []tree.Expr{left, right}, []ast.Expr{where.Left, where.Right}
 	}
-	c, err := s.Operator(where.Schema, name, typesOf(args), where.Position())
+	c, err := s.operator(where.Schema, name, typesOf(args), where.Position())
 	if err != nil {
-		return nil, err
-	}
-	if err := s.operatorIn(where.Schema, c.Op); err != nil {
 		return nil, err
 	}
 	return s.bind(c, args, places, where.Position())

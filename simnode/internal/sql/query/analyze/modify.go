@@ -37,6 +37,9 @@ func (s *scope) insert(n *ast.Insert) (*tree.Insert, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := t.RequireOwnOrder("INSERT"); err != nil && n.Columns == nil && n.Source != nil {
+		return nil, err
+	}
 	s.written = t
 	t, alias, part, err := s.partTarget(t, cmp.Or(n.Alias, s.former.name))
 	if err != nil {

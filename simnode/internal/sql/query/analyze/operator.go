@@ -1,12 +1,15 @@
 package analyze
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/convert"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // UserOperators implements convert.UserOperators.
@@ -30,10 +33,35 @@ func (a *analyzer) OperatorProc(o *pgdata.Operator) *pgdata.Proc {
 	return &f.Proc
 }
 
-// isOffPath reports whether an extension's schema is outside the search path, so that its operators need that schema.
-func (a *analyzer) isOffPath(extension string) bool {
-	x := catalog.FindExtension(a.Catalog, extension)
-	return a.FollowsPath && x != nil && !slices.Contains(a.Path.Permanent(a.Catalog), x.Schema)
+// missesExtension implements convert.Converter.Misses.
+func (a *analyzer) missesExtension(schema, extension string) bool {
+	isStored := !a.FollowsPath && !a.IsDefinition
+	if isStored && schema != catalog.SchemaCatalog { // the extension's schema may have been renamed since
+		return false
+	}
+	switch x := catalog.FindExtension(a.Catalog, extension); {
+	case x == nil:
+		return false
+	case schema != "":
+		return x.Schema != schema
+	default:
+		return !slices.Contains(a.Path.Permanent(a.Catalog), x.Schema)
+	}
+}
+
+// operator picks the operator for some operand types.
+func (a *analyzer) operator(schema, name string, inputs []types.OID, position int32) (convert.Candidate, error) {
+	c, err := a.Operator(schema, name, inputs, position)
+	if err != nil && schema != "" {
+		return c, cmp.Or(sqlerr.Placed(catalog.CheckSchema(a.Catalog, schema), position), err)
+	}
+	if tell := a.PassedOver; tell != nil && err == nil {
+		defer a.elsewhere(a.Path, a.frozen)()
+		if stored, err := a.Operator(schema, name, inputs, position); err != nil || stored.Op.OID != c.Op.OID {
+			tell()
+		}
+	}
+	return c, err
 }
 
 func isUserDefined(o *pgdata.Operator) bool {
@@ -55,18 +83,4 @@ func (s *scope) noteOperator(call *tree.Call, o *pgdata.Operator, position int32
 func isCustom(e tree.Expr) bool {
 	call, ok := e.(*tree.Call)
 	return ok && call.Custom != nil
-}
-
-// operatorIn checks that the operator which the operands chose is in the schema that was written.
-func (s *scope) operatorIn(schema string, o *pgdata.Operator) error {
-	if schema == "" || isUserDefined(o) || o.Extension == "" && schema == catalog.SchemaCatalog {
-		return nil
-	}
-	if x := catalog.FindExtension(s.Catalog, o.Extension); x != nil && x.Schema == schema {
-		return nil
-	}
-	if err := catalog.CheckSchema(s.Catalog, schema); err != nil {
-		return err
-	}
-	return sqlerr.Unsupported("the operator " + o.Name + " of schema " + schema + " for these operands")
 }

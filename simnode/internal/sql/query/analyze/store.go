@@ -176,6 +176,7 @@ func (s *scope) hstoreSubscript(x tree.Expr, steps []ast.Step) (tree.Expr, error
 	if err != nil {
 		return nil, err
 	}
+	defer s.elsewhere(s.Path, s.frozen)() // a subscript doesn't depend on the search path
 	return s.apply("->", x, key, &ast.Op{Left: steps[0].Low, Right: steps[0].Low})
 }
 
@@ -202,5 +203,6 @@ func (p *partial) hstorePart(whole tree.Expr, name string, steps []ast.Step) (tr
 	}
 	pair := &tree.Array{T: types.TextArray, Elem: types.Text, Items: []tree.Expr{key, value}}
 	whole = &tree.Coalesce{T: hstore.OID, Args: []tree.Expr{whole, &tree.Const{T: hstore.OID, Value: hstore.New(nil)}}}
+	defer p.elsewhere(p.Path, p.frozen)()
 	return p.apply("||", whole, &tree.Cast{To: hstore.OID, TypMod: types.NoTypmod, Arg: pair, Explicit: true}, &ast.Op{Left: steps[0].Low, Right: steps[0].Low})
 }

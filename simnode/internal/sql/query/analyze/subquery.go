@@ -80,7 +80,7 @@ func (s *scope) compareQuery(e *ast.Subquery, out *tree.Subquery) (tree.Expr, er
 		theirs[i] = &tree.Held{T: t, Slot: out.RowSlots[i], Collation: tree.CommonCollation(out.Query.Targets[i])}
 	}
 	out.Left = left
-	where := &ast.Op{At: e.At, Left: e.Left, Right: &ast.Const{At: e.At}}
+	where := &ast.Op{At: e.At, Schema: e.Schema, Left: e.Left, Right: &ast.Const{At: e.At}}
 	if isRow {
 		out.Test, err = s.compareRows(e.Name, mine, theirs, where)
 	} else {

@@ -14,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/convert"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/collation"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -193,7 +194,7 @@ func (s *scope) inlined(f *catalog.Function, call *tree.Call) tree.Expr {
 		}
 		return e
 	})
-	return s.withICU(x, tree.CollationOf(call))
+	return s.withCollation(x, tree.CollationOf(call))
 }
 
 // mayInline reports whether PostgreSQL's planner reads the body of a function, to see if it can be inlined.
@@ -207,6 +208,7 @@ func (a *analyzer) inBody(f *catalog.Function, args []tree.Expr) *analyzer {
 	inner.slots, inner.inlining = a.slots, append(slices.Clone(a.inlining), f)
 	inner.Variables, inner.Found = arguments{f, args}, nil
 	inner.Path, inner.FollowsPath = a.CallerPath, !f.Atomic
+	inner.IsDefinition, inner.PassedOver = false, nil
 	if f.Atomic {
 		inner.Path, inner.frozen = f.Path, f.Tables
 	}
@@ -293,10 +295,14 @@ func (a arguments) Find(names []string) (*Variable, error) {
 	if len(names) != 1 {
 		return nil, nil
 	}
+	var order collation.Collation
+	if !a.f.Atomic { // whose collations were settled at its definition
+		order = tree.CommonCollation(a.args...)
+	}
 	named := slices.Index(a.f.InputNames(), names[0])
 	for i, x := range a.args {
 		if names[0] == "$"+strconv.Itoa(i+1) || i == named {
-			return &Variable{N: i + 1, Type: x.Type(), TypMod: types.NoTypmod, Collation: tree.CommonCollation(a.args...)}, nil
+			return &Variable{N: i + 1, Type: x.Type(), TypMod: types.NoTypmod, Collation: order}, nil
 		}
 	}
 	return nil, nil

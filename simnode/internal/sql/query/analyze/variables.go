@@ -60,7 +60,7 @@ func (a *analyzer) variable(names ...string) (tree.Expr, error) {
 		}
 		return &tree.Collate{Arg: a.read(v), Collation: name, Implicit: true}, nil
 	}
-	return a.withICU(a.read(v), v.Collation), nil
+	return a.withCollation(a.read(v), v.Collation), nil
 }
 
 func (a *analyzer) read(v *Variable) tree.Expr {

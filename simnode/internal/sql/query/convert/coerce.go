@@ -131,7 +131,7 @@ func (v *Converter) SettleUnknown(e tree.Expr, to types.OID, position int32) (tr
 		if to >= catalog.FirstUserOID {
 			v.Classes = append(v.Classes, to)
 		}
-		if to == types.RegdictionaryOID && e.Value == "unaccent" && v.isOffPath("unaccent") {
+		if to == types.RegdictionaryOID && e.Value == "unaccent" && v.misses("", "unaccent") {
 			return nil, sqlerr.New("42704", "text search dictionary \"unaccent\" does not exist").At(position)
 		}
 		if v.LiteralAt != nil {

@@ -26,8 +26,9 @@ type Converter struct {
 	Operators UserOperators
 	// SchemaOf returns the schema of a function. Nil means that all have the same.
 	SchemaOf func(*pgdata.Proc) string
-	// OffPath reports whether the operators and the dictionary of an extension need their schema. It may be nil.
-	OffPath func(extension string) bool
+	// Misses reports whether a name with a schema, or for "" along the search path, fails to reach the operators
+	// and the dictionary of an extension. It may be nil.
+	Misses func(schema, extension string) bool
 
 	values types.Env
 	// open has the uses of parameters that have no type yet, with their positions.

@@ -3,6 +3,7 @@ package convert
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
@@ -19,8 +20,7 @@ type UserOperators interface {
 }
 
 // Operator picks the operator for the operand types: one for a prefix operator, else
-// two. A schema that has user-defined operators of the name limits the choice to those; the caller
-// checks any other schema.
+// two. A schema limits the choice to its own operators.
 func (v *Converter) Operator(schema, name string, inputs []types.OID, position int32) (Candidate, error) {
 	if o := exactOperator(pgdata.OperatorsNamed(name), inputs); o != nil && schema == "" {
 		return v.operatorCandidate(o, len(inputs)), nil
@@ -44,7 +44,7 @@ func (v *Converter) Operator(schema, name string, inputs []types.OID, position i
 	case 1:
 		return fits[0], nil
 	case 0:
-		err := sqlerr.New("42883", "operator does not exist: %s", v.OperatorText(name, inputs))
+		err := sqlerr.New("42883", "operator does not exist: %s", v.OperatorText(strings.TrimPrefix(schema+"."+name, "."), inputs))
 		if len(inputs) == 1 {
 			return Candidate{}, err.WithHint("No operator matches the given name and argument type. You might need to add an explicit type cast.").At(position)
 		}
@@ -55,19 +55,19 @@ func (v *Converter) Operator(schema, name string, inputs []types.OID, position i
 	}
 }
 
-// operators lists those of a name: PostgreSQL's, those of the database's extensions in
-// whatever schema, and the user-defined ones that these don't hide.
+// operators lists those of a name: PostgreSQL's, those of the database's extensions,
+// and the user-defined ones that these don't hide.
 func (v *Converter) operators(schema, name string) []*pgdata.Operator {
 	var own []*pgdata.Operator
 	if v.Operators != nil {
 		own = v.Operators.UserOperators(schema, name)
 	}
 	all := slices.Clip(pgdata.OperatorsNamed(name))
-	if schema != "" && own != nil {
+	if schema != "" && schema != catalog.SchemaCatalog {
 		all = nil
 	}
 	for _, o := range pgdata.ExtensionOperators(name) {
-		if v.values.Types != nil && v.values.Types.HasExtension(o.Extension) && (schema != "" || !v.isOffPath(o.Extension)) {
+		if v.values.Types != nil && v.values.Types.HasExtension(o.Extension) && !v.misses(schema, o.Extension) {
 			all = append(all, o)
 		}
 	}
@@ -79,7 +79,9 @@ func (v *Converter) operators(schema, name string) []*pgdata.Operator {
 	return all
 }
 
-func (v *Converter) isOffPath(extension string) bool { return v.OffPath != nil && v.OffPath(extension) }
+func (v *Converter) misses(schema, extension string) bool {
+	return v.Misses != nil && v.Misses(schema, extension)
+}
 
 // exactOperator finds an operator of exactly the input types, taking an unknown
 // side to be of the other side's type.

@@ -374,6 +374,10 @@ func (w *writer) bounds(b tree.Bounds, slice bool) {
 const step = 4 // PostgreSQL's PRETTYINDENT_STD
 
 func (w *writer) caseExpr(e *tree.Case) {
+	if column := e.TableOIDColumn(); column != nil {
+		w.column(column)
+		return
+	}
 	w.newline("CASE", 0, step)
 	if e.Arg != nil {
 		w.put(" ")

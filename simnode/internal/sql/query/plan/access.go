@@ -49,6 +49,7 @@ func (p *search) newAccess(u *unit, quals []qual, known Set, g goal) Node {
 	case stored(p.q.Rels[u.rel]):
 		return p.scan(u.rel, quals, known, g)
 	}
+	defer p.inFilteredSubquery(u.rel)()
 	return p.relation(u, quals, known)
 }
 

@@ -157,5 +157,8 @@ func (p *search) fullJoin(j *tree.Join, quals []qual, known Set) Node {
 	left, right := p.unitOf(j.Left), p.unitOf(j.Right)
 	outer, inner := p.access(left, nil, known, allRows()), p.access(right, nil, known, allRows())
 	full := pair{kind: ast.JoinFull, outer: outer, done: left.rels, inner: right, known: known, filter: filterOf(quals)}
+	if !full.hasPlanInPostgreSQL(j.On) && !p.mayLoseFullJoins() {
+		p.err = sqlerr.New("0A000", "FULL JOIN is only supported with merge-joinable or hash-joinable join conditions")
+	}
 	return full.once(inner, p.sequence(qualsOf(tree.Conjuncts(j.On), j)), max(outer.Estimate().Rows, inner.Estimate().Rows))
 }

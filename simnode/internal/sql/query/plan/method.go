@@ -84,16 +84,18 @@ func (j pair) once(inner Node, quals []qual, rows float64) Node {
 	return h
 }
 
+// readsOnly reports whether an expression reads some of rels, and beside them only known relations.
+func (j pair) readsOnly(e tree.Expr, rels Set) bool {
+	read := RelsOf(e)
+	return read&rels != 0 && read&^(rels|j.known) == 0
+}
+
 // sides takes an equality apart whose one side reads the outer relations and the other
 // the inner ones. A volatile one has to be computed for each pair.
 func (j pair) sides(e tree.Expr) (outer, inner tree.Expr, ok bool) {
-	reads := func(e tree.Expr, rels Set) bool {
-		read := RelsOf(e)
-		return read&rels != 0 && read&^(rels|j.known) == 0
-	}
 	c, ok := hashEquality(e)
 	for side := 0; ok && side < 2; side++ {
-		if reads(c.Args[side], j.done) && reads(c.Args[1-side], j.inner.rels) && !tree.Volatile(e) {
+		if j.readsOnly(c.Args[side], j.done) && j.readsOnly(c.Args[1-side], j.inner.rels) && !tree.Volatile(e) {
 			return c.Args[side], c.Args[1-side], true
 		}
 	}

@@ -35,7 +35,9 @@ type Planner struct {
 	samples    map[*catalog.Table]*Sample
 	candidates map[*tree.Subquery]*tree.Subquery
 	rounds     []*tree.CTE // the recursive queries that are being planned
-	err        error
+	// filtered counts the open subqueries whose full joins PostgreSQL may reduce; see inFilteredSubquery.
+	filtered int
+	err      error
 }
 
 // stopped reports whether planning has failed or was cancelled. Any plan will do from then on.

@@ -37,11 +37,7 @@ func (t *table) keysOf(conjuncts []tree.Expr) keys {
 		return k
 	}
 	k.of = map[uint32][]int{}
-	computed := t.Ready()
-	if wrapper, ok := computed.(interface{ Unwrap() catalog.Computed }); ok {
-		computed = wrapper.Unwrap()
-	}
-	stored, _ := computed.(Stored)
+	stored, _ := t.Compiled().(Stored)
 	for i := range t.Indexes {
 		ix := &t.Indexes[i]
 		switch {

@@ -21,7 +21,7 @@ func Query(in *tree.Query, stopped func() bool) *tree.Query {
 	}
 	copied := *in
 	q := &copied
-	q.CTEs = slices.DeleteFunc(slices.Clone(q.CTEs), inlined)
+	q.CTEs = slices.DeleteFunc(slices.Clone(q.CTEs), func(c *tree.CTE) bool { return inlined(c) || c.Uses == 0 && c.Command == nil })
 	q.Rels = edited(q.Rels, func(r *tree.Rel) {
 		if r.CTE != nil && inlined(r.CTE) {
 			r.Query, r.CTE = r.CTE.Query, nil

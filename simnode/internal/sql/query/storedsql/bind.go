@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/deparse"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -26,16 +27,54 @@ func BindExpr(c analyze.Context, text string, t *catalog.Table, aliases ...strin
 	if aliases == nil && t != nil {
 		aliases = []string{""}
 	}
-	found := watch(&c)
-	_, err := overRows(c, text, 0, t, aliases...)
-	return found.bind(c.Catalog, text, exprOffset), err
+	return bindOver(c, text, 0, t, aliases...)
 }
 
 // BindDefault is BindExpr for an expression without columns that is assigned to a type.
 func BindDefault(c analyze.Context, text string, to types.OID) (string, error) {
-	found := watch(&c)
-	_, err := overRows(c, text, to, nil)
-	return found.bind(c.Catalog, text, exprOffset), err
+	return bindOver(c, text, to, nil)
+}
+
+// Stored SQL finds the operators of an extension in any schema. If the search path has hidden one, as when
+// citext is compared as text, a definition is therefore stored with the casts that lead to the chosen operator.
+
+// watchOperators returns a flag that an analysis in c sets if the text needs those casts. A
+// context that is watched already is that of the rewritten text, whose flag stays false.
+func watchOperators(c *analyze.Context) (needsCasts *bool) {
+	needsCasts = new(bool)
+	if c.PassedOver == nil {
+		c.PassedOver = func() { *needsCasts = true }
+	}
+	return needsCasts
+}
+
+func namerOf(c analyze.Context) deparse.Namer {
+	return catalog.Classes{Reader: c.Catalog, Path: c.Path}
+}
+
+func bindOver(c analyze.Context, text string, to types.OID, t *catalog.Table, aliases ...string) (string, error) {
+	found, needsCasts := watch(&c), watchOperators(&c)
+	x, err := overRows(c, text, to, t, aliases...)
+	if err != nil || !*needsCasts {
+		return found.bind(c.Catalog, text, exprOffset), err
+	}
+	if text, err = deparse.Expr(x, deparse.Options{Namer: namerOf(c), Query: rowsQuery(t, aliases)}); err != nil {
+		return "", err
+	}
+	return bindOver(c, text, to, t, aliases...)
+}
+
+// rowsQuery returns a query with a row of t under each alias, for writing an expression over them.
+func rowsQuery(t *catalog.Table, aliases []string) *tree.Query {
+	q := &tree.Query{}
+	for _, alias := range aliases {
+		r := &tree.Rel{Name: alias}
+		for _, c := range t.Columns {
+			r.Columns = append(r.Columns, tree.OutputColumn{Name: c.Name})
+		}
+		q.Rels = append(q.Rels, r)
+	}
+	return q
 }
 
 // overRows analyses an expression. It is assigned to the type to, unless that is 0 or polymorphic.
@@ -61,9 +100,20 @@ func BindQuery(c analyze.Context, text string) (*catalog.View, error) {
 	if !ok {
 		return nil, sqlerr.New("XX000", "stored query is not a query: %s", text)
 	}
-	found := watch(&c)
+	found, needsCasts := watch(&c), watchOperators(&c)
 	_, reads, err := analyze.Reads(c, q)
-	return &catalog.View{SQL: found.bind(c.Catalog, text, 0), Path: c.Path, Tables: reads}, err
+	view := &catalog.View{SQL: found.bind(c.Catalog, text, 0), Path: c.Path, Tables: reads}
+	if err != nil || !*needsCasts {
+		return view, err
+	}
+	analysed, err := analyze.Stored(c, view)
+	if err != nil {
+		return nil, err
+	}
+	if text, err = deparse.Query(analysed, nil, deparse.Options{Namer: namerOf(c)}); err != nil {
+		return nil, err
+	}
+	return BindQuery(c, strings.Trim(text, " ;"))
 }
 
 // uses are the objects that a text names and its literals of times, by their positions.

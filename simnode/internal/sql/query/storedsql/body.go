@@ -17,13 +17,22 @@ import (
 // to analyse stays as it is.
 func BindBody(c analyze.Context, f *catalog.Function) error {
 	f.BoundName, c.FollowsPath = f.Name, true
-	found, fresh := watch(&c), *f
+	found, needsCasts, fresh := watch(&c), watchOperators(&c), *f
 	fresh.Path = c.Path // with the session's temporary tables
-	_, tables, err := inBody(c, &fresh)
-	if err == nil {
-		f.Written, f.Body, f.Tables = f.Body, found.bind(c.Catalog, f.Body, 0), tables
+	commands, tables, err := inBody(c, &fresh)
+	if err != nil {
+		return err
 	}
-	return err
+	if !*needsCasts {
+		f.Written, f.Body, f.Tables = f.Body, found.bind(c.Catalog, f.Body, 0), tables
+		return nil
+	}
+	text, err := writeBody(commands, deparse.Options{Namer: namerOf(c), Function: f.Name, Params: f.InputNames()})
+	if err != nil {
+		return err
+	}
+	f.Body = strings.TrimSpace(text)
+	return BindBody(c, f)
 }
 
 func inBody(c analyze.Context, f *catalog.Function) ([]tree.Command, []catalog.ViewTable, error) {

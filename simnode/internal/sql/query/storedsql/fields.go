@@ -7,7 +7,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/deparse"
-	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -73,14 +72,7 @@ func (f *Fields) inExpr(text *string, to types.OID, t *catalog.Table, aliases ..
 	if err != nil {
 		return
 	}
-	o := deparse.Options{Namer: f.Namer, Reshape: f.Change, Query: &tree.Query{}}
-	for _, alias := range aliases {
-		r := &tree.Rel{Name: alias}
-		for _, c := range t.Columns {
-			r.Columns = append(r.Columns, tree.OutputColumn{Name: c.Name})
-		}
-		o.Query.Rels = append(o.Query.Rels, r)
-	}
+	o := deparse.Options{Namer: f.Namer, Reshape: f.Change, Query: rowsQuery(t, aliases)}
 	f.Change.Met = false
 	sql, err := deparse.Expr(x, o)
 	if !f.Change.Met {

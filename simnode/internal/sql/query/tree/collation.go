@@ -130,6 +130,8 @@ func OrderType(e Expr) types.OID {
 		return types.Collated(t, c.ICU)
 	case c.Bytes && IsText(t):
 		return types.Name
+	case c.Bytes && t != types.Name:
+		return types.ByteOrdered(t)
 	}
 	return t
 }

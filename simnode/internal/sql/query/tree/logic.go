@@ -113,6 +113,10 @@ func Rejects(cond Expr, null func(Expr) bool) bool {
 		return slices.ContainsFunc(e.Args, func(a Expr) bool { return Rejects(a, null) })
 	case *IsNull:
 		return e.Not && becomesNull(e.Arg, null)
+	case *Not:
+		if test, ok := e.Arg.(*IsNull); ok && !test.Not {
+			return becomesNull(test.Arg, null)
+		}
 	case *IsBool:
 		return !e.Not && e.Want != nil && becomesNull(e.Arg, null)
 	case *AnyAll:

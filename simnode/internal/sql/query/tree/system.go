@@ -37,3 +37,22 @@ func SystemName(attr int) string {
 	}
 	return ""
 }
+
+// TableOIDColumn returns the column tableoid if the expression is what the analysis puts in its place, and
+// otherwise nil. That is a CASE which gives NULL for a row without a ctid, and else the OID of a table.
+func (e *Case) TableOIDColumn() *Column {
+	if _, isConstant := e.Else.(*Const); !isConstant || e.T != types.OidOID {
+		return nil
+	}
+	absent, ok := e.Whens[0].Cond.(*IsNull)
+	if !ok {
+		return nil
+	}
+	row, ok := absent.Arg.(*Column)
+	if !ok || row.Attr != CTID {
+		return nil
+	}
+	column := *row
+	column.T, column.Attr = types.OidOID, TableOID
+	return &column
+}

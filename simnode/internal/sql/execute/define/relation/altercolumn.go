@@ -228,7 +228,7 @@ func (d *draft) keepTypes(column string) {
 		if err != nil {
 			continue
 		}
-		if bound, err := d.plainSQL(e.SQL); err == nil {
+		if bound, err := d.plainSQL(d.Meaning(), e.SQL); err == nil {
 			*text = bound
 		}
 	}
@@ -241,7 +241,7 @@ func (d *draft) keepDefaultType(c *catalog.Column) error {
 	}
 	e, err := d.Env.Describe(core.Kept{SQL: c.Default, To: c.Type, TypMod: c.TypMod})
 	if err == nil {
-		c.Default, err = d.plainSQL(e.SQL)
+		c.Default, err = d.plainSQL(d.Meaning(), e.SQL)
 	}
 	return err
 }

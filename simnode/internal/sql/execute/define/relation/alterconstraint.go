@@ -43,7 +43,7 @@ func (d *draft) validateConstraint(name string) error {
 		if d.ForeignKeys[i].Name == name {
 			if d.ForeignKeys[i].NotValid {
 				d.ForeignKeys[i].NotValid = false
-				d.foreign = append(d.foreign, name)
+				d.foreign, d.queried = append(d.foreign, name), append(d.queried, name)
 			}
 			return nil
 		}

@@ -254,6 +254,9 @@ func (d *draft) newColumn(a *ast.AlterCommand) error {
 		d.notNull = append(d.notNull, a.Column.Name)
 	}
 	for _, k := range a.Constraints {
+		if a.Column.Default == nil {
+			d.nullColumnClauses = append(d.nullColumnClauses, k.Position())
+		}
 		d.later = append(d.later, ast.AlterCommand{Action: ast.AddConstraint, Constraints: []ast.Constraint{k}})
 	}
 	return nil

@@ -3,6 +3,7 @@ package relation
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
@@ -60,6 +61,7 @@ func (d *draft) attach(n *ast.AlterCommand) error {
 	if err := part.takeColumns(d.Table, places); err != nil {
 		return err
 	}
+	part.Reordered = part.Reordered || !slices.IsSorted(places)
 	if part.Storage, err = d.NextOID(); err != nil {
 		return err
 	}
@@ -125,7 +127,10 @@ func (d *draft) matchColumns(part *catalog.Table) ([]int, error) {
 		}
 	}
 	places, err := placesIn(part, d.Table)
-	return places, cmp.Or(err, d.checkJoiningChild(part, d.Table))
+	if err = cmp.Or(err, d.checkJoiningChild(part, d.Table)); err != nil {
+		return nil, err
+	}
+	return places, d.requireChecks(part, d.WithInherited(d.Tx, func() uint32 { return 0 }))
 }
 
 // placesIn finds the columns of a parent in its child.
@@ -185,6 +190,11 @@ func (d *draft) detach(n *ast.AlterCommand) error {
 	if err := part.leave(d.Table); err != nil {
 		return err
 	}
+	if n.Concurrently {
+		if err := part.keepBounds(t, d.Partition.Keys); err != nil {
+			return err
+		}
+	}
 	if part.Storage, err = d.NextOID(); err != nil {
 		return err
 	}
@@ -192,6 +202,20 @@ func (d *draft) detach(n *ast.AlterCommand) error {
 		return err
 	}
 	return d.insertAll(part.OID, rows)
+}
+
+// keepBounds gives a table a check with the bounds that it had as a partition by some keys. A hash partition gets none.
+func (d *draft) keepBounds(part *catalog.Table, keys []string) error {
+	if part.Partition.Bounds.Modulus > 0 {
+		return nil
+	}
+	column := ""
+	if i := slices.IndexFunc(d.Columns, func(c catalog.Column) bool { return catalog.QuoteIdentifier(c.Name) == keys[0] }); i >= 0 && len(keys) == 1 {
+		column = d.Columns[i].Name
+	}
+	oid, err := d.NextOID()
+	d.Checks = append(d.Checks, catalog.Check{OID: oid, Name: d.constraintName(column, "check"), SQL: strings.Join(part.Constraint(d.Tx), " AND ")})
+	return err
 }
 
 // leave makes the indexes and constraints that a partition has from its parent its own, but not the identity.

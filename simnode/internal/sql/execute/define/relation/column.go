@@ -173,7 +173,7 @@ func (d *draft) setDefault(i int, e ast.Expr, text string) error {
 	if err != nil {
 		return err
 	}
-	if text, err = storedsql.BindDefault(d.Meaning(), text, column.Type); err != nil {
+	if text, err = storedsql.BindDefault(d.DefinitionMeaning(), text, column.Type); err != nil {
 		return err
 	}
 	if d.plainNull(x, column) {
@@ -199,7 +199,7 @@ func (d *draft) plainNull(x tree.Expr, column *catalog.Column) bool {
 
 // CheckDefault analyses a default and looks whether a column can have it.
 func (c *Command) CheckDefault(column *catalog.Column, e ast.Expr) (tree.Expr, error) {
-	m := c.Meaning()
+	m := c.DefinitionMeaning()
 	x, _, err := analyze.Default(m, e)
 	if err != nil {
 		return nil, err

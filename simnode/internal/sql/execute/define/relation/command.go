@@ -26,6 +26,13 @@ type Command struct {
 // Meaning is what names mean now.
 func (c *Command) Meaning() analyze.Context { return c.Env.Meaning(c.Tx) }
 
+// DefinitionMeaning is Meaning for a client's expression or query that a descriptor is going to keep.
+func (c *Command) DefinitionMeaning() analyze.Context {
+	m := c.Meaning()
+	m.IsDefinition = true
+	return m
+}
+
 // NextOID draws a fresh OID.
 func (c *Command) NextOID() (uint32, error) {
 	if c.Env.Sequences == nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
@@ -83,6 +84,8 @@ func (d *draft) useIndex(k *ast.Constraint) error {
 		return sqlerr.New("0A000", "ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables")
 	case primary && d.Primary() != nil:
 		return d.secondPrimary()
+	case primary && ix.NullsNotDistinct && catalog.ServerVersion(d.Tx) >= pgdata.V16:
+		return sqlerr.New("42P16", "primary keys cannot use NULLS NOT DISTINCT indexes")
 	case d.hasConstraint(name) && !slices.ContainsFunc(d.Indexes, func(other catalog.Index) bool { return other.Name == k.Name }):
 		// PostgreSQL leaves this check to the index of its catalog.
 		return sqlerr.New("23505", "constraint \"%s\" for relation \"%s\" already exists", name, d.Name)
@@ -178,12 +181,13 @@ func (d *draft) addExclusion(k *ast.Constraint) error {
 }
 
 func (d *draft) addCheck(k *ast.Constraint) error {
-	x, _, err := analyze.ConditionOver(d.Meaning(), k.Check, d.Table, analyze.InCheck, "CHECK")
+	m := d.DefinitionMeaning()
+	x, _, err := analyze.ConditionOver(m, k.Check, d.Table, analyze.InCheck, "CHECK")
 	if err != nil {
 		return err
 	}
 	check := catalog.Check{Name: k.Name, NotValid: k.NotValid, NoInherit: k.NoInherit}
-	if check.SQL, err = d.plainSQL(k.SQL); err != nil {
+	if check.SQL, err = d.plainSQL(m, k.SQL); err != nil {
 		return err
 	}
 	if check.Name == "" {

@@ -73,6 +73,9 @@ func (d *draft) addForeignKey(k *ast.Constraint) error {
 	if !k.NotValid {
 		d.foreign = append(d.foreign, fk.Name)
 	}
+	if !k.NotValid && !d.comesWithNullColumn(k) {
+		d.queried = append(d.queried, fk.Name)
+	}
 	if parent.OID == d.OID {
 		if !slices.Contains(d.Referencing, d.OID) {
 			d.Referencing = append(d.Referencing, d.OID)
@@ -81,6 +84,12 @@ func (d *draft) addForeignKey(k *ast.Constraint) error {
 		d.parents = append(d.parents, parent.OID)
 	}
 	return nil
+}
+
+// comesWithNullColumn reports whether a key is a clause of an ADD COLUMN without a default. PostgreSQL checks no
+// rows for that.
+func (d *draft) comesWithNullColumn(k *ast.Constraint) bool {
+	return slices.Contains(d.nullColumnClauses, k.Position())
 }
 
 // checkActions refuses an action that would write to a generated column, and any key on a virtual one.
@@ -302,7 +311,11 @@ func (d *draft) validateForeign() error {
 	}
 	for i := range rel.Table.ForeignKeys {
 		if fk := &rel.Table.ForeignKeys[i]; !fk.NotValid && slices.Contains(d.foreign, fk.Name) {
-			if err := dml.Validate(d.Ctx, d.Env, d.Tx, rel.Table, fk); err != nil {
+			validate := dml.Validate
+			if slices.Contains(d.queried, fk.Name) {
+				validate = dml.ValidateAsUser
+			}
+			if err := validate(d.Ctx, d.Env, d.Tx, rel.Table, fk); err != nil {
 				return err
 			}
 		}

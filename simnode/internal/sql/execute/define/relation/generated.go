@@ -19,7 +19,7 @@ func (d *draft) checkGenerated(def *ast.ColumnDef) error {
 		return nil
 	}
 	i, _ := d.Column(def.Name)
-	column, m := &d.Columns[i], d.Meaning()
+	column, m := &d.Columns[i], d.DefinitionMeaning()
 	if err := d.checkVirtualType(column); err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (d *draft) checkGenerated(def *ast.ColumnDef) error {
 	if _, err := analyze.Assign(m, x, column.Type, column.TypMod, column.Name, def.Generated); err != nil {
 		return err
 	}
-	column.Generated, err = d.plainSQL(def.GeneratedSQL)
+	column.Generated, err = d.plainSQL(m, def.GeneratedSQL)
 	return err
 }
 

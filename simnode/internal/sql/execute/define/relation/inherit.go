@@ -6,6 +6,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 )
 
@@ -155,12 +156,38 @@ func (d *draft) inherit(name ast.TableName) error {
 	if err := d.checkJoiningChild(d.Table, parent); err != nil {
 		return err
 	}
-	for _, c := range parent.Checks {
-		if !c.NoInherit && !d.HasCheck(c.Name) {
-			return sqlerr.New("42804", "child table is missing constraint \"%s\"", c.Name)
+	return d.requireChecks(d.Table, parent)
+}
+
+// requireChecks refuses a new heir or partition that lacks a check of its parent.
+func (c *Command) requireChecks(child, parent *catalog.Table) error {
+	for _, theirs := range parent.Own().Checks {
+		if theirs.NoInherit {
+			continue
+		}
+		i := slices.IndexFunc(child.Checks, func(own catalog.Check) bool { return own.Name == theirs.Name && own.Part == 0 })
+		if i < 0 {
+			return sqlerr.New("42804", "child table is missing constraint \"%s\"", theirs.Name)
+		}
+		switch own := child.Checks[i]; {
+		case own.SQL != theirs.SQL && c.checkText(child, own.SQL) != c.checkText(parent, theirs.SQL):
+			return sqlerr.New("42804", "child table \"%s\" has different definition for check constraint \"%s\"", child.Name, own.Name)
+		case own.NoInherit:
+			return sqlerr.New("42P17", "constraint \"%s\" conflicts with non-inherited constraint on child table \"%s\"", own.Name, child.Name)
+		case own.NotValid && !theirs.NotValid:
+			return sqlerr.New("42P17", "constraint \"%s\" conflicts with NOT VALID constraint on child table \"%s\"", own.Name, child.Name)
 		}
 	}
 	return nil
+}
+
+// checkText returns a check as PostgreSQL prints it, so that two spellings of one condition are equal.
+func (c *Command) checkText(t *catalog.Table, sql string) string {
+	e, err := c.Env.Describe(core.Kept{Table: t.OID, SQL: sql})
+	if err != nil {
+		return sql
+	}
+	return e.SQL
 }
 
 // disinherit is ALTER TABLE … NO INHERIT.

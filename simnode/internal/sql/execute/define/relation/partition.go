@@ -41,14 +41,15 @@ func (d *draft) partitionBy(n *ast.PartitionBy) error {
 			}
 			oid, order = d.Columns[i].Type, collation.FromStored(d.Columns[i].Collation)
 		} else {
-			x, _, err := analyze.OverTable(d.Meaning(), k.Expr, d.Table, "partition key expressions")
+			m := d.DefinitionMeaning()
+			x, _, err := analyze.OverTable(m, k.Expr, d.Table, "partition key expressions")
 			if err != nil {
 				return err
 			}
-			if !analyze.Immutable(d.Meaning(), k.Expr, d.Table) {
+			if !analyze.Immutable(m, k.Expr, d.Table) {
 				return sqlerr.New("42P17", "functions in partition key expression must be marked IMMUTABLE")
 			}
-			if text, err = d.plainSQL(k.SQL); err != nil {
+			if text, err = d.plainSQL(m, k.SQL); err != nil {
 				return err
 			}
 			text, oid, order = "("+text+")", x.Type(), tree.CommonCollation(x)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/deparse"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/storedsql"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
@@ -16,20 +17,20 @@ import (
 // names its columns and nothing of the table itself, so that it can be renamed.
 
 // plainSQL binds the names of a stored expression, and removes the table's name before its columns.
-func (d *draft) plainSQL(text string) (string, error) {
-	text, err := storedsql.RewriteColumns(d.Meaning(), text, func(r *ast.ColumnRef) string { return catalog.QuoteIdentifier(r.Name) })
+func (d *draft) plainSQL(m analyze.Context, text string) (string, error) {
+	text, err := storedsql.RewriteColumns(m, text, func(r *ast.ColumnRef) string { return catalog.QuoteIdentifier(r.Name) })
 	if err != nil {
 		return "", err
 	}
-	return storedsql.BindExpr(d.Meaning(), text, d.Table)
+	return storedsql.BindExpr(m, text, d.Table)
 }
 
 // fixedSQL is plainSQL for an expression of an index, which must mean the same on every node,
 // for every session and at any time: what the clock and the settings decide of a literal is
 // written out.
-func (d *draft) fixedSQL(text string, x tree.Expr) (string, error) {
+func (d *draft) fixedSQL(m analyze.Context, text string, x tree.Expr) (string, error) {
 	if !tree.Any(x, depends) {
-		return d.plainSQL(text)
+		return d.plainSQL(m, text)
 	}
 	o := deparse.Options{Namer: d.Env.Classes(d.Tx), Columns: []string{}}
 	for _, column := range d.Columns {
@@ -39,7 +40,7 @@ func (d *draft) fixedSQL(text string, x tree.Expr) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return d.plainSQL(text)
+	return d.plainSQL(m, text)
 }
 
 // depends reports whether the text of a constant may mean something else elsewhere: dates,

@@ -24,11 +24,11 @@ func (c *Command) viewOf(query *ast.Select, sql string) (*catalog.View, []tree.O
 			}
 		}
 	}
-	columns, _, err := analyze.Reads(c.Meaning(), query)
+	columns, _, err := analyze.Reads(c.DefinitionMeaning(), query)
 	if err != nil {
 		return nil, nil, err
 	}
-	view, err := storedsql.BindQuery(c.Meaning(), sql)
+	view, err := storedsql.BindQuery(c.DefinitionMeaning(), sql)
 	return view, columns, err
 }
 
