@@ -31,6 +31,10 @@ func TestNoHandlerCatchesAMissingFeature(t *testing.T) {
 		}
 	}
 	simbed.Fails(t, conn, "0A000", block("perform xpath('/a', '<a/>'); exception when feature_not_supported then null"))
+
+	later := simbed.Connect(t, simbed.Start(t, simnode.Config{InMemory: true, Nodes: 1, ServerVersion: 17}), 1)
+	simbed.Exec(t, later, createWorks)
+	simbed.Fails(t, later, "42601", "select works($$select '$.bigint()'::jsonpath$$)")
 }
 
 // These commands would get another result than PostgreSQL's.

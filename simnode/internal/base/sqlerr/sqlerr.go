@@ -36,6 +36,8 @@ type Error struct {
 	Cause string
 	// Missing names the feature that only a real server has, if that is the error's reason. Clients don't get it.
 	Missing string
+	// MissingSince is the major version of PostgreSQL that has brought that feature, or 0 for one that 15 has.
+	MissingSince int
 	// IsOptional marks a missing feature that real servers may lack too: an extension. Clients don't get it.
 	IsOptional bool
 }
@@ -75,9 +77,11 @@ func (e *Error) ForMissing(feature string) *Error {
 	return e
 }
 
-// EscapesHandlers reports whether e refuses what PostgreSQL would do. A handler of PL/pgSQL must not catch such an
-// error, because it would then take a path that it never takes there.
-func (e *Error) EscapesHandlers() bool { return e.Missing != "" && e.Code == "0A000" && !e.IsOptional }
+// EscapesHandlers reports whether e refuses what a major version of PostgreSQL would do. A handler of PL/pgSQL must not
+// catch such an error, because it would then take a path that it never takes there.
+func (e *Error) EscapesHandlers(version int) bool {
+	return e.Missing != "" && !e.IsOptional && version >= e.MissingSince
+}
 
 // TooDeep is 54001 for more than limit of something, such as "levels of JSON". PostgreSQL's hint names
 // max_stack_depth, which changes nothing here.

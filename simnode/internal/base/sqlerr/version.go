@@ -8,7 +8,7 @@ import (
 // Since returns e, saying that a feature came with a later major version of PostgreSQL than 15, and that
 // only a real server has it. The simulator may report that version, so the text doesn't ask for it.
 func (e *Error) Since(version int, feature string) *Error {
-	e.Missing = feature
+	e.Missing, e.MissingSince = feature, version
 	return e.withVersion(feature, fmt.Sprintf("came with PostgreSQL %d and isn't simulated", version), RealServerAdvice)
 }
 
@@ -25,6 +25,7 @@ func (e *Error) RefuseUnsimulated(reported, version int, feature string) *Error 
 
 // SimulatedSince is Since for a feature that the simulator has if it reports that version.
 func (e *Error) SimulatedSince(version int, feature string) *Error {
+	e.MissingSince = version
 	return e.withVersion(feature, fmt.Sprintf("needs PostgreSQL %d", version), versionAdvice(version))
 }
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 )
 
 // All rows of a partitioned table lie in the storage of the topmost one. A partition has a
@@ -22,6 +24,8 @@ type Partition struct {
 	Version uint32  `json:",omitempty"`
 	Bound   string  `json:",omitempty"` // as FOR VALUES … or DEFAULT
 	Bounds  *Bounds `json:",omitempty"`
+	// HadIdentity is set if the table had an identity column when it was attached.
+	HadIdentity bool `json:",omitempty"`
 	// Validated has the OIDs of the NOT VALID checks of the tables above that all rows of this partition meet.
 	Validated []uint32 `json:",omitempty"`
 }
@@ -87,6 +91,12 @@ func beyond(keys, end []string, more, last, open string) string {
 
 // IsPart reports whether the table is a partition of another.
 func (t *Table) IsPart() bool { return t.Partition != nil && t.Partition.Bounds != nil }
+
+// HasPlainIdentity reports whether the table is a partition in which its parent's identity columns are plain
+// ones, as they are before version 17.
+func (t *Table) HasPlainIdentity(r Reader) bool {
+	return t.IsPart() && !t.Partition.HadIdentity && ServerVersion(r) < pgdata.V17
+}
 
 // WithoutHeirs returns the SQL that names the table with its partitions, but without its heirs.
 func (t *Table) WithoutHeirs() string {

@@ -53,6 +53,7 @@ type Publication struct {
 	Name               string
 	All, Drop, Replace bool // FOR ALL TABLES, DROP TABLE, SET TABLE
 	Tables             []TableName
+	Only               []TableName // those of Tables that come without their heirs
 	Options            []Option
 }
 

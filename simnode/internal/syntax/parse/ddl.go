@@ -2,6 +2,7 @@ package parse
 
 import (
 	"cmp"
+	"slices"
 
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
@@ -82,15 +83,20 @@ func (t *translator) entryCommand(n *pgquery.Node) ast.Node {
 		return out
 	}
 	if s := n.GetCreatePublicationStmt(); s != nil {
-		return &ast.Publication{Verb: "CREATE", Name: s.Pubname, All: s.ForAllTables, Tables: t.published(s.Pubobjects), Options: t.options(s.Options)}
+		return &ast.Publication{Verb: "CREATE", Name: s.Pubname, All: s.ForAllTables, Tables: t.published(s.Pubobjects), Only: t.published(withoutHeirs(s.Pubobjects)), Options: t.options(s.Options)}
 	}
 	if s := n.GetAlterPublicationStmt(); s != nil {
 		return &ast.Publication{
-			Verb: "ALTER", Name: s.Pubname, Tables: t.published(s.Pubobjects), Options: t.options(s.Options),
+			Verb: "ALTER", Name: s.Pubname, Tables: t.published(s.Pubobjects), Only: t.published(withoutHeirs(s.Pubobjects)), Options: t.options(s.Options),
 			Drop: s.Action == pgquery.AlterPublicationAction_AP_DropObjects, Replace: s.Action == pgquery.AlterPublicationAction_AP_SetObjects,
 		}
 	}
 	return nil
+}
+
+// withoutHeirs returns those tables of a publication that are named with ONLY.
+func withoutHeirs(ns []*pgquery.Node) []*pgquery.Node {
+	return slices.DeleteFunc(slices.Clone(ns), func(n *pgquery.Node) bool { return n.GetPublicationObjSpec().GetPubtable().GetRelation().GetInh() })
 }
 
 func (t *translator) published(ns []*pgquery.Node) []ast.TableName {

@@ -138,6 +138,22 @@ func (c *command) alterStatistics(n *ast.AlterStatistics) error {
 	return c.storeEntry(&e)
 }
 
+// publishedTables returns the tables that a command names and their heirs, each once.
+func (c *command) publishedTables(n *ast.Publication) (all []*catalog.Table, _ error) {
+	for _, name := range n.Tables {
+		t, err := c.FindTable(name)
+		if err != nil {
+			return nil, err
+		}
+		family := []*catalog.Table{t}
+		if !slices.Contains(n.Only, name) {
+			family = append(family, t.Heirs(c.Tx)...)
+		}
+		all = append(all, slices.DeleteFunc(family, func(t *catalog.Table) bool { return slices.Contains(all, t) })...)
+	}
+	return all, nil
+}
+
 // publication records a publication. As on a server whose wal_level isn't logical, nothing can
 // subscribe to it.
 func (c *command) publication(n *ast.Publication) error {
@@ -166,17 +182,16 @@ func (c *command) publication(n *ast.Publication) error {
 		}
 		e.Options = catalog.SetOption(e.Options, o.Name+"="+strings.ToLower(cmp.Or(o.Value, "true")))
 	}
-	for _, name := range n.Tables {
-		t, err := c.FindTable(name)
-		if err != nil {
-			return err
-		}
+	tables, err := c.publishedTables(n)
+	if err != nil {
+		return err
+	}
+	for _, t := range tables {
 		switch i := slices.Index(e.OIDs, t.OID); {
 		case n.Drop && i < 0:
 			return sqlerr.New("42704", "relation \"%s\" is not part of the publication", t.Name)
 		case n.Drop:
 			e.OIDs = slices.Delete(e.OIDs, i, i+1)
-		case i >= 0 && (e.OID == 0 || n.Replace): // named twice
 		case i >= 0:
 			return sqlerr.New("42710", "relation \"%s\" is already member of publication \"%s\"", t.Name, n.Name)
 		case t.View != nil || t.Unlogged || catalog.IsTemporary(t.Schema):

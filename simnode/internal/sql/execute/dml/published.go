@@ -40,23 +40,32 @@ func (r *run) checkIdentity(t, part *catalog.Table, action string) (err error) {
 
 // checkIdentityOfPart is called for each row that is changed, and looks at its partition if it has one.
 func (r *run) checkIdentityOfPart(t *catalog.Table, row types.Row, action string) error {
-	if t.Partition == nil || !r.mayBePublished() {
-		return nil
-	}
-	refusing, ok := r.unidentified[publishedAction{t, action}]
-	if !ok {
-		refusing = slices.DeleteFunc(t.Leaves(r.Tx), func(leaf *catalog.Table) bool { return r.identityError(leaf, action) == nil })
-		if r.unidentified == nil {
-			r.unidentified = map[publishedAction][]*catalog.Table{}
-		}
-		r.unidentified[publishedAction{t, action}] = refusing
-	}
-	for _, leaf := range refusing {
+	for _, leaf := range r.refusingParts(t, action) {
 		if in, err := r.inPart(leaf, row); err != nil || in {
 			return cmp.Or(err, r.identityError(leaf, action))
 		}
 	}
 	return nil
+}
+
+// refusingParts returns the partitions of a table that refuse an action. It looks once in a statement.
+func (r *run) refusingParts(t *catalog.Table, action string) []*catalog.Table {
+	if t.Partition == nil {
+		return nil
+	}
+	key := publishedAction{t, action}
+	refusing, ok := r.unidentified[key]
+	if ok {
+		return refusing
+	}
+	if r.mayBePublished() {
+		refusing = slices.DeleteFunc(t.Leaves(r.Tx), func(leaf *catalog.Table) bool { return r.identityError(leaf, action) == nil })
+	}
+	if r.unidentified == nil {
+		r.unidentified = map[publishedAction][]*catalog.Table{}
+	}
+	r.unidentified[key] = refusing
+	return refusing
 }
 
 // publishedAction is "update" or "delete" on a table.

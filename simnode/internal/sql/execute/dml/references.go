@@ -110,7 +110,7 @@ func (s storing) Insert(ctx context.Context, t *catalog.Table, row types.Row, ar
 
 // replace stores a new state of a locked row, and looks at the foreign keys on both sides.
 func (r *run) replace(t *catalog.Table, key txlog.Key, next types.Row) error {
-	if len(t.ForeignKeys)+len(t.Referencing) == 0 && !t.Compares() && t.Partition == nil && !computes(t) {
+	if len(t.ForeignKeys)+len(t.Referencing) == 0 && !t.Compares() && t.Partition == nil && !r.mayLackExecute(t) {
 		_, err := r.Tx.Update(r.Ctx, t, key, next)
 		return err
 	}
@@ -139,7 +139,7 @@ func (r *run) replace(t *catalog.Table, key txlog.Key, next types.Row) error {
 
 // remove deletes a locked row, and looks at the foreign keys that lead to it.
 func (r *run) remove(t *catalog.Table, key txlog.Key) error {
-	if len(t.Referencing) == 0 && t.Partition == nil {
+	if len(t.Referencing) == 0 && len(r.refusingParts(t, "delete")) == 0 {
 		return r.Tx.Delete(r.Ctx, t, key)
 	}
 	old := r.Tx.Current(t, key)

@@ -135,11 +135,13 @@ func (r *run) permitGenerated(t *catalog.Table, old, row types.Row) error {
 // permitWritten is 42501 if the current role may not call the functions for the generated columns or the indexes
 // of a row that it has stored.
 func (r *run) permitWritten(t *catalog.Table, old, row types.Row) error {
-	if !computes(t) || !privilege.Limited(r.Tx, r.env.User) {
+	if !r.mayLackExecute(t) {
 		return nil
 	}
 	return cmp.Or(r.permitGenerated(t, old, row), r.permitIndexes(t, old, row))
 }
 
-// computes reports whether a write to the table may evaluate stored expressions.
-func computes(t *catalog.Table) bool { return t.Rules() != nil || t.Computed() != nil }
+// mayLackExecute reports whether the table has stored expressions, and the current role isn't a superuser.
+func (r *run) mayLackExecute(t *catalog.Table) bool {
+	return (t.Rules() != nil || t.Computed() != nil) && privilege.Limited(r.Tx, r.env.User)
+}

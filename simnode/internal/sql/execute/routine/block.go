@@ -209,7 +209,7 @@ func (a *activation) guarded(b *plpgsql.Block) (flow, error) {
 		return f, nil
 	}
 	e := (*sqlerr.Error)(nil)
-	if !errors.As(err, &e) || a.ctx.Err() != nil || e.Severity == "FATAL" || e.EscapesHandlers() {
+	if !errors.As(err, &e) || a.ctx.Err() != nil || e.Severity == "FATAL" || e.EscapesHandlers(int(a.values().Version)) {
 		return f, err
 	}
 	i := slices.IndexFunc(b.Handlers, func(h plpgsql.Handler) bool { return handles(h, e.Code) })

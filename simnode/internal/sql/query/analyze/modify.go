@@ -335,6 +335,8 @@ func (in *insertion) notToBeGiven(c *catalog.Column) (skip bool, err error) {
 	case c.Generated != "":
 		return false, sqlerr.New("428C9", "cannot insert a non-DEFAULT value into column \"%s\"", c.Name).
 			WithDetail("Column \"%s\" is a generated column.", c.Name)
+	case c.Identity != 0 && in.written != nil && in.written.HasPlainIdentity(in.Catalog):
+		return false, nil
 	case c.Identity == 'a' && in.override == ast.OverrideNone:
 		return false, sqlerr.New("428C9", "cannot insert a non-DEFAULT value into column \"%s\"", c.Name).
 			WithDetail("Column \"%s\" is an identity column defined as GENERATED ALWAYS.", c.Name).
@@ -347,7 +349,9 @@ func (in *insertion) notToBeGiven(c *catalog.Column) (skip bool, err error) {
 func (a *analyzer) defaultOf(t *catalog.Table, i int) (tree.Expr, error) {
 	c := &t.Columns[i]
 	if part := a.written; part != nil && part.IsPart() && t.Partition != nil { // see partTarget
-		c = &part.Columns[i]
+		if c = &part.Columns[i]; c.Identity != 0 && part.HasPlainIdentity(a.Catalog) {
+			return &tree.Const{T: c.Type}, nil
+		}
 	}
 	if c.Serial != 0 {
 		if c.Identity == 0 {

@@ -71,3 +71,12 @@ drop publication everything; create publication above for table parted
 delete from two
 
 drop publication above; delete from two
+
+-- A table brings its heirs into a publication, but they don't inherit its key.
+create table elder (id int primary key); create table heir () inherits (elder); create publication family for table only elder; delete from elder
+
+alter publication family set table elder
+
+delete from elder
+
+delete from only elder; drop publication family

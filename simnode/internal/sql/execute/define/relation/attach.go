@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -46,6 +45,7 @@ func (d *draft) attach(n *ast.AlterCommand) error {
 	if err := part.joinParent(d.Table, n.Bound); err != nil {
 		return err
 	}
+	part.Partition.HadIdentity = slices.ContainsFunc(part.Columns, func(c catalog.Column) bool { return c.Identity != 0 })
 	var rows []types.Row
 	err = d.Tx.Each(d.Ctx, part.old, func(_ txlog.Key, row types.Row) error {
 		next := make(types.Row, len(places))
@@ -231,13 +231,13 @@ func (d *draft) leave(parent *catalog.Table) (err error) {
 		err = cmp.Or(err, failure)
 		return oid
 	})
+	keepsIdentity := d.Partition.HadIdentity // only before version 17, which attaches no such table
 	d.Partition, d.Parents, d.Checks, d.ForeignKeys = nil, nil, all.Checks, all.ForeignKeys
 	for i := range d.Checks {
 		d.Checks[i].Inherited = false
 	}
 	for i := range d.Columns {
-		// Before 17 the identity stays, because it may be one that the table had before it was attached.
-		if c := &d.Columns[i]; c.Identity != 0 && catalog.ServerVersion(d.Tx) >= pgdata.V17 {
+		if c := &d.Columns[i]; c.Identity != 0 && !keepsIdentity {
 			c.Identity, c.Serial = 0, 0
 		}
 	}

@@ -69,7 +69,7 @@ func (c *Command) fillPart(top, part uint32, rows []types.Row) error {
 	c.Tx.NextCommand()
 	t := catalog.Tables(c.Tx, []uint32{part})[0]
 	for _, fk := range t.WithInherited(c.Tx, func() uint32 { return 0 }).ForeignKeys[len(t.ForeignKeys):] {
-		if err := dml.Validate(c.Ctx, c.Env, c.Tx, t, &fk); err != nil {
+		if err := dml.ValidateAsUser(c.Ctx, c.Env, c.Tx, t, &fk); err != nil {
 			return err
 		}
 	}
