@@ -45,9 +45,20 @@ func TestVersion18EarlierScripts(t *testing.T) {
 			compareSteps(t, server, stepsOf(t, "execute/dml/testdata/"+name, math.MaxInt), pgdiff.Options{})
 		})
 	}
-	for _, name := range []string{"newkeys", "notvalid", "partitioncolumns", "usingindex"} {
+	for _, name := range []string{"newkeys", "notvalid", "partitioncolumns", "triggerroles", "usingindex"} {
 		t.Run(name, func(t *testing.T) {
 			compareSteps(t, server, stepsForMinor(scriptAt(t, "testdata/sessions/"+name+".sql"), math.MaxInt), pgdiff.Options{})
+		})
+	}
+}
+
+// The scripts of version 16 compare no messages, because those stay as in 15.
+func TestVersion16To18Sessions(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	for _, version := range []int{16, 18} {
+		server := refereeOf(t, version)
+		datadriven.Walk(t, "testdata/sessions16", func(t *testing.T, path string) {
+			compareSteps(t, server, scriptAt(t, path), pgdiff.Options{})
 		})
 	}
 }

@@ -2,10 +2,11 @@ package catalog
 
 import "slices"
 
-// Membership is the grant of a role to a member. A member has at most one for each role, whoever
-// granted it.
+// Membership is the grant of a role to a member. A member has at most one for each role and grantor.
 type Membership struct {
 	OID, Role uint32
+	// Grantor is 0 for the bootstrap role, which stands for every superuser, and always before version 16.
+	Grantor uint32 `json:",omitempty"`
 	// Admin lets the member grant and revoke the role.
 	Admin bool `json:",omitempty"`
 	// NoSet forbids SET ROLE.
@@ -57,7 +58,16 @@ func RolesOf(r Reader, role uint32, via Via) []uint32 {
 
 // IsAdmin reports whether one of RolesOf(r, member, via) has the admin option of a role.
 func IsAdmin(r Reader, member, role uint32, via Via) bool {
-	return slices.ContainsFunc(RolesOf(r, member, via), func(holder uint32) bool {
-		return slices.ContainsFunc(FindEntry(r, ClassMembership, "", holder).Memberships, func(m Membership) bool { return m.Role == role && m.Admin })
-	})
+	return FirstAdmin(r, member, role, via) != 0
+}
+
+// FirstAdmin returns the first of RolesOf(r, member, via) that has the admin option of a role, or 0.
+func FirstAdmin(r Reader, member, role uint32, via Via) uint32 {
+	givesAdmin := func(m Membership) bool { return m.Role == role && m.Admin }
+	for _, holder := range RolesOf(r, member, via) {
+		if slices.ContainsFunc(FindEntry(r, ClassMembership, "", holder).Memberships, givesAdmin) {
+			return holder
+		}
+	}
+	return 0
 }

@@ -43,8 +43,10 @@ type Grant struct {
 	Schemas    []string // of ALL … IN SCHEMA
 	Grantees   []Role
 	Membership MembershipOptions // with OfRoles
-	// ByBootstrap is GRANTED BY postgres, the only grantor that a membership can have.
-	ByBootstrap bool
+	// Grantor is the role of GRANTED BY with OfRoles, or nil.
+	Grantor *Role
+	// Cascade also revokes the memberships that were granted by way of this one.
+	Cascade bool
 }
 
 // MembershipOptions are the options of the grant of a role; nil if not given. REVOKE … OPTION FOR

@@ -3,6 +3,7 @@ package parse
 import (
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 )
@@ -112,14 +113,20 @@ func (t *translator) grant(s *pgquery.GrantStmt) *ast.Grant {
 }
 
 func (t *translator) grantRoles(s *pgquery.GrantRoleStmt) *ast.Grant {
-	out := &ast.Grant{Revoke: !s.IsGrant, OfRoles: true, Grantees: t.roles(s.GranteeRoles), ByBootstrap: s.Grantor.GetRolename() == "postgres"}
-	if !out.ByBootstrap { // pg_dumpall writes that one
-		t.carry(s, "granted_roles", "grantee_roles", "is_grant", "opt", "behavior")
+	t.carry(s, "granted_roles", "grantee_roles", "is_grant", "opt", "behavior", "grantor")
+	out := &ast.Grant{Revoke: !s.IsGrant, OfRoles: true, Grantees: t.roles(s.GranteeRoles)}
+	out.Cascade = s.Behavior == pgquery.DropBehavior_DROP_CASCADE
+	if s.Grantor != nil {
+		grantor := t.role(s.Grantor)
+		out.Grantor = &grantor
 	}
 	for _, p := range s.GrantedRoles {
 		out.Privileges = append(out.Privileges, p.GetAccessPriv().GetPrivName())
 	}
 	for _, o := range t.options(s.Opt) {
+		if o.Name != "admin" || t.hasWords("admin", "true") || t.hasWords("admin", "false") {
+			t.requireSyntax(pgdata.V16, "This option of a role's grant", o.Name)
+		}
 		switch on := o.Value == "true"; o.Name {
 		case "admin":
 			out.Membership.Admin = &on

@@ -82,8 +82,8 @@ func positive(text, name string, to *float32) error {
 	return nil
 }
 
-// findRoutine finds the function that a command names; nil if there is none. A user's function goes
-// before a built-in one.
+// findRoutine finds the function that a command names; nil if there is none. Of a user's function and a
+// built-in one, the first in the path wins.
 func (c *command) findRoutine(kind string, n ast.RoutineName) (*catalog.Function, error) {
 	args, err := c.argTypes(n.Args)
 	if err != nil {
@@ -105,8 +105,13 @@ func (c *command) findRoutine(kind string, n ast.RoutineName) (*catalog.Function
 		return found
 	}
 	found := matching(catalog.FindFunctions(c.Tx, c.Env.Path, n.Schema, n.Name))
-	if found == nil {
-		found = matching(c.builtinRoutines(n))
+	for _, builtin := range matching(c.builtinRoutines(n)) {
+		switch i := slices.IndexFunc(found, func(f *catalog.Function) bool { return slices.Equal(f.Args, builtin.Args) }); {
+		case i < 0:
+			found = append(found, builtin)
+		case !c.Env.Classes(c.Tx).HidesBuiltin(&builtin.Proc):
+			found[i] = builtin
+		}
 	}
 	if !n.HasArgs && len(found) > 1 {
 		return nil, errNotUnique(kind, n)
@@ -231,7 +236,7 @@ func (c *command) replaceRoutine(old, changed *catalog.Function) error {
 func (c *command) dropRoutine(n *ast.DropRoutine) error {
 	var targets []object
 	for _, name := range n.Names {
-		f, err := c.droppedRoutine(n.Kind, name)
+		f, err := c.findRoutine(n.Kind, name)
 		if err != nil {
 			if e, ok := err.(*sqlerr.Error); ok && n.IfExists && (e.Code == "3F000" || e.Code == "42704") { //nolint:errorlint // as made
 				c.Env.Tell(sqlerr.New("00000", "%s, skipping", e.Message))
@@ -258,25 +263,6 @@ func (c *command) dropRoutine(n *ast.DropRoutine) error {
 		targets = append(targets, c.routineObject(f))
 	}
 	return c.dropAll(targets, n.Cascade)
-}
-
-// droppedRoutine finds the function that DROP names. A built-in one that comes first in the path wins. The other
-// commands succeed in PostgreSQL for a built-in function, which the simulator can't change.
-func (c *command) droppedRoutine(kind string, n ast.RoutineName) (*catalog.Function, error) {
-	f, err := c.findRoutine(kind, n)
-	if err != nil || f == nil || n.Schema != "" {
-		return f, err
-	}
-	for _, builtin := range c.builtinRoutines(n) {
-		sameArgs := slices.Equal(builtin.Args, f.Args)
-		switch {
-		case !sameArgs && !n.HasArgs && kindFits(kind, builtin):
-			return nil, errNotUnique(kind, n)
-		case sameArgs && !c.Env.Classes(c.Tx).HidesBuiltin(&builtin.Proc):
-			f = builtin
-		}
-	}
-	return f, nil
 }
 
 func errNotUnique(kind string, n ast.RoutineName) error {

@@ -198,17 +198,9 @@ func (g *guard) onDatabase(n ast.Definition) {
 		g.unless(!n.All, "must be superuser to create FOR ALL TABLES publication")
 		g.owns(n.Tables...)
 	case *ast.CreateRole:
-		g.unless(g.user.CreateRole && !slices.ContainsFunc(n.Options, powerful), "permission denied to create role")
-		for _, o := range n.Options {
-			for i := 0; o.Name == "addroleto" && i < len(o.Roles); i++ {
-				g.manages(o.Roles[i].Name)
-			}
-		}
+		g.onNewRole(n)
 	case *ast.AlterRole:
-		if !g.self(n.Role) || len(n.Options) != 1 || n.Options[0].Name != "password" {
-			g.manages(cmp.Or(n.Role.Name, g.Env.User))
-			g.unless(!slices.ContainsFunc(n.Options, reserved), "permission denied")
-		}
+		g.onChangedRole(n)
 	case *ast.DropRole:
 		for _, role := range n.Roles {
 			g.manages(role.Name)
@@ -226,38 +218,13 @@ func (g *guard) onDatabase(n ast.Definition) {
 	case *ast.Grant:
 		if g.memberVia(g.actsVia(), n.For...); n.OfRoles {
 			g.administers(n.Privileges...)
-			g.unless(!n.ByBootstrap, "must be superuser to set grantor")
+			g.onGrantor(n.Grantor)
 		}
 		for _, o := range n.Objects {
 			g.note(g.user.RequireSchema(o.Schema, "U"))
 		}
 		for i := 0; !n.Default && i < len(n.Schemas); i++ {
 			g.note(g.user.RequireSchema(n.Schemas[i], "U"))
-		}
-	}
-}
-
-// reserved reports whether only a superuser may change the option of a role.
-func reserved(o ast.RoleOption) bool {
-	return o.Name == "superuser" || o.Name == "isreplication" || o.Name == "bypassrls"
-}
-
-func powerful(o ast.RoleOption) bool { return o.On && reserved(o) }
-
-func (g *guard) self(r ast.Role) bool { return r.Current || r.Name == g.Env.User }
-
-func (g *guard) manages(roles ...string) {
-	for _, name := range roles {
-		rel, err := g.FindRole(name)
-		g.unless(g.user.CreateRole && (err != nil || !rel.Role.Super), "permission denied")
-	}
-}
-
-// administers asks for the right to grant and revoke roles.
-func (g *guard) administers(roles ...string) {
-	for _, name := range roles {
-		if rel, err := g.FindRole(name); err != nil || rel.Role.Super || !catalog.IsAdmin(g.Tx, g.user.OID, rel.OID, g.actsVia()) {
-			g.manages(name)
 		}
 	}
 }

@@ -31,6 +31,9 @@ func (c *command) createRole(n *ast.CreateRole) error {
 	if err := c.Tx.CreateRelation(c.Ctx, r.Relation()); err != nil {
 		return err
 	}
+	if err := c.grantToCreator(r.Name); err != nil {
+		return err
+	}
 	return c.memberOptions(r.Name, n.Options)
 }
 
@@ -153,6 +156,11 @@ func (c *command) ownedBy(role string) (out []string) {
 		}
 		return nil
 	})
+	for _, g := range c.grantsBy(oid) {
+		if g.member != oid {
+			out = append(out, fmt.Sprintf("privileges for membership of role %s in role %s", c.roleNameOf(g.member), c.roleNameOf(g.role)))
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(elsewhere)) {
 		if n := elsewhere[name]; n == 1 {
 			out = append(out, "1 object in database "+name)
@@ -221,6 +229,11 @@ func (c *command) owned(n *ast.Owned) error {
 	for _, r := range n.Roles {
 		if name := cmp.Or(r.Name, c.Env.User); catalog.StoredRole(c.Tx, name) == nil {
 			return sqlerr.Unsupported(n.Tag() + " for a role that the cluster was started with")
+		}
+	}
+	if n.Verb == "DROP" {
+		if err := c.dropGrantsBy(roles); err != nil {
+			return err
 		}
 	}
 	var targets []object

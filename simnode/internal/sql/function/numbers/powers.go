@@ -5,13 +5,20 @@ import (
 
 	"github.com/cockroachdb/apd/v3"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/value/decimal"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 func powers() codes {
-	return codes{"numeric_exp": one(exponential), "numeric_power": two(power)}
+	return codes{
+		"numeric_exp": one(exponential),
+		"numeric_power": {Two: func(c *core.Context, base, exponent types.Datum) (types.Datum, error) {
+			return result(power(base.(*apd.Decimal), exponent.(*apd.Decimal), c.Values.Version))
+		}},
+	}
 }
 
 // maxExponent is PostgreSQL's limit for powers of e.
@@ -37,7 +44,7 @@ func exponential(d *apd.Decimal) (*apd.Decimal, error) {
 	return decimal.Normalize(decimal.Round(c.exp(d), scale))
 }
 
-func power(base, exponent *apd.Decimal) (*apd.Decimal, error) {
+func power(base, exponent *apd.Decimal, v pgdata.Version) (*apd.Decimal, error) {
 	if base.Form != apd.Finite || exponent.Form != apd.Finite {
 		return specialPower(base, exponent)
 	}
@@ -58,8 +65,11 @@ func power(base, exponent *apd.Decimal) (*apd.Decimal, error) {
 	scale := resultScale(int(weight), base, exponent)
 	n, err := exponent.Int64()
 	small := whole && err == nil && n >= math.MinInt32 && n <= math.MaxInt32
-	if small {
+	switch {
+	case small && v < pgdata.V16: // a fixed scale, so 10^-18 is 0
 		scale = resultScale(0, base, exponent)
+	case small && math.Abs(weight-math.Round(weight)) < 1e-11: // PostgreSQL's logarithm of a power of ten is exact
+		scale = resultScale(int(math.Round(weight)), base, exponent)
 	}
 	switch {
 	case weight > decimal.MaxWeight, !small && weight >= maxExponent*math.Log10E:

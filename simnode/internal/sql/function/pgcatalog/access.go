@@ -74,7 +74,7 @@ func (s *Source) members(to *rows) error {
 	for _, e := range s.entries(catalog.ClassMembership) {
 		for _, m := range e.Memberships {
 			if _, ok := s.roleName(m.Role); ok {
-				to.add("oid", m.OID, "roleid", m.Role, "member", e.OIDs[0], "grantor", s.owner(""),
+				to.add("oid", m.OID, "roleid", m.Role, "member", e.OIDs[0], "grantor", cmp.Or(m.Grantor, s.owner("")),
 					"admin_option", m.Admin, "inherit_option", m.Inherits(s.Reader, e.OIDs[0]), "set_option", !m.NoSet)
 			}
 		}
