@@ -22,7 +22,7 @@ func TestAuroraTellsItsTopology(t *testing.T) {
 		simbed.Exec(t, writer, "create view names as select server_id from aurora_replica_status()")
 		simbed.EqualCaches(t, sim)
 		for sql, want := range map[string]string{
-			"select aurora_version()": "15.0.0", "select aurora_db_instance_identifier()": "instance-3", "select count(*) from names": "3",
+			"select aurora_version()": "18.6.0", "select aurora_db_instance_identifier()": "instance-3", "select count(*) from names": "3",
 			"select setting like '%aurora_stat_utils%' from pg_settings where name = 'rds.extensions'": "t",
 			"select count(*) from pg_proc where proname = 'aurora_version'":                            "1",
 			"select 'pg_catalog.aurora_replica_status'::regproc":                                       "aurora_replica_status",

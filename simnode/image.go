@@ -32,6 +32,9 @@ type Image struct {
 	engine *session.SQL
 }
 
+// ServerVersion returns the major version of PostgreSQL that the image's cluster has simulated.
+func (im *Image) ServerVersion() int { return im.version }
+
 // Image returns all that is committed at the call, without temporary tables. The cluster goes on,
 // and may have open transactions and faults. The cost follows the number of rows.
 //

@@ -139,6 +139,7 @@ type Config struct {
 	// Postgres or Lag, and an Image must come from a cluster with DSQL.
 	DSQL bool
 	// ServerVersion is the major version of PostgreSQL that is simulated: see simnode.Config.ServerVersion.
+	// Without an Image, 0 means the version of Replay or else of the baseline, which is 15 if they name none.
 	// It can't be set together with Postgres.
 	ServerVersion int
 	// Database names the database of each run: see simnode.Config.Database. It can't be set together with
@@ -225,6 +226,7 @@ func ParseBudget(text string) (Budget, error) {
 func (c Config) withDefaults() Config {
 	c.Timeout = cmp.Or(c.Timeout, 10*time.Second)
 	c.Jobs = cmp.Or(c.Jobs, 1)
+	c.ServerVersion = c.simulatedVersion()
 	if !c.EachRequest {
 		c.Budget = cmp.Or(c.Budget, Budget{Runs: 2000, Time: time.Minute})
 		c.Programs = c.failingOnErrorResults()
@@ -364,10 +366,10 @@ func (c Config) hasBaselineInKeyOrder() bool {
 		slices.ContainsFunc(c.BaselineReports, func(r *report.Report) bool { return r.KeyOrder })
 }
 
-// withRowOrder gives a plan's token the version that tells the order of rows.
-func (c Config) withRowOrder(token string) string {
-	if c.usesKeyOrder() {
-		return token
+// completeToken adds the order of rows and the version of PostgreSQL to a plan's token.
+func (c Config) completeToken(token string) string {
+	if !c.usesKeyOrder() {
+		token = record.WithInsertionOrder(token)
 	}
-	return record.WithInsertionOrder(token)
+	return record.WithServerVersion(token, c.recordedVersion())
 }

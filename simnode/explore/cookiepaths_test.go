@@ -31,7 +31,7 @@ func TestAPathInACookieHidesNoNewBug(t *testing.T) {
 	require.Equal(t, []string{"POST /preorder"}, markedRoutes(t, r), r.String())
 	require.NotNil(t, r.Finding)
 	require.NotEmpty(t, r.Accepted)
-	require.Regexp(t, "^v9 .*: POST /checkout", before.Finding.ID)
+	require.Regexp(t, "^v10 .*: POST /checkout", before.Finding.ID)
 	require.NotContains(t, r.String(), "(hidden)")
 	require.Empty(t, notesOfSharedIDs(r))
 }

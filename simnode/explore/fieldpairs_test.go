@@ -56,7 +56,7 @@ func TestTheOrderOfTestsDoesNotHideALostUpdate(t *testing.T) {
 			cfg := profileAPI(false, queries...)
 			r, findings := sweep(t, cfg)
 			require.Equal(t, []string{"lost update: PATCH /profile, PATCH /profile"}, findings, r.String())
-			require.Equal(t, "v9 race: PATCH /profile; damages profiles.city, profiles.name", r.Finding.ID)
+			require.Equal(t, "v10 race: PATCH /profile; damages profiles.city, profiles.name", r.Finding.ID)
 
 			cfg.Replay = r.Finding.Token
 			_, replayed := sweep(t, cfg)

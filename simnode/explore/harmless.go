@@ -25,7 +25,7 @@ func (x *examiner) addHarmless(s suspect) {
 			if e.Route != "" {
 				h.Routes = []string{e.Route}
 			}
-			h.Token = x.cfg.withRowOrder(h.Token)
+			h.Token = x.cfg.completeToken(h.Token)
 			x.executor.observer.noteHarmless(&h)
 			h.Replay = x.cfg.ReplayLine(h.Token)
 			x.report.Harmless = append(x.report.Harmless, h)

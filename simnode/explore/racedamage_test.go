@@ -57,7 +57,7 @@ func TestARaceShowsTheOrderThatDamagesMost(t *testing.T) {
 	races := racesOf(r.Findings)
 	require.Len(t, races, 1, r.String())
 	require.Equal(t, []string{"notes.text", "users.points"}, races[0].Columns, r.String())
-	require.Equal(t, "v9 race: POST /a; damages notes.text, users.points", races[0].ID)
+	require.Equal(t, "v10 race: POST /a; damages notes.text, users.points", races[0].ID)
 
 	cfg.Replay = races[0].Token
 	replayed, _ := sweep(t, cfg)

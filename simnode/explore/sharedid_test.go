@@ -58,7 +58,7 @@ func TestABaselineAcceptsANewRouteForTheLogOfMostRoutes(t *testing.T) {
 	before, _ := sweep(t, config("abcdefgh"))
 	cfg := config("abcdefghi")
 	cfg.Baseline = baselineOf(t, before)
-	require.Contains(t, cfg.Baseline, "v9 ignored error: insert into audit; damages audit")
+	require.Contains(t, cfg.Baseline, "v10 ignored error: insert into audit; damages audit")
 	r, findings := sweep(t, cfg)
 	require.Empty(t, findings, r.String())
 	require.Contains(t, r.Accepted[0].Routes(), "POST /add/i")

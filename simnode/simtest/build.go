@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/simsupport/migration"
 	"github.com/anywriter/anywriter/internal/simsupport/missingfeature"
+	"github.com/anywriter/anywriter/internal/simsupport/serverversion"
 	"github.com/anywriter/anywriter/internal/simsupport/sqlfile"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -47,6 +49,9 @@ func (s *Schema) build(t testing.TB, where target) built {
 	t.Helper()
 	if s == nil || s.get == nil {
 		return built{}
+	}
+	if where.server == nil && !where.dsql { // so that naming the default costs no second build
+		where.version = cmp.Or(where.version, serverversion.Default)
 	}
 	var result built
 	b, err := s.get()

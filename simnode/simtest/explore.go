@@ -103,16 +103,20 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 		t.Fatalf("simtest: %v", err)
 	}
 	where := s.target(t)
-	built := e.Schema.build(t, where)
 	call := calls.next(t)
 	cfg := explore.Config{
-		Template: built.template, Image: built.image, DSQL: where.dsql, ServerVersion: where.version, Database: where.database,
+		DSQL: where.dsql, ServerVersion: where.version, Database: where.database,
 		EachRequest: e.EachRequest, Baseline: e.Baseline, BaselineReports: e.BaselineReports, ErrorPattern: e.ErrorPattern,
 		Worker: e.Worker, Retry: e.Retry, Stubs: e.Stubs, KeepGoing: e.KeepGoing, Jobs: e.Jobs,
 		Ignore: e.Ignore, AllOrNothing: e.AllOrNothing, NoContention: e.NoContention, Lag: e.Lag,
 		Budget: e.Budget, Timeout: e.Timeout, Replay: cmp.Or(e.Replay, tokenFor(call, os.Getenv(replayVariable))),
 		ReplayLine: func(token string) string { return replayLine(t.Name(), call, token) },
 	}
+	if where.server == nil { // a token or a baseline may choose the version
+		where.version = friend.Of(cfg).SimulatedVersion(cfg)
+	}
+	built := e.Schema.build(t, where)
+	cfg.Template, cfg.Image = built.template, built.image
 	if cfg.Once, err = replaysOnce(e.Once, cfg.Replay); err != nil {
 		t.Fatalf("simtest: %v", err)
 	}

@@ -113,7 +113,7 @@ func OnPostgres(dsn string) Option {
 func OnDSQL() Option { return func(s *settings) { s.dsql = true } }
 
 // ServerVersion sets the major version of PostgreSQL that is simulated, 15 to 18, also for the schema's
-// build; see simnode.Config.ServerVersion. With [OnPostgres] or ANYWRITER_POSTGRES the test runs on that
+// build. The default is 18; see simnode.Config.ServerVersion. With [OnPostgres] or ANYWRITER_POSTGRES the test runs on that
 // server, whatever its version.
 func ServerVersion(major int) Option { return func(s *settings) { s.version = major } }
 

@@ -81,6 +81,6 @@ func TestReleasedTokensOfProgramsOnTheDriverReplay(t *testing.T) {
 
 		found := simtest.Explorer{Schema: counter}.Report(t, c.programs...).Finding
 		require.NotNil(t, found)
-		require.Equal(t, c.token, found.Token, "the search has other steps than before")
+		require.Equal(t, c.token+".pg18", found.Token, "the search has other steps than before")
 	}
 }

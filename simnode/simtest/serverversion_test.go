@@ -20,7 +20,8 @@ func TestSchemaIsBuiltForEachServerVersion(t *testing.T) {
 		require.NoError(t, db.QueryRow("select v || ' ' || current_setting('server_version_num') from built").Scan(&got))
 		return got
 	}
-	require.Equal(t, "150000 150000", versions())
+	require.Equal(t, "180006 180006", versions())
+	require.Equal(t, "150000 150000", versions(simtest.ServerVersion(15)))
 	require.Equal(t, "160000 160000", versions(simtest.ServerVersion(16), simtest.Cluster(simnode.Config{Nodes: 1})))
 	require.Equal(t, "160000 160000", versions(simtest.Cluster(simnode.Config{ServerVersion: 16})))
 	require.Equal(t, "170010 170010", versions(simtest.ServerVersion(17)))
@@ -30,6 +31,21 @@ func TestSchemaIsBuiltForEachServerVersion(t *testing.T) {
 		_, err := c.SQL().ExecContext(ctx, "select daticurules from pg_database")
 		return nil, err
 	})
+}
+
+func TestATokenChoosesTheServerVersion(t *testing.T) {
+	t.Setenv("ANYWRITER_POSTGRES", "")
+	versionOf := func(e simtest.Explorer) (version string) {
+		e.Schema, e.Once = counter, true
+		e.Report(t, func(ctx context.Context, c *simtest.Copy) (any, error) {
+			return nil, c.SQL().QueryRowContext(ctx, "select left(current_setting('server_version'), 2)").Scan(&version)
+		})
+		return version
+	}
+	require.Equal(t, "15", versionOf(simtest.Explorer{Replay: "v6"}))
+	require.Equal(t, "18", versionOf(simtest.Explorer{Replay: "v6.pg18"}))
+	require.Equal(t, "16", versionOf(simtest.Explorer{Replay: "v1.pg16"}))
+	require.Equal(t, "17", versionOf(simtest.Explorer{Replay: "v6", Options: []simtest.Option{simtest.ServerVersion(17)}}))
 }
 
 // From version 17 on, the driver's reset also asks for login triggers, and 18 reports search_path.

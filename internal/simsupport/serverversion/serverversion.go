@@ -2,6 +2,12 @@ package serverversion
 
 import "fmt"
 
+// Default is the major version that is simulated unless another is chosen.
+const Default = 18
+
+// Unrecorded is the version of a replay token or a baseline that names none. It was the default before they did.
+const Unrecorded = 15
+
 // DSQL is the major version that Aurora DSQL reports.
 const DSQL = 16
 

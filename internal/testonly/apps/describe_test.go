@@ -28,7 +28,7 @@ import (
 // startBoth runs scripts on a new PostgreSQL and on a new simulator, and returns their URLs.
 func startBoth(t testing.TB, scripts ...string) (theirs, ours string) {
 	theirs = pgtest.Referee(t).AmericanEnglish(t).DSN()
-	sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 1})
+	sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 1, ServerVersion: 15})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, sim.Close()) })
 	ours = "postgres://postgres@" + sim.Node(1).Addr() + "/postgres?sslmode=disable"

@@ -40,8 +40,16 @@ func Parse(text []byte) (*Report, error) {
 // KeyOrderID stands for Report.KeyOrder among the IDs of a baseline. It accepts nothing.
 const KeyOrderID = "v4 rows in the order of their keys"
 
+// ServerVersionID is the format of the ID that stands for Report.ServerVersion in a baseline. It accepts nothing.
+const ServerVersionID = "v10 on PostgreSQL %d"
+
+// ServerVersionOfPlainIDs is the version of PostgreSQL for IDs from [RulesVersion] 10 on, unless one of them
+// is a [ServerVersionID].
+const ServerVersionOfPlainIDs = 18
+
 // IDs returns the IDs of all findings and effects, accepted or not. A report without a finding gives an ID
-// that accepts nothing and only tells its age, if it has KeyOrder or an earlier RulesVersion.
+// that accepts nothing and only tells its age, if it has KeyOrder or an earlier RulesVersion. KeyOrder and
+// ServerVersion may add such an ID too.
 func (r *Report) IDs() (ids []string) {
 	for _, e := range r.Effects() {
 		ids = append(append(ids, e.ID), e.OtherIDs...)
@@ -52,6 +60,9 @@ func (r *Report) IDs() (ids []string) {
 	}
 	if r.KeyOrder {
 		ids = append(ids, KeyOrderID)
+	}
+	if r.ServerVersion != 0 && r.ServerVersion != ServerVersionOfPlainIDs && len(r.Routes) > 0 {
+		ids = append(ids, fmt.Sprintf(ServerVersionID, r.ServerVersion))
 	}
 	return ids
 }

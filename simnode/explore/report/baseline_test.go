@@ -16,7 +16,7 @@ func inUTF16(order binary.AppendByteOrder, text string) (encoded []byte) {
 }
 
 const (
-	idBeyondASCII = "v9 race: POST /pay; damages konten.größe, 𠮷.n"
+	idBeyondASCII = "v10 race: POST /pay; damages konten.größe, 𠮷.n"
 	savedBaseline = "{\r\n" + `"version": 1, "findings": [{"id": "` + idBeyondASCII + `"}]` + "\r\n}\r\n"
 )
 

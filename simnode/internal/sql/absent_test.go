@@ -25,7 +25,7 @@ func TestAbsentIsNamed(t *testing.T) {
 	real, err := pgx.Connect(t.Context(), server.DSN())
 	require.NoError(t, err)
 	defer real.Close(context.Background())
-	_, ours, _, _ := simbed.Trio(t, simnode.Config{InMemory: true})
+	_, ours, _, _ := simbed.Trio(t, simnode.Config{InMemory: true, ServerVersion: refereeVersion})
 	for _, call := range []string{
 		"* from generate_series(now(), now(), '1 day')",
 		"* from generate_series(now(), now(), 1)",
@@ -56,7 +56,7 @@ func TestAbsentIsNamed(t *testing.T) {
 }
 
 func TestChangesOfBuiltinFunctionsAreRefused(t *testing.T) {
-	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1)
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: refereeVersion}), 1)
 	for _, sql := range []string{
 		"alter function pg_sleep(float8) cost 5", "alter function pg_sleep rename to nap", "alter routine pg_sleep owner to postgres",
 		"alter function pg_catalog.pg_sleep set schema public", "comment on function lower(text) is 'a'", "comment on aggregate sum(int) is 'a'",
@@ -66,7 +66,7 @@ func TestChangesOfBuiltinFunctionsAreRefused(t *testing.T) {
 }
 
 func TestAbsentFunctionFailsWhenARowReachesIt(t *testing.T) {
-	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1)
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: refereeVersion}), 1)
 	const update = "update docs set title = (xpath('/a', body))[1]::text"
 	simbed.Exec(t, conn, "create table docs (body xml, title text);"+update)
 	simbed.Exec(t, conn, "insert into docs values ('<a/>')")
@@ -80,7 +80,7 @@ func TestAbsentFunctionFailsWhenARowReachesIt(t *testing.T) {
 func TestTheReferenceNamesTheMissingSystemViews(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/reference/sql.md")
 	require.NoError(t, err)
-	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1)
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: refereeVersion}), 1)
 	missing := map[string][]string{}
 	for _, r := range pgdata.Relations() {
 		if _, err := conn.Exec(t.Context(), "select from "+r.Schema+"."+r.Name+" limit 1"); err != nil {

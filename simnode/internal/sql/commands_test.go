@@ -31,7 +31,7 @@ import (
 // takes PostgreSQL's answers as the truth.
 
 func TestCommands(t *testing.T) {
-	sim := simbed.Start(t, simnode.Config{InMemory: true})
+	sim := simbed.Start(t, simnode.Config{InMemory: true, ServerVersion: refereeVersion})
 	cfg, err := pgx.ParseConfig("postgres://postgres@" + sim.Node(1).Addr() + "/postgres?sslmode=disable")
 	require.NoError(t, err)
 	cfg.DialFunc = sim.Dial

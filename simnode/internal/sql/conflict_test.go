@@ -134,7 +134,7 @@ func checkArbiters(t *testing.T, conn *pgx.Conn) {
 }
 
 func TestOnConflictFindsAnIndexWhosePredicateItImplies(t *testing.T) {
-	checkArbiters(t, simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1))
+	checkArbiters(t, simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: refereeVersion}), 1))
 }
 
 func TestArbiterCasesAgreeWithPostgreSQL(t *testing.T) {

@@ -67,7 +67,7 @@ func TestVersion18EndOfCopyMarker(t *testing.T) {
 
 // TestCopyGivenUp ends a COPY from the client's side: nothing of it stays.
 func TestCopyGivenUp(t *testing.T) {
-	sim := simbed.Start(t, simnode.Config{InMemory: true})
+	sim := simbed.Start(t, simnode.Config{InMemory: true, ServerVersion: refereeVersion})
 	conn := simbed.Connect(t, sim, 1)
 	simbed.Exec(t, conn, "create table t (id int primary key)")
 	broken := io.MultiReader(bytes.NewReader([]byte("1\n2\n")), failingReader{})
@@ -116,6 +116,6 @@ func TestCopyNamesWhatARowViolates(t *testing.T) {
 	server, err := pgconn.Connect(t.Context(), referee(t).DSN())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, server.Close(t.Context())) }()
-	sim := simbed.Start(t, simnode.Config{InMemory: true})
+	sim := simbed.Start(t, simnode.Config{InMemory: true, ServerVersion: refereeVersion})
 	require.Equal(t, refusals(server), refusals(simbed.Connect(t, sim, 1).PgConn()))
 }

@@ -17,7 +17,7 @@ import (
 // withTwoSessions runs a test with two sessions of one node, and with two of PostgreSQL.
 func withTwoSessions(t *testing.T, test func(t *testing.T, a, b *pgx.Conn)) {
 	t.Run("simulator", func(t *testing.T) {
-		sim := simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true})
+		sim := simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true, ServerVersion: refereeVersion})
 		test(t, simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 1))
 	})
 	t.Run("PostgreSQL", func(t *testing.T) {

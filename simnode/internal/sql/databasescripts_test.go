@@ -59,7 +59,7 @@ func TestDatabaseScripts(t *testing.T) {
 		steps, server := scriptAt(t, path), referee(t)
 		want := visits(t, steps, server.Addr(), nil)
 		virtualtime.Test(t, func(t *testing.T) {
-			sim := simbed.Start(t, simnode.Config{InMemory: true})
+			sim := simbed.Start(t, simnode.Config{InMemory: true, ServerVersion: refereeVersion})
 			for _, d := range pgdiff.Compare(steps, want, visits(t, steps, sim.Node(1).Addr(), sim.Dial), pgdiff.Options{}) {
 				t.Error(d)
 			}
@@ -86,7 +86,7 @@ func TestCopiesOfTheSessionScripts(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Long)
 	datadriven.Walk(t, "testdata/sessions", func(t *testing.T, path string) {
 		virtualtime.Test(t, func(t *testing.T) {
-			sim := simbed.Start(t, simnode.Config{InMemory: true})
+			sim := simbed.Start(t, simnode.Config{InMemory: true, ServerVersion: refereeVersion})
 			_, err := pgdiff.Run(t.Context(), func(context.Context) (*pgconn.PgConn, error) {
 				return simbed.Connect(t, sim, 1).PgConn(), nil
 			}, pgdiff.Simple, scriptAt(t, path))

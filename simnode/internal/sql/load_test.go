@@ -41,7 +41,7 @@ func TestRowsOfAnOpenLoad(t *testing.T) {
 // A long COPY is parsed ahead. It still stores every row once, and reports its first error with the line.
 func TestLongCopy(t *testing.T) {
 	// Not in virtual time, which stands still while pgx's CopyFrom waits on its mutex.
-	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true}), 1)
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true, ServerVersion: refereeVersion}), 1)
 	simbed.Exec(t, conn, "create table u (id int check (id > 0), v text, at timestamptz)")
 	for format, text := range map[string]string{"text": `a\\"b`, "csv": `"a\""b"`} {
 		for middle, want := range map[string]string{

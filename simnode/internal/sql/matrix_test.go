@@ -119,7 +119,7 @@ func TestTypesInUses(t *testing.T) {
 			kept := answers(t, onServer(t), again)
 			answers(t, onServer(t), []pgdiff.Step{{SQL: dropUses}})
 			virtualtime.Test(t, func(t *testing.T) {
-				sim := simbed.Start(t, simnode.Config{InMemory: true})
+				sim := simbed.Start(t, simnode.Config{InMemory: true, ServerVersion: refereeVersion})
 				answers(t, simbed.Connect(t, sim, 1).PgConn(), setup)
 				void := judge(t, s, steps, want, answers(t, simbed.Connect(t, sim, 1).PgConn(), steps), map[string]bool{})
 				assert.Equal(t, moved, transfers(t, simbed.Connect(t, sim, 1).PgConn()))

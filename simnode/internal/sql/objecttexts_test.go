@@ -53,7 +53,7 @@ func TestDefinitionsOfAllObjects(t *testing.T) {
 	theirs, err := pgx.Connect(t.Context(), referee(t).DSN())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, theirs.Close(t.Context())) }()
-	ours := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1)
+	ours := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: refereeVersion}), 1)
 	file := func(name string) string { return strings.Join(toolLines(t, name), "\n") }
 	for _, conn := range []*pgx.Conn{theirs, ours} {
 		simbed.Exec(t, conn, file("schema.sql"))

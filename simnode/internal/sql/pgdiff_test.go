@@ -24,6 +24,9 @@ import (
 	"github.com/anywriter/anywriter/sqltest/pgdiff"
 )
 
+// refereeVersion is the major version of the server that referee starts.
+const refereeVersion = 15
+
 // referee starts the PostgreSQL whose answers count.
 func referee(t *testing.T) *pgtest.Server {
 	return pgtest.Referee(t).AmericanEnglish(t)
@@ -31,7 +34,7 @@ func referee(t *testing.T) *pgtest.Server {
 
 // outcomes runs steps on PostgreSQL and, in virtual time, on a new cluster.
 func outcomes(t *testing.T, server *pgtest.Server, steps []pgdiff.Step) (want, got []pgdiff.Outcome) {
-	return outcomesAs(t, 15, server, steps)
+	return outcomesAs(t, refereeVersion, server, steps)
 }
 
 // outcomesAs is outcomes with a cluster of the given version.

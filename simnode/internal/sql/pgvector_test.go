@@ -46,7 +46,7 @@ func TestPgvectorBinaryInput(t *testing.T) {
 	server, err := pgconn.Connect(t.Context(), pgvectorServer(t).DSN())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, server.Close(t.Context())) }()
-	sim := simbed.Connect(t, simbed.Start(t, simnode.Config{InMemory: true}), 1).PgConn()
+	sim := simbed.Connect(t, simbed.Start(t, simnode.Config{InMemory: true, ServerVersion: refereeVersion}), 1).PgConn()
 	for _, conn := range []*pgconn.PgConn{server, sim} {
 		require.NoError(t, conn.Exec(t.Context(), "create extension vector").Close())
 	}

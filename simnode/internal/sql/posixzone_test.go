@@ -42,7 +42,7 @@ func checkPOSIXZones(t *testing.T, conn *pgx.Conn, daylightCode string) {
 }
 
 func TestAPOSIXZoneWithDaylightSavingTimeIsAMissingFeature(t *testing.T) {
-	checkPOSIXZones(t, simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1), "0A000")
+	checkPOSIXZones(t, simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: refereeVersion}), 1), "0A000")
 }
 
 func TestPOSIXZonesAgreeWithPostgreSQL(t *testing.T) {

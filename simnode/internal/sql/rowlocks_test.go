@@ -48,7 +48,7 @@ func TestKeyShareAcrossNodes(t *testing.T) {
 		"select from t for no key update": "", "select from t for update": "40001",
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
-			sim := simbed.Start(t, simnode.Config{InMemory: true})
+			sim := simbed.Start(t, simnode.Config{InMemory: true, ServerVersion: refereeVersion})
 			conn := simbed.Connect(t, sim, 1)
 			simbed.Exec(t, conn, "create table t (id int primary key, n int); insert into t values (1)")
 			simbed.Exec(t, conn, "begin; select from t for key share; insert into t values (7)")

@@ -65,7 +65,7 @@ func TestServerVersionFollowsTheData(t *testing.T) {
 			assert.Equal(t, "16.0.0", simbed.Value(t, conn, "select aurora_version()"))
 		}
 	}
-	simbed.Fails(t, simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1), "42703", columnsOf16)
+	simbed.Fails(t, simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: 15}), 1), "42703", columnsOf16)
 	for want, cfg := range map[string]simnode.Config{
 		"must be 15, 16, 17 or 18, got 19": {ServerVersion: 19}, "DSQL has version 16": {ServerVersion: 15, DSQL: true},
 		"a cluster of version 16": {ServerVersion: 15, Image: image}, "has its own": {ServerVersion: 16, Postgres: "host=" + t.TempDir()},
@@ -73,6 +73,16 @@ func TestServerVersionFollowsTheData(t *testing.T) {
 		_, err := simnode.Start(t.Context(), cfg)
 		assert.ErrorContains(t, err, want)
 	}
+}
+
+func TestDefaultVersionIs18(t *testing.T) {
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true}), 1)
+	assert.Equal(t, "180006", simbed.Value(t, conn, "show server_version_num"))
+	simbed.Exec(t, conn, `create role r1; create role r2; grant r1 to r2 with inherit false;
+		create table t (a text storage external, b int); grant select on t to r1;
+		alter table t alter a set statistics 5; alter table t alter a set statistics default, set access method default`)
+	assert.Equal(t, "(e,,f)", simbed.Value(t, conn, `select (attstorage, attstattarget, has_table_privilege('r2', 't', 'select'))
+		from pg_attribute where attrelid = 't'::regclass and attnum = 1`))
 }
 
 func TestEachServerVersionStarts(t *testing.T) {
@@ -92,7 +102,7 @@ func TestEveryCatalogHasTheColumnsOfItsVersion(t *testing.T) {
 }
 
 func readEveryCatalog(t *testing.T, v pgdata.Version) {
-	older := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1)
+	older := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: 15}), 1)
 	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: int(v)}), 1)
 	simbed.Exec(t, conn, "create table t (id int primary key check (id > 0)); create role r in role pg_monitor")
 	for _, r := range v.Relations() {
@@ -108,15 +118,14 @@ func readEveryCatalog(t *testing.T, v pgdata.Version) {
 }
 
 func TestLaterClausesAreFollowedOrRefused(t *testing.T) {
-	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1}), 1)
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: 15}), 1)
 	simbed.Exec(t, conn, `set transaction_timeout = 0; set local transaction_timeout = '0s'; reset transaction_timeout;
-		create role r1; create role r2; grant r1 to r2 with inherit false; create domain d int;
-		create table t (a text storage external, b int); grant select on t to r1;
-		alter table t alter a set statistics 5; alter table t alter a set statistics default, set access method default`)
-	assert.Equal(t, "(e,-1,f)", simbed.Value(t, conn, `select (attstorage, attstattarget, has_table_privilege('r2', 't', 'select'))
-		from pg_attribute where attrelid = 't'::regclass and attnum = 1`))
+		create role r1; create role r2; create domain d int; create table t (a text, b int)`)
 	for _, c := range []struct{ sql, code, advice string }{
 		{"set transaction_timeout = '1s'", "42704", "--server-version 17"},
+		{"reindex database", "42601", "--server-version 16"},
+		{"reindex system", "42601", "--server-version 16"},
+		{"cluster (verbose)", "42601", "--server-version 17"},
 		{"set debug_parallel_query = on", "42704", "--server-version 16"},
 		{"set createrole_self_grant = 'set,inherit'", "42704", "16.*--postgres"},
 		{"grant pg_maintain to r1", "42704", "--server-version 17"},
@@ -151,7 +160,7 @@ func TestLaterClausesAreFollowedOrRefused(t *testing.T) {
 // The scripts get the responses of PostgreSQL 16. Each line is one step.
 func TestVersion16CatalogsAndClauses(t *testing.T) {
 	server := realURL(t, 16)
-	for name, versions := range map[string][]int{"catalogs.sql": {16}, "keywords.sql": {16}, "clauses.sql": {15, 16}} {
+	for name, versions := range map[string][]int{"catalogs.sql": {16}, "keywords.sql": {16}, "clauses.sql": {16}} {
 		script, err := os.ReadFile(filepath.Join("testdata", "serverversion", name))
 		require.NoError(t, err)
 		steps := []pgdiff.Step{{SQL: "drop schema public cascade; create schema public"}}

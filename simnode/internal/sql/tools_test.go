@@ -50,7 +50,7 @@ func TestClientTools(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	theirs := referee(t).DSN()
 	simulated := func() string {
-		return "postgres://postgres@" + simbed.Start(t, simnode.Config{Nodes: 1}).Node(1).Addr() + "/postgres?sslmode=disable"
+		return "postgres://postgres@" + simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: refereeVersion}).Node(1).Addr() + "/postgres?sslmode=disable"
 	}
 	ours := simulated()
 	binaries, err := pgtest.Find()

@@ -18,7 +18,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
-const laterSQLSchema = `create table t (id int primary key, j jsonb, g int generated always as (1) stored); create view v as select * from t`
+const laterSQLSchema = `create table t (id int primary key, j jsonb, g int generated always as (1) stored); create view v as select * from t;
+	create role r1; create role r2`
 
 // laterSQL has statements that PostgreSQL 15 refuses, with the simulator's SQLSTATE in that version.
 var laterSQL = []struct {
@@ -42,6 +43,20 @@ var laterSQL = []struct {
 	{16, true, "42601", "select 10_000_000_000"},
 	{16, true, "42601", "select - 0x1F"},
 	{16, true, "42601", "create sequence s cache 1 start 10_000_000_000"},
+	{16, true, "42601", "select * from (select 1)"},
+	{16, true, "42601", "create view w as select * from t, lateral (values (id))"},
+	{16, true, "42601", "do $$ begin perform from (select 1); end $$"},
+	{16, true, "42601", "grant r1 to r2 with inherit false"},
+	{16, true, "42601", "grant r1 to r2 with admin true"},
+	{16, true, "42601", "revoke set option for r1 from r2"},
+	{16, true, "42601", "create table u (a text storage external)"},
+	{16, true, "42601", "alter table t alter j set storage default"},
+	{17, true, "42601", "alter table t alter j set statistics default"},
+	{17, true, "42601", "alter table t set access method default"},
+	{17, true, "42601", "merge into t using t u on true when not matched by target then do nothing"},
+	{18, true, "42883", "select uuidv7()"},
+	{18, true, "42P01", "update t set id = 1 returning old.id"},
+	{18, true, "42703", "delete from t returning new"},
 	{16, false, "42883", "select random_normal()"},
 	{16, false, "42883", "select erf(1)"},
 	{16, false, "42883", "select * from pg_input_error_info('x', 'int')"},
@@ -61,7 +76,7 @@ var laterSQL = []struct {
 	{17, false, "0A000", "select json('{}' with unique keys)"},
 	{17, false, "42601", "select now() at local"},
 	{17, false, "42601", "select jsonb_path_query('1', '$.string()')"},
-	{17, true, "0A000", "select uuid_extract_version(gen_random_uuid())"},
+	{17, true, "42883", "select uuid_extract_version(gen_random_uuid())"},
 	{17, false, "0A000", "merge into t using t u on true when matched then delete returning merge_action()"},
 	{17, false, "42601", "merge into t using t u on true when not matched by source then delete"},
 	{17, false, "0A000", "merge into v using t on true when matched then delete"},
@@ -71,8 +86,8 @@ var laterSQL = []struct {
 	{18, false, "42883", "select max(''::bytea)"},
 	{18, false, "42883", "select jsonb_strip_nulls('{}', true)"},
 	{18, true, "42883", "select regexp_like(string => 'a', pattern => 'a')"},
-	{18, true, "0A000", "select uuidv4()"},
-	{18, true, "0A000", "select uuidv7('1 day')"},
+	{18, true, "42883", "select uuidv4()"},
+	{18, true, "42883", "select uuidv7('1 day')"},
 	{18, false, "42601", "delete from t returning with (old as o) o.id"},
 	{18, true, "42601", "create table u (a int, b int generated always as ((a + 1) * 2) virtual)"},
 	{18, true, "42601", "create table u (a int, b int generated always as (a))"},
@@ -200,7 +215,9 @@ func TestDSQLHasNothingAfterVersion16(t *testing.T) {
 		simbed.Exec(t, conn, sql)
 	}
 	for _, c := range laterSQL {
-		assert.Equal(t, c.simulated && c.since == 16, errorOfTrial(t, conn, c.sql) == nil, c.sql)
+		if isRefusedByDSQL := regexp.MustCompile(`^do |storage`).MatchString(c.sql); !isRefusedByDSQL {
+			assert.Equal(t, c.simulated && c.since == 16, errorOfTrial(t, conn, c.sql) == nil, c.sql)
+		}
 	}
 	for _, sql := range []string{
 		"select uuidv7()", "select uuidv4()", "create table u (id uuid default uuidv7())",

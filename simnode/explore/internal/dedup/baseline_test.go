@@ -104,7 +104,7 @@ func TestTheOrdersOfARace(t *testing.T) {
 		require.Nil(t, RaceWorsenedBy(order.Anomaly, effects))
 		require.Equal(t, report.Finding{Title: step.shown, OtherDamage: strings.Fields(step.other)}, *effects[0].Finding)
 	}
-	require.Equal(t, "v9 race: POST /a; damages a.x, a.y, log.m, log.n", effects[0].id())
+	require.Equal(t, "v10 race: POST /a; damages a.x, a.y, log.m, log.n", effects[0].id())
 }
 
 func TestARaceInTheLogOfMostRoutesAcceptsNoOtherDamage(t *testing.T) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/anywriter/anywriter/internal/simsupport/serverversion"
 )
 
 // MaxCopies keeps the serial orders, each of which may be needed as a reference, at 720.
@@ -187,6 +189,27 @@ func WithInsertionOrder(token string) string { return tokenV6 + token[len(tokenV
 // HasInsertionOrder reports whether a token, which may name an experiment first, is of version 6.
 func HasInsertionOrder(token string) bool { return slices.Contains(strings.Split(token, "."), tokenV6) }
 
+// serverVersionPart ends a token that was made on another version of PostgreSQL than 15.
+var serverVersionPart = regexp.MustCompile(`\.pg([1-9]\d)$`)
+
+// WithServerVersion returns a token that names the simulated version of PostgreSQL, which is 0 for none.
+func WithServerVersion(token string, version int) string {
+	if version == 0 || version == serverversion.Unrecorded {
+		return token
+	}
+	return fmt.Sprintf("%s.pg%d", token, version)
+}
+
+// ServerVersionOf returns the version of PostgreSQL on which a token was made. The token may name an experiment first.
+func ServerVersionOf(token string) int {
+	m := serverVersionPart.FindStringSubmatch(token)
+	if m == nil {
+		return serverversion.Unrecorded
+	}
+	version, _ := strconv.Atoi(m[1]) // the pattern has only digits
+	return version
+}
+
 func letter(number int) byte { return byte('a' + number - 1) }
 
 // Turns splits an order where it goes from one copy to another.
@@ -207,8 +230,9 @@ var (
 
 // ParseToken returns the plan of a token, for a number of copies.
 func ParseToken(token string, copies int) (Plan, error) {
-	parts, p, highest := strings.Split(token, "."), Clean(copies), 0
-	if token == idleToken || token == WithInsertionOrder(idleToken) {
+	ofPlan := serverVersionPart.ReplaceAllString(token, "")
+	parts, p, highest := strings.Split(ofPlan, "."), Clean(copies), 0
+	if ofPlan == idleToken || ofPlan == WithInsertionOrder(idleToken) {
 		p.ClosesIdle = true
 		return p, nil
 	}

@@ -67,13 +67,3 @@ func withLater(procs []*Proc, later *Proc) []*Proc {
 	}
 	return procs
 }
-
-// BackportedProcsNamed lists the functions of a name that a call finds in every version, unless a
-// schema defines its own. They aren't in pg_proc.
-func BackportedProcsNamed(name string) []*Proc {
-	switch name {
-	case "uuidv7", "uuidv4", "uuid_extract_timestamp", "uuid_extract_version":
-		return LaterProcsNamed(name)
-	}
-	return nil
-}

@@ -51,7 +51,6 @@ func (s *screen) walk(m protoreflect.Message) {
 	if s.refusal != nil || s.use(name, 0, strings.TrimSuffix(name, "Stmt")) || s.refusesWhole(m.Interface()) {
 		return
 	}
-	s.refusal = cmp.Or(s.refusal, laterSyntax(m.Interface()))
 	s.definition(m.Interface())
 	s.clause(m.Interface())
 	fields := m.Descriptor().Fields()

@@ -57,9 +57,6 @@ select 'a' collate "C" < 'b' collate "POSIX"
 -- Differs: pg_column_size counts a value as it is before it is stored: uncompressed, with a header of four bytes.
 select pg_column_size(v) from t where id = 1
 
--- Differs: a subquery in FROM needs no alias, as from PostgreSQL 16 on.
-select * from (select 1)
-
 create table mixed (a text collate "C", b text collate "und-x-icu"); insert into mixed values ('a', 'B')
 
 -- Differs: of two columns with different collations the first decides. PostgreSQL refuses to choose (42P22).

@@ -159,8 +159,6 @@ type Func struct {
 	Syntax bool
 	// JSON is set for a constructor of SQL/JSON and for IS JSON, which has no Name.
 	JSON *JSON
-	// NoBackports hides the functions of later versions that the simulator has in every version.
-	NoBackports bool
 }
 
 // NamedArg is name => value.

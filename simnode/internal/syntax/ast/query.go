@@ -96,8 +96,6 @@ type SetOperation struct {
 type Target struct {
 	Expr Expr   // *Star for * and t.*, *Field with the name * for (x).*
 	Name string // alias, "" if none
-	// NoBackports hides OLD and NEW from an item of RETURNING.
-	NoBackports bool
 }
 
 // FromItem is *FromTable, *FromQuery, *FromFunctions or *Join.

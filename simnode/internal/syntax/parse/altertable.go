@@ -154,8 +154,10 @@ func (t *translator) alterProperty(out *ast.AlterCommand, c *pgquery.AlterTableC
 	switch c.GetSubtype() {
 	case pgquery.AlterTableType_AT_SetStatistics:
 		out.Action, out.ColumnNumber, out.Number = ast.SetStatistics, int(c.Num), -1
-		if c.Def != nil { // not DEFAULT
+		if c.Def != nil {
 			out.Number = min(c.Def.GetInteger().GetIval(), 10000)
+		} else {
+			t.requireSyntax(pgdata.V17, "SET STATISTICS DEFAULT", "default")
 		}
 		if out.Number < -1 {
 			t.fail(sqlerr.New("22023", "statistics target %d is too low", out.Number))
@@ -191,6 +193,9 @@ func (t *translator) alterProperty(out *ast.AlterCommand, c *pgquery.AlterTableC
 		t.tablespace(c.GetName())
 	case pgquery.AlterTableType_AT_SetAccessMethod:
 		out.Action = ast.AlterNothing
+		if c.GetName() == "" {
+			t.requireSyntax(pgdata.V17, "SET ACCESS METHOD DEFAULT", "default")
+		}
 		t.accessMethod(c.GetName())
 	default:
 		t.unsupported("ALTER TABLE … " + cmp.Or(alterFeatures[c.GetSubtype()], "with this action"))

@@ -6,6 +6,7 @@ import (
 
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/grammar"
@@ -64,6 +65,9 @@ func (t *translator) likeTable(l *pgquery.TableLikeClause) *ast.LikeTable {
 // columnDef reads a column and the constraints that stand with it.
 func (t *translator) columnDef(d *pgquery.ColumnDef, table string) (ast.ColumnDef, []ast.Constraint) {
 	t.carry(d, "colname", "type_name", "is_local", "constraints", "location", "coll_clause", "storage_name", "compression")
+	if d.StorageName != "" {
+		t.requireSyntax(pgdata.V16, "STORAGE of a new column", "storage")
+	}
 	c := &columnParts{table: table, col: ast.ColumnDef{At: t.at(d.Location), Name: d.Colname, Storage: t.storage(d.StorageName)}}
 	if d.TypeName != nil { // a partition's column has its parent's
 		c.col.Type = t.typeName(d.TypeName)
@@ -88,6 +92,9 @@ func (t *translator) storage(name string) byte {
 	mode, ok := map[string]byte{"": 0, "default": 0, "plain": 'p', "external": 'e', "extended": 'x', "main": 'm'}[strings.ToLower(name)]
 	if !ok {
 		t.fail(sqlerr.New("22023", "invalid storage type \"%s\"", name))
+	}
+	if name == "default" {
+		t.requireSyntax(pgdata.V16, "SET STORAGE DEFAULT", name)
 	}
 	return mode
 }

@@ -6,6 +6,7 @@ import (
 
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 )
@@ -79,6 +80,8 @@ func (t *translator) entryCommand(n *pgquery.Node) ast.Node {
 		out := &ast.AlterStatistics{Object: ast.Object{Kind: ast.ObjectStatistics}, Target: -1, IfExists: s.MissingOk}
 		if out.Object.Schema, out.Object.Name = t.qualified(s.Defnames); s.Stxstattarget != nil {
 			out.Target = min(s.Stxstattarget.GetInteger().GetIval(), 10000)
+		} else {
+			t.requireSyntax(pgdata.V17, "SET STATISTICS DEFAULT", "default")
 		}
 		return out
 	}

@@ -3,6 +3,8 @@ package parse
 import (
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 )
 
@@ -49,6 +51,13 @@ func (t *translator) alias(a *pgquery.Alias) ast.Alias {
 
 func (t *translator) fromQuery(r *pgquery.RangeSubselect) *ast.FromQuery {
 	t.carry(r, "subquery", "alias", "lateral")
+	if r.Alias == nil && t.release < pgdata.V16 {
+		what := "subquery"
+		if r.Subquery.GetSelectStmt().GetValuesLists() != nil {
+			what = "VALUES"
+		}
+		t.fail(sqlerr.New("42601", "%s in FROM must have an alias", what).SimulatedSince(16, "A subquery without an alias"))
+	}
 	return &ast.FromQuery{Query: t.subquery(r.Subquery), Alias: t.alias(r.Alias), Lateral: r.Lateral}
 }
 

@@ -3,6 +3,7 @@ package parse
 import (
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 )
@@ -22,7 +23,7 @@ func (t *translator) insert(s *pgquery.InsertStmt) *ast.Insert {
 	t.carry(s, "relation", "cols", "select_stmt", "on_conflict_clause", "returning_list", "with_clause", "override")
 	out := &ast.Insert{
 		With: t.with(s.WithClause), Override: override(s.Override),
-		Returning: t.returning(s.ReturningList), Conflict: t.onConflict(s.OnConflictClause),
+		Returning: t.targets(s.ReturningList), Conflict: t.onConflict(s.OnConflictClause),
 	}
 	out.Table, out.Alias = t.rangeVar(s.Relation)
 	for _, n := range s.Cols {
@@ -126,7 +127,7 @@ func (t *translator) update(s *pgquery.UpdateStmt) *ast.Update {
 		Set:       t.assignments(s.TargetList),
 		From:      t.from(s.FromClause),
 		Where:     t.optional(s.WhereClause),
-		Returning: t.returning(s.ReturningList),
+		Returning: t.targets(s.ReturningList),
 	}
 	out.Table, out.Alias = t.rangeVar(s.Relation)
 	return out
@@ -136,7 +137,7 @@ func (t *translator) deleteStmt(s *pgquery.DeleteStmt) *ast.Delete {
 	t.carry(s, "relation", "using_clause", "where_clause", "returning_list", "with_clause")
 	out := &ast.Delete{
 		With: t.with(s.WithClause), Only: !s.Relation.GetInh(), Using: t.from(s.UsingClause),
-		Where: t.optional(s.WhereClause), Returning: t.returning(s.ReturningList),
+		Where: t.optional(s.WhereClause), Returning: t.targets(s.ReturningList),
 	}
 	out.Table, out.Alias = t.rangeVar(s.Relation)
 	return out
@@ -152,6 +153,9 @@ func (t *translator) merge(s *pgquery.MergeStmt) *ast.Merge {
 		Source: t.fromItem(s.SourceRelation), On: t.optional(s.JoinCondition),
 	}
 	out.Table, out.Alias = t.rangeVar(s.Relation)
+	if t.release < pgdata.V17 && t.hasWords("matched", "by", "target") {
+		t.requireSyntax(pgdata.V17, "BY TARGET", "by")
+	}
 	for _, n := range s.MergeWhenClauses {
 		w := n.GetMergeWhenClause()
 		t.carry(w, "match_kind", "command_type", "override", "condition", "target_list", "values")
@@ -176,14 +180,6 @@ func (t *translator) merge(s *pgquery.MergeStmt) *ast.Merge {
 			when.Action = ast.MergeNothing
 		}
 		out.Whens = append(out.Whens, when)
-	}
-	return out
-}
-
-func (t *translator) returning(list []*pgquery.Node) []ast.Target {
-	out := t.targets(list)
-	for i := range out {
-		out[i].NoBackports = t.noBackports
 	}
 	return out
 }

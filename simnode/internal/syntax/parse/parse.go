@@ -27,16 +27,15 @@ func For(v pgdata.Version) Func { return dialect{release: cmp.Or(v, pgdata.V15)}
 // statement lies between two offsets of the query string. An error makes it an *ast.Unsupported.
 type Screen func(n *pgquery.Node, begin, end int) *sqlerr.Error
 
-// Screened is Parse for a service that is built on PostgreSQL 16 and has nothing of later versions.
+// Screened is Parse for a service that is built on PostgreSQL 16.
 func Screened(text string, screen Screen) ([]ast.Statement, error) {
-	return dialect{release: pgdata.V16, screen: screen, noBackports: true}.parse(text)
+	return dialect{release: pgdata.V16, screen: screen}.parse(text)
 }
 
 // dialect says which SQL a parser accepts.
 type dialect struct {
-	release     pgdata.Version
-	screen      Screen // may be nil
-	noBackports bool   // as in ast.Func
+	release pgdata.Version
+	screen  Screen // may be nil
 }
 
 func (d dialect) parse(text string) ([]ast.Statement, error) {
@@ -72,7 +71,7 @@ func (d dialect) translate(text string, counted *counter, version int32, raw *pg
 	if begin < 0 || end > len(text) || begin > end {
 		return ast.Statement{}, sqlerr.New("XX000", "statement lies outside its query string")
 	}
-	t := &translator{dialect: d, text: text, counted: counted, version: version}
+	t := &translator{dialect: d, text: text, own: text[begin:end], counted: counted, version: version}
 	var node ast.Node
 	var kind ast.Kind
 	laterNumber := normalizeNumbers(raw.Stmt, text[begin:end])

@@ -17,6 +17,7 @@ import (
 type translator struct {
 	dialect
 	text    string // the whole query string
+	own     string // the statement
 	counted *counter
 	params  int   // highest parameter number seen
 	version int32 // of the grammar

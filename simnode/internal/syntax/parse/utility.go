@@ -8,6 +8,7 @@ import (
 
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 )
@@ -40,6 +41,9 @@ func (t *translator) utility(n *pgquery.Node) ast.Utility {
 		out := &ast.Maintenance{Command: "CLUSTER", Using: s.ClusterStmt.Indexname}
 		if s.ClusterStmt.Relation == nil {
 			out.Alone = "CLUSTER"
+			if t.hasWords("cluster", "(") {
+				t.requireSyntax(pgdata.V17, "CLUSTER with options and without a table", ")")
+			}
 		}
 		return t.maintained(out, s.ClusterStmt.Relation, nil)
 	case *pgquery.Node_CheckPointStmt:
@@ -217,6 +221,9 @@ func (t *translator) reindex(s *pgquery.ReindexStmt) ast.Utility {
 		out.Alone, out.Database = "REINDEX SYSTEM", s.Name
 	default:
 		out.Alone, out.Database = "REINDEX DATABASE", s.Name
+	}
+	if s.Relation == nil && s.Name == "" {
+		t.requireSyntax(pgdata.V16, out.Alone+" without a name", ";")
 	}
 	concurrently := false
 	for _, o := range t.options(s.Params) {

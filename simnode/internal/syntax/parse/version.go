@@ -3,6 +3,7 @@ package parse
 import (
 	"cmp"
 	"math/big"
+	"slices"
 	"strings"
 
 	pgquery "github.com/pganalyze/pg_query_go/v6"
@@ -26,6 +27,27 @@ func withVersionHint(err *sqlerr.Error, n *pgquery.Node) *sqlerr.Error {
 		return err.Since(17, keywordOf17(n))
 	}
 	return err
+}
+
+// requireSyntax gives the syntax error of the versions before since, at a word of a clause that they lack.
+func (t *translator) requireSyntax(since pgdata.Version, feature, word string) {
+	if t.release < since {
+		t.fail(sqlerr.New("42601", "syntax error at or near \"%s\"", word).SimulatedSince(int(since), feature))
+	}
+}
+
+// hasWords reports whether the statement has some words in a row. It finds the spellings that leave no trace in the tree.
+func (t *translator) hasWords(words ...string) bool {
+	tokens, _ := grammar.Tokens(t.own)
+	isWord := func(token grammar.Token, word string) bool {
+		return token.Kind != grammar.TokenQuoted && token.Kind != grammar.TokenString && token.Text == word
+	}
+	for i := len(words); i <= len(tokens); i++ {
+		if slices.EqualFunc(tokens[i-len(words):i], words, isWord) {
+			return true
+		}
+	}
+	return false
 }
 
 // keywordOf17 returns the keyword of a node that the grammar makes from version 17 on, or "". Before that,

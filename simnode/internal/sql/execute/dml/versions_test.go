@@ -50,12 +50,3 @@ func TestVersion17ScriptsOnPostgreSQL(t *testing.T) {
 func TestVersion18ScriptsOnPostgreSQL(t *testing.T) {
 	runScriptsOnVersion(t, scriptsOf(pgdata.V18), pgdata.V18)
 }
-
-// backports has the clauses of PostgreSQL 18 that work with every version.
-const backports = "../../testdata/backports"
-
-func TestVersion18Backports(t *testing.T) {
-	runScripts(t, backports, func(t *testing.T) *engine { return newEngine(t).withPeer() })
-}
-
-func TestVersion18BackportsOnPostgreSQL(t *testing.T) { runScriptsOnVersion(t, backports, pgdata.V18) }

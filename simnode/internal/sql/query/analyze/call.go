@@ -22,9 +22,6 @@ func (s *scope) call(e *ast.Func) (tree.Expr, error) {
 	}
 	e = s.withoutVoid(e)
 	procs := s.procs(e.Schema, e.Name)
-	if procs == nil && !e.NoBackports && mayBeBuiltin(e) {
-		procs = pgdata.BackportedProcsNamed(e.Name)
-	}
 	args, w, err := s.callArgs(e, procs)
 	if err != nil {
 		return nil, err
@@ -51,8 +48,6 @@ func (s *scope) call(e *ast.Func) (tree.Expr, error) {
 	}
 	if f := s.functions[c.Proc]; f != nil && s.Found != nil {
 		s.Found(e.Position(), f.Schema, f.OID)
-	} else if s.Found != nil && pgdata.BackportedProcsNamed(e.Name) != nil { // a user's function of that name would hide it
-		s.Found(e.Position(), catalog.SchemaCatalog, c.Proc.OID)
 	}
 	if s.functions[c.Proc] == nil && !slices.Contains(s.builtins, c.Proc) {
 		s.builtins = append(s.builtins, c.Proc)

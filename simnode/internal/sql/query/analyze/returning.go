@@ -3,6 +3,7 @@ package analyze
 import (
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/rewrite"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
@@ -29,7 +30,7 @@ func (s *scope) returningList(items []*item, ts []ast.Target) ([]tree.Expr, []tr
 	if len(ts) == 0 {
 		return nil, nil, nil
 	}
-	if !ts[0].NoBackports {
+	if s.Values.Version >= pgdata.V18 {
 		items = s.withRowVersions(items)
 	}
 	inner := s.with("RETURNING", items)

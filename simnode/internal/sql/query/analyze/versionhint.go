@@ -55,8 +55,8 @@ func (s *scope) withNameHint(err *sqlerr.Error, name string) *sqlerr.Error {
 	switch {
 	case name == "system_user":
 		return grammar.WithKeywordHint(err, name, s.Values.Version)
-	case s.clause == "RETURNING" && (name == "old" || name == "new"):
-		return err.Since(18, strings.ToUpper(name)+" in RETURNING")
+	case s.clause == "RETURNING" && (name == "old" || name == "new") && s.Values.Version < pgdata.V18:
+		return err.SimulatedSince(18, strings.ToUpper(name)+" in RETURNING")
 	}
 	return err
 }
