@@ -40,6 +40,10 @@ type Error struct {
 	MissingSince int
 	// IsOptional marks a missing feature that real servers may lack too: an extension. Clients don't get it.
 	IsOptional bool
+	// IsOwnLimit marks a limit that PostgreSQL doesn't have. Clients don't get it.
+	IsOwnLimit bool
+	// IsOfCheck marks an error that computing a domain's check has raised, other than its violation. Clients don't get it.
+	IsOfCheck bool
 }
 
 // Rival says how far the transaction was that a commit has lost to.

@@ -133,8 +133,9 @@ func clusterable(node *ast.Maintenance, rel *catalog.Relation) error {
 	switch {
 	case rel.Table == nil || !rel.HasRows():
 		return sqlerr.New("42809", "\"%s\" is not a table or materialized view", rel.Name)
+	case node.Using == "" && rel.Table.Index(rel.Table.ClusterOn) == nil:
+		return sqlerr.New("42704", "there is no previously clustered index for table \"%s\"", rel.Name)
 	case node.Using == "":
-		return sqlerr.Unsupported("CLUSTER without USING")
 	case !slices.ContainsFunc(rel.Table.Indexes, func(i catalog.Index) bool { return i.Name == node.Using }):
 		return sqlerr.New("42704", "index \"%s\" for table \"%s\" does not exist", node.Using, rel.Name)
 	}

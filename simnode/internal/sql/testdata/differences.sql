@@ -345,11 +345,6 @@ select log_cnt from receipts
 -- Differs: pg_collation lists no collations of the operating system, and only four of ICU.
 select count(*) from pg_collation where collname = 'de-x-icu'
 
-create table filled (k int); alter table filled add c int default 5
-
--- Differs: every row has the value of an added column, so the catalog doesn't keep it.
-select attmissingval from pg_attribute where attrelid = 'filled'::regclass and atthasmissing
-
 create view tagged as select unnest(array[1, 2]) as tag group by 1
 
 -- Differs: a set-returning function in GROUP BY is written back as a relation of FROM.

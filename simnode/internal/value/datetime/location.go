@@ -91,30 +91,40 @@ type abbreviationUse struct {
 
 // abbreviationUses lists the periods of each of changingZones, the latest first. Its keys are in capitals.
 var abbreviationUses = sync.OnceValue(func() map[string][]abbreviationUse {
-	lastChange := time.Date(2038, time.January, 1, 0, 0, 0, 0, time.UTC) // later ones only repeat a rule
 	uses := map[string][]abbreviationUse{}
 	for abbrev, name := range changingZones {
-		abbrev = strings.ToUpper(abbrev)
-		zone := FindZone(name)
-		for at := lastChange; zone != nil; {
-			start, _ := at.In(zone).ZoneBounds()
-			if shown, offset := at.In(zone).Zone(); shown == abbrev {
-				uses[abbrev] = append(uses[abbrev], abbreviationUse{start, offset})
-			}
-			if start.IsZero() {
-				break
-			}
-			at = start.Add(-time.Second)
+		if zone := FindZone(name); zone != nil {
+			uses[strings.ToUpper(abbrev)] = usesIn(zone, strings.ToUpper(abbrev))
 		}
 	}
 	return uses
 })
 
+// usesIn lists the periods in which a zone had an abbreviation, the latest first.
+func usesIn(zone *time.Location, abbrev string) (uses []abbreviationUse) {
+	lastChange := time.Date(2038, time.January, 1, 0, 0, 0, 0, time.UTC) // later ones only repeat a rule
+	for at := lastChange; ; {
+		start, _ := at.In(zone).ZoneBounds()
+		if shown, offset := at.In(zone).Zone(); shown == abbrev {
+			uses = append(uses, abbreviationUse{start, offset})
+		}
+		if start.IsZero() {
+			return uses
+		}
+		at = start.Add(-time.Second)
+	}
+}
+
 // abbreviatedAt is the offset that an abbreviation had in its zone at an instant: that of
 // the last use of it before, or of its first use, or else the zone's own at that local time, which
 // in an hour that comes twice is the later one, as in PostgreSQL.
 func abbreviatedAt(at time.Time, abbrev string, zone *time.Location) int {
-	uses := abbreviationUses()[abbrev]
+	var uses []abbreviationUse
+	if zone.String() == changingZones[strings.ToLower(abbrev)] {
+		uses = abbreviationUses()[abbrev]
+	} else { // the session's zone
+		uses = usesIn(zone, abbrev)
+	}
 	for i, use := range uses {
 		if !use.start.After(at) || i == len(uses)-1 {
 			return use.offset

@@ -12,6 +12,7 @@ type Env struct {
 	Location *time.Location // of the session, never nil
 	Now      time.Time      // for 'now' and 'today'; zero is the Unix epoch
 	Order    DateOrder
+	Version  int // the major version of PostgreSQL; 0 means 15
 }
 
 // kind is the type that is read, as error messages name it.
@@ -91,6 +92,9 @@ func (r *clockReading) read() error {
 		}
 		r.given |= said
 		r.timeOnly = wanted == givenTime
+	}
+	if r.special == "+infinity" && r.env.Version >= 16 {
+		r.special = "infinity"
 	}
 	if r.special == "+infinity" || r.given&givenShift != 0 && (r.given&givenZone == 0 || r.zone != nil) {
 		return r.invalid()

@@ -11,6 +11,10 @@ import (
 
 // word reads a word. Abbreviations of zones come before everything else.
 func (r *clockReading) word(f interval.Field, rest []interval.Field) (given, error) {
+	if r.env.usesAbbreviation(f.Text) {
+		r.abbrev, r.zone = strings.ToUpper(f.Text), r.env.Location
+		return givenZone, nil
+	}
 	if seconds, ok := fixedZones[f.Text]; ok {
 		r.offset = seconds
 		return givenZone, nil
@@ -136,10 +140,23 @@ func unknownZone(name string) error {
 	return sqlerr.New("22023", "time zone \"%s\" not recognized", name)
 }
 
+// usesAbbreviation reports whether a word in small letters is an abbreviation of the session's zone, which comes
+// before the general ones since version 18: IST is India's time in Asia/Kolkata, and elsewhere Israel's.
+func (e Env) usesAbbreviation(word string) bool {
+	notLetter := func(r rune) bool { return r < 'a' || r > 'z' }
+	if e.Version < 18 || e.Location == time.UTC || len(word) < 3 || word == "utc" || strings.ContainsFunc(word, notLetter) {
+		return false
+	}
+	return usesIn(e.Location, strings.ToUpper(word)) != nil
+}
+
 // zoneNamed finds what AT TIME ZONE takes: an abbreviation or a name. abbrev is set if the
 // zone only explains it.
-func zoneNamed(name string) (zone *time.Location, abbrev string, err error) {
+func (e Env) zoneNamed(name string) (zone *time.Location, abbrev string, err error) {
 	low := strings.ToLower(name)
+	if e.usesAbbreviation(low) {
+		return e.Location, strings.ToUpper(name), nil
+	}
 	if seconds, ok := fixedZones[low]; ok {
 		return time.FixedZone(name, seconds), "", nil
 	}
@@ -155,8 +172,8 @@ func zoneNamed(name string) (zone *time.Location, abbrev string, err error) {
 }
 
 // ShiftInZone is ShiftTime for an instant, with the days and months of a named zone.
-func ShiftInZone(t time.Time, by interval.Interval, sign int, name string) (any, error) {
-	zone, _, err := zoneNamed(name)
+func (e Env) ShiftInZone(t time.Time, by interval.Interval, sign int, name string) (any, error) {
+	zone, _, err := e.zoneNamed(name)
 	if err != nil {
 		return nil, err
 	}
@@ -164,8 +181,8 @@ func ShiftInZone(t time.Time, by interval.Interval, sign int, name string) (any,
 }
 
 // AtZone gives what a clock in a zone shows at t, as AT TIME ZONE does.
-func AtZone(t time.Time, name string) (any, error) {
-	zone, abbrev, err := zoneNamed(name)
+func (e Env) AtZone(t time.Time, name string) (any, error) {
+	zone, abbrev, err := e.zoneNamed(name)
 	if err != nil {
 		return nil, err
 	}
@@ -180,8 +197,8 @@ func AtZone(t time.Time, name string) (any, error) {
 }
 
 // FromZone gives the time at which a clock in a zone shows t, as AT TIME ZONE does.
-func FromZone(t Timestamp, name string) (any, error) {
-	zone, abbrev, err := zoneNamed(name)
+func (e Env) FromZone(t Timestamp, name string) (any, error) {
+	zone, abbrev, err := e.zoneNamed(name)
 	if err != nil {
 		return nil, err
 	}

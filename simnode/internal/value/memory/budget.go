@@ -71,9 +71,11 @@ func (b *Budget) check(more int64) error {
 		heap = heapBytes()
 	}
 	if used+more > b.limit {
-		return sqlerr.New("53200", "out of memory").
+		err := sqlerr.New("53200", "out of memory").
 			WithDetail("The statement needs more than the %d bytes that it may hold.", b.limit).
 			WithHint("The simulated cluster spills nothing to disk. Config.StatementMemoryBytes, or --statement-memory-mb, sets the limit.")
+		err.IsOwnLimit = true
+		return err
 	}
 	b.next = b.rows + rest + min(b.limit/steps, b.limit-used)
 	if used+more > largeBytes && heap+more > b.others+b.limit+b.limit/8 {

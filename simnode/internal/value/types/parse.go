@@ -54,11 +54,11 @@ func parseText(oid OID, s string, env Env) (Datum, error) {
 	case UUID:
 		return parseUUID(s)
 	case DateOID:
-		return datetime.ParseDate(s, env.dates())
+		return datetime.ParseDate(s, env.Dates())
 	case TimestampOID:
-		return datetime.ParseTimestamp(s, env.dates())
+		return datetime.ParseTimestamp(s, env.Dates())
 	case Timestamptz:
-		return datetime.ParseTimestamptz(s, env.dates())
+		return datetime.ParseTimestamptz(s, env.Dates())
 	case RegclassOID:
 		return parseRegclass(s, env)
 	case VoidOID:

@@ -47,15 +47,16 @@ func Micros(t time.Time) int64 { return datetime.Micros(t) }
 // FromMicros is [datetime.FromMicros].
 func FromMicros(us int64) time.Time { return datetime.FromMicros(us) }
 
-func (e Env) dates() datetime.Env {
-	return datetime.Env{Location: e.location(), Now: e.Now, Order: e.Order}
+// Dates returns what reading a date or the name of a zone depends on.
+func (e Env) Dates() datetime.Env {
+	return datetime.Env{Location: e.location(), Now: e.Now, Order: e.Order, Version: int(e.Version)}
 }
 
 // addTimes adds time, timetz and interval.
 func addTimes() {
 	tables.readers[Time] = reader{
 		text: func(s string, env Env) (Datum, error) {
-			t, err := datetime.ParseClock(s, false, env.dates())
+			t, err := datetime.ParseClock(s, false, env.Dates())
 			return t.Time, err
 		},
 		binary: func(b []byte) (Datum, error) { return interval.DecodeTime(b) },
@@ -64,7 +65,7 @@ func addTimes() {
 		},
 	}
 	tables.readers[Timetz] = reader{
-		text:   func(s string, env Env) (Datum, error) { return datetime.ParseClock(s, true, env.dates()) },
+		text:   func(s string, env Env) (Datum, error) { return datetime.ParseClock(s, true, env.Dates()) },
 		binary: func(b []byte) (Datum, error) { return interval.DecodeTimetz(b) },
 		typmod: func(d Datum, typmod int32, _ bool) (Datum, error) {
 			t := d.(interval.Timetz)

@@ -24,10 +24,10 @@ func (c *command) createExtension(n *ast.CreateExtension) error {
 		return sqlerr.New("42710", "extension \"%s\" already exists", n.Name)
 	}
 	def := pgdata.ExtensionNamed(n.Name)
-	if def == nil {
+	if def == nil || def.DefaultVersion(catalog.ServerVersion(c.Tx)) == "" {
 		return missingExtension("extension \"" + n.Name + "\"")
 	}
-	version, err := extensionVersion(def, n.Version)
+	version, err := c.extensionVersion(def, n.Version)
 	if err != nil {
 		return err
 	}
@@ -57,15 +57,16 @@ func missingExtension(what string) error {
 }
 
 // extensionVersion returns the version to record when a command asks for one, or for none with "".
-func extensionVersion(def *pgdata.Extension, wanted string) (string, error) {
-	if wanted != "" && wanted != def.Version && !def.Placeholder() {
-		return "", missingExtension(fmt.Sprintf("version \"%s\" of extension \"%s\", only \"%s\"", wanted, def.Name, def.Version))
+func (c *command) extensionVersion(def *pgdata.Extension, wanted string) (string, error) {
+	newest := def.DefaultVersion(catalog.ServerVersion(c.Tx))
+	if wanted != "" && wanted != newest && wanted != def.Version && !def.Placeholder() {
+		return "", missingExtension(fmt.Sprintf("version \"%s\" of extension \"%s\", only \"%s\"", wanted, def.Name, newest))
 	}
-	return cmp.Or(wanted, def.Version), nil
+	return cmp.Or(wanted, newest), nil
 }
 
-// updateExtension carries out ALTER EXTENSION … UPDATE. The simulator has one version of each
-// extension, so only a placeholder's version can change.
+// updateExtension carries out ALTER EXTENSION … UPDATE. The simulator has the same objects in each
+// version of an extension, so only the recorded version changes.
 func (c *command) updateExtension(n *ast.UpdateExtension) error {
 	def, installed := &pgdata.Extension{Name: "plpgsql", Version: "1.0"}, catalog.Extension{Version: "1.0"}
 	if n.Name != def.Name {
@@ -75,7 +76,7 @@ func (c *command) updateExtension(n *ast.UpdateExtension) error {
 		}
 		def, installed = pgdata.ExtensionNamed(n.Name), *rel.Extension
 	}
-	version, err := extensionVersion(def, n.Version)
+	version, err := c.extensionVersion(def, n.Version)
 	if err != nil {
 		return err
 	}

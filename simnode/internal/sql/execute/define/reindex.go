@@ -26,6 +26,11 @@ func RebuildIndexes(ctx context.Context, env *dml.Env, tx *mvcc.Txn, n *ast.Main
 	}
 	c := &relation.Command{Ctx: ctx, Env: env, Tx: tx}
 	defer env.Enter(ctx, tx)()
+	if n.Using != "" {
+		if err := markClustered(c, n); err != nil {
+			return err
+		}
+	}
 	var tables []*catalog.Table
 	for _, rel := range maintained(env.Path, tx, n) {
 		if !rel.HasRows() || c.User().RequireMaintain(rel) != nil || !countsRowsOf(n, rel.Table) {
@@ -50,6 +55,18 @@ func RebuildIndexes(ctx context.Context, env *dml.Env, tx *mvcc.Txn, n *ast.Main
 		tx.NextCommand()
 	}
 	return nil
+}
+
+// markClustered notes the index of CLUSTER … USING, for the catalogs and the next CLUSTER.
+func markClustered(c *relation.Command, n *ast.Maintenance) error {
+	t, err := c.FindTable(n.Tables[0].TableName)
+	if err != nil || t.Kind() == catalog.KindPartitioned {
+		return err
+	}
+	return c.Tx.Change(lock.AccessExclusive, func() error {
+		defer c.Tx.NextCommand()
+		return c.MarkClustered(t, n.Using)
+	})
 }
 
 // firesForReindex reports whether PostgreSQL would fire an event trigger for REINDEX, as it does since version 17.

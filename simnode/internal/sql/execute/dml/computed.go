@@ -3,6 +3,7 @@ package dml
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -213,6 +214,9 @@ func (e *Env) checkDomain(t *catalog.Type, d types.Datum) error {
 	}
 	for i, x := range checks.exprs {
 		ok, err := x.Eval(types.Row{d})
+		if raised := (*sqlerr.Error)(nil); errors.As(err, &raised) {
+			raised.IsOfCheck = true
+		}
 		if err != nil {
 			return err
 		}

@@ -55,6 +55,8 @@ type Env struct {
 	// Refreshed is the materialized view that is computed anew, 0 for none: its name means
 	// its query and not its rows.
 	Refreshed uint32
+	// Unreadable has the tables in which PostgreSQL would show a function other rows than the simulator has, during ALTER TABLE.
+	Unreadable []uint32
 	// Temporary is what the session has of temporary relations.
 	Temporary Temporary
 	borrowed  bool // see RunAs

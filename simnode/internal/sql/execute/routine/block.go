@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/plpgsql"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -86,7 +87,9 @@ func (a *activation) declare(v *plpgsql.Variable) error {
 	meta := &a.fn.variables[v.Index]
 	a.vars[v.Index] = nil
 	if v.Cursor != nil {
-		a.vars[v.Index] = types.CursorName(v.Name)
+		if a.values().Version < pgdata.V16 { // later, OPEN gives it a name of its own
+			a.vars[v.Index] = types.CursorName(v.Name)
+		}
 		return nil
 	}
 	if v.Default == nil {
@@ -209,7 +212,7 @@ func (a *activation) guarded(b *plpgsql.Block) (flow, error) {
 		return f, nil
 	}
 	e := (*sqlerr.Error)(nil)
-	if !errors.As(err, &e) || a.ctx.Err() != nil || e.Severity == "FATAL" || e.EscapesHandlers(int(a.values().Version)) {
+	if !errors.As(err, &e) || a.ctx.Err() != nil || e.Severity == "FATAL" || e.IsOwnLimit || e.EscapesHandlers(int(a.values().Version)) {
 		return f, err
 	}
 	i := slices.IndexFunc(b.Handlers, func(h plpgsql.Handler) bool { return handles(h, e.Code) })

@@ -106,6 +106,9 @@ func (a *activation) forQuery(s *plpgsql.ForQuery) (flow, error) {
 		if a.vars[s.Cursor.Index] == nil {
 			defer func() { a.vars[s.Cursor.Index] = nil }()
 		}
+		if a.vars[s.Cursor.Index] == nil { // the name that it gets ends with the loop
+			defer func() { a.vars[s.Cursor.Index] = nil }()
+		}
 		c, err = a.openVariable(plpgsql.Open{Cursor: s.Cursor, Args: s.Args})
 	}
 	if err != nil {

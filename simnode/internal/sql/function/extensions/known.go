@@ -44,10 +44,12 @@ func statistics() table {
 
 // available lists the extensions that the cluster has, with the details of their versions or without.
 func available(details bool) core.Code {
-	return core.Records(func(*core.Context, []types.Datum) [][]types.Datum {
+	return core.Records(func(c *core.Context, _ []types.Datum) [][]types.Datum {
 		rows := [][]types.Datum{{"plpgsql", "1.0", true, true, false, "pg_catalog", nil, pgdata.PlpgsqlDescription}}
 		for _, x := range pgdata.Extensions() {
-			rows = append(rows, []types.Datum{x.Name, x.Version, true, x.Trusted, true, nil, nil, x.Description()})
+			if version := x.DefaultVersion(c.Values.Version); version != "" {
+				rows = append(rows, []types.Datum{x.Name, version, true, x.Trusted, true, nil, nil, x.Description()})
+			}
 		}
 		for i, row := range rows {
 			if !details {

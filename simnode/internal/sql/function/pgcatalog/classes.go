@@ -159,6 +159,21 @@ var sequenceColumns = []catalog.Column{
 	{Name: "is_called", Type: types.Bool, TypMod: types.NoTypmod, NotNull: true},
 }
 
+// missingValue is pg_attribute.attmissingval. It is NULL if the text is no value any more, as for a renamed label.
+func (s *Source) missingValue(t *catalog.Table, column int) types.Datum {
+	if !t.ColumnHasMissing(s.Reader, column) {
+		return nil
+	}
+	c := &t.Columns[column]
+	values := types.Env{Classes: s.Classes, Types: catalog.NewUserTypes(s.Reader, nil), Version: s.version()}
+	base := values.BaseType(c.Type)
+	value, err := types.ParseTextIn(base, types.NoTypmod, c.MissingValue, values)
+	if err != nil {
+		return nil
+	}
+	return types.NewArray(base, []types.Datum{value})
+}
+
 func (s *Source) tableColumns(to *rows, t *catalog.Table) {
 	if t.View == nil || t.View.Materialized {
 		s.systemColumns(to, t.OID)
@@ -176,7 +191,7 @@ func (s *Source) tableColumns(to *rows, t *catalog.Table) {
 		}
 		s.attribute(to, t.OID, number, c, "attinhcount", inherited, "attislocal", !c.Inherited && !t.IsPart(), "attacl", s.acl(c.ACL, t.Owner),
 			"atthasdef", hasDefault(&t.Columns[i]), "attidentity", letter(c.Identity), "attgenerated", generated(c),
-			"atthasmissing", t.ColumnHasMissing(s.Reader, i))
+			"atthasmissing", t.ColumnHasMissing(s.Reader, i), "attmissingval", s.missingValue(t, i))
 	}
 	for ; next <= t.LastNumber; next++ {
 		s.dropped(to, t.OID, next)

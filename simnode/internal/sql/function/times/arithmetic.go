@@ -59,8 +59,8 @@ func arithmetic() map[string]two {
 // zonedArithmetic has date_add and date_subtract with a time zone.
 func zonedArithmetic() map[string]many {
 	shift := func(sign int) many {
-		return func(_ *core.Context, args []types.Datum) (types.Datum, error) {
-			return datetime.ShiftInZone(args[0].(time.Time), args[1].(interval.Interval), sign, args[2].(string))
+		return func(c *core.Context, args []types.Datum) (types.Datum, error) {
+			return c.Values.Dates().ShiftInZone(args[0].(time.Time), args[1].(interval.Interval), sign, args[2].(string))
 		}
 	}
 	return map[string]many{"timestamptz_pl_interval_at_zone": shift(1), "timestamptz_mi_interval_at_zone": shift(-1)}

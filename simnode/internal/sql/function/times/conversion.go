@@ -89,7 +89,7 @@ func zones() map[string]two {
 		},
 		"timetz_zone": func(c *core.Context, l, r types.Datum) (types.Datum, error) {
 			now := c.TxTime
-			shown, err := datetime.AtZone(now, l.(string))
+			shown, err := c.Values.Dates().AtZone(now, l.(string))
 			if err != nil {
 				return nil, err
 			}

@@ -45,11 +45,11 @@ func dates() map[string]two {
 		"float8_timestamptz": func(_ *core.Context, l, _ types.Datum) (types.Datum, error) {
 			return toTimestamp(l.(float64))
 		},
-		"timestamptz_zone": func(_ *core.Context, l, r types.Datum) (types.Datum, error) {
-			return datetime.AtZone(r.(time.Time), l.(string))
+		"timestamptz_zone": func(c *core.Context, l, r types.Datum) (types.Datum, error) {
+			return c.Values.Dates().AtZone(r.(time.Time), l.(string))
 		},
-		"timestamp_zone": func(_ *core.Context, l, r types.Datum) (types.Datum, error) {
-			return datetime.FromZone(r.(types.Timestamp), l.(string))
+		"timestamp_zone": func(c *core.Context, l, r types.Datum) (types.Datum, error) {
+			return c.Values.Dates().FromZone(r.(types.Timestamp), l.(string))
 		},
 	}
 }

@@ -28,25 +28,25 @@ func makers() map[string]many {
 			}
 			return value(t.Time(zone(c)))
 		},
-		"make_timestamptz_at_timezone": func(_ *core.Context, args []types.Datum) (types.Datum, error) {
+		"make_timestamptz_at_timezone": func(c *core.Context, args []types.Datum) (types.Datum, error) {
 			t, err := makeTimestamp(args)
 			if err != nil {
 				return nil, err
 			}
-			return inZone(t, args[6].(string))
+			return inZone(c, t, args[6].(string))
 		},
 		"make_interval": makeInterval,
 	}
 }
 
 // inZone takes the name of a zone, or an offset that counts east of UTC.
-func inZone(t types.Timestamp, name string) (types.Datum, error) {
+func inZone(c *core.Context, t types.Timestamp, name string) (types.Datum, error) {
 	if name == "" || name[0] != '+' && name[0] != '-' {
 		if name != "" && interval.IsDigit(name[0]) {
 			return nil, sqlerr.New("22023", "invalid input syntax for type numeric time zone: \"%s\"", name).
 				WithHint("Numeric time zones must have \"-\" or \"+\" as first character.")
 		}
-		return datetime.FromZone(t, name)
+		return c.Values.Dates().FromZone(t, name)
 	}
 	at, err := types.ParseTextIn(types.Timetz, types.NoTypmod, "00:00"+name, types.Env{})
 	if err != nil {

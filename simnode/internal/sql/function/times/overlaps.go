@@ -95,12 +95,12 @@ func manyArguments() map[string]many {
 	return map[string]many{
 		"timestamp_bin":   binned,
 		"timestamptz_bin": binned,
-		"timestamptz_trunc_zone": func(_ *core.Context, args []types.Datum) (types.Datum, error) {
+		"timestamptz_trunc_zone": func(c *core.Context, args []types.Datum) (types.Datum, error) {
 			t := args[1].(time.Time)
 			if datetime.IsInfinite(t) != 0 {
 				return t, nil
 			}
-			shown, err := datetime.AtZone(t, args[2].(string))
+			shown, err := c.Values.Dates().AtZone(t, args[2].(string))
 			if err != nil {
 				return nil, err
 			}
@@ -111,7 +111,7 @@ func manyArguments() map[string]many {
 			if u, _ := unitNamed(args[0].(string), types.Timestamptz); u < interval.Days {
 				return value(types.Timestamp(datetime.Micros(t) - int64(shown.(types.Timestamp)-cut)).Time(time.UTC))
 			}
-			return datetime.FromZone(cut, args[2].(string))
+			return c.Values.Dates().FromZone(cut, args[2].(string))
 		},
 	}
 }

@@ -352,6 +352,9 @@ func (a *analyzer) defaultOf(t *catalog.Table, i int) (tree.Expr, error) {
 		if c = &part.Columns[i]; c.Identity != 0 && part.HasPlainIdentity(a.Catalog) {
 			return &tree.Const{T: c.Type}, nil
 		}
+		if mayHaveBeenIdentity := c.Identity != 0 || c.NotNull && c.Serial == 0 && c.Default == "" && c.Generated == ""; part.Partition.HadIdentity && mayHaveBeenIdentity {
+			return nil, sqlerr.Unsupported("the default of an identity column that a partition had before it was attached")
+		}
 	}
 	if c.Serial != 0 {
 		if c.Identity == 0 {

@@ -353,6 +353,9 @@ func (s *scope) star(e *ast.Star) ([]tree.Expr, []tree.OutputColumn, error) {
 			continue
 		}
 		matched = true
+		if err := s.requireOwnOrder(it); err != nil {
+			return nil, nil, sqlerr.Placed(err, e.Position())
+		}
 		for i := range it.columns {
 			c := &it.columns[i]
 			if c.hidden {
@@ -366,6 +369,17 @@ func (s *scope) star(e *ast.Star) ([]tree.Expr, []tree.OutputColumn, error) {
 		return nil, nil, sqlerr.New("42601", "SELECT * with no tables specified is not valid").At(e.Position())
 	}
 	return exprs, columns, nil
+}
+
+// requireOwnOrder refuses a star over a table whose columns have another order in PostgreSQL.
+func (s *scope) requireOwnOrder(it *item) error {
+	if it.oid < catalog.FirstUserOID {
+		return nil
+	}
+	if rel, ok := s.Catalog.RelationByOID(it.oid); ok && rel.Table != nil {
+		return rel.Table.RequireOwnOrder("a query")
+	}
+	return nil
 }
 
 // meant adds what was perhaps meant by the name of a column that isn't there: one or two

@@ -392,6 +392,18 @@ func (d *draft) replicaIdentity(a *ast.AlterCommand) error {
 	return nil
 }
 
+// MarkClustered is ALTER TABLE … CLUSTER ON.
+func (c *Command) MarkClustered(t *catalog.Table, index string) error {
+	d, err := c.alter(t)
+	if err != nil {
+		return err
+	}
+	if err := d.clusterOn(index); err != nil || d.ClusterOn == t.ClusterOn {
+		return err
+	}
+	return d.finish()
+}
+
 // clusterOn notes an index for CLUSTER, or none for "".
 func (d *draft) clusterOn(name string) error {
 	if d.ClusterOn = 0; name == "" {

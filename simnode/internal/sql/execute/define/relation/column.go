@@ -73,6 +73,8 @@ func (d *draft) addColumn(def *ast.ColumnDef) error {
 	case def.Generated != nil:
 		// Columns that it reads may come later: see checkGenerated.
 		d.Columns[i].Generated, d.Columns[i].Virtual = def.GeneratedSQL, def.Virtual
+	case def.Default != nil && d.old == nil:
+		d.defaults = append(d.defaults, def)
 	case def.Default != nil:
 		return d.setDefault(i, def.Default, def.DefaultSQL)
 	}
@@ -168,6 +170,9 @@ func serialType(n ast.TypeName) (types.OID, bool) {
 // setDefault gives a column a default. That of a sequence's next value is kept as the
 // sequence, so that it can be renamed.
 func (d *draft) setDefault(i int, e ast.Expr, text string) error {
+	if err := d.storeSequences(); err != nil {
+		return err
+	}
 	column := &d.Columns[i]
 	x, err := d.CheckDefault(column, e)
 	if err != nil {

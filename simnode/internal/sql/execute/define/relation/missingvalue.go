@@ -101,6 +101,9 @@ func (d *draft) planConversion(c *catalog.Column, f fill) error {
 func (d *draft) markMissing(t *catalog.Table, columns []catalog.Column) {
 	for i, f := range d.fills {
 		columns[i].HasMissing = (columns[i].HasMissing || f.missing) && !d.rewritten && t.Kind() == catalog.KindTable
+		if columns[i].HasMissing && f.value != nil {
+			columns[i].MissingValue = types.FormatText(d.Meaning().Values.BaseType(columns[i].Type), f.value, time.UTC)
+		}
 	}
 }
 

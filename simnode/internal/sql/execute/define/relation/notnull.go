@@ -37,6 +37,10 @@ func (d *draft) settleNotNull() error {
 		}
 	}
 	for _, i := range unnamed {
+		// PostgreSQL names the constraint of a new column before it adds the command's checks.
+		if name := d.Name + "_" + d.Columns[i].Name + "_not_null"; d.old != nil && d.fills[i].from < 0 && slices.Contains(d.checks, name) {
+			return sqlerr.New("42710", "constraint \"%s\" for relation \"%s\" already exists", name, d.Name)
+		}
 		if err := d.addNotNull(&d.Columns[i].NotNullConstraint, d.constraintName(d.Columns[i].Name, "not_null")); err != nil {
 			return err
 		}

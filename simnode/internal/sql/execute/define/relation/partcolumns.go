@@ -74,7 +74,7 @@ func partColumn(parent, own catalog.Column) catalog.Column {
 		parent.NotNull, parent.NotNullConstraint = true, own.NotNullConstraint
 	}
 	parent.Comment, parent.ACL, parent.Statistics, parent.Storage = own.Comment, own.ACL, own.Statistics, own.Storage
-	parent.HasMissing = own.HasMissing
+	parent.HasMissing, parent.MissingValue = own.HasMissing, own.MissingValue
 	if ownDefault(&parent) && ownDefault(&own) {
 		parent.Default, parent.Serial = own.Default, own.Serial
 	}

@@ -297,6 +297,24 @@ func (d *draft) addSequence(i int, options []ast.SequenceOption) error {
 	return d.beginSequence(s, o)
 }
 
+// storeSequences stores the new sequences as they are now, so that an expression can name them.
+func (d *draft) storeSequences() error {
+	for _, s := range d.sequences {
+		var err error
+		stored := *s
+		switch rel, ok := d.Tx.RelationByOID(s.OID); {
+		case !ok:
+			err = d.Tx.CreateSequence(d.Ctx, &stored)
+		case rel.Sequence.OwnedByColumn != s.OwnedByColumn: // inherited columns have come before it
+			err = d.Tx.ReplaceSequence(d.Ctx, &stored)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func maxOf(t types.OID) int64 {
 	switch t {
 	case types.Int2:

@@ -66,6 +66,9 @@ func (c *Command) Truncate(n *ast.Truncate) error {
 		if err := c.deleteAll(t); err != nil {
 			return err
 		}
+		if err := c.probeIndexes(t, t.Own().Indexes, listedRows(nil)); err != nil && t.Kind() != catalog.KindPartitioned {
+			return err
+		}
 		if n.Restart {
 			if err := c.restartOwned(t); err != nil {
 				return err

@@ -31,7 +31,7 @@ func (d *draft) callsUserFunction(x tree.Expr) bool {
 	})
 }
 
-// fillsCallUserFunction reports whether a user's function computes values for the old rows.
+// fillsCallUserFunction reports whether a user's function computes values for the old rows. It sets hasStableFill.
 func (d *draft) fillsCallUserFunction() (bool, error) {
 	if !d.moved || d.IsPart() {
 		return false, nil
@@ -48,6 +48,7 @@ func (d *draft) fillsCallUserFunction() (bool, error) {
 			x, _, err = d.conversion(&d.Columns[i], f)
 		}
 		if err != nil || d.callsUserFunction(x) {
+			d.hasStableFill = err == nil && !tree.Volatile(x)
 			return err == nil, err
 		}
 	}
@@ -58,7 +59,11 @@ func (d *draft) fillsCallUserFunction() (bool, error) {
 func (d *draft) showNewColumns() error {
 	kept := slices.IndexFunc(d.fills, func(f fill) bool { return f.from < 0 })
 	partsHaveLostColumns := d.Partition != nil && kept < len(d.old.Columns)
-	if kept < 0 || partsHaveLostColumns {
+	if kept < 0 {
+		return nil
+	}
+	if partsHaveLostColumns {
+		d.unreadable = []uint32{d.OID}
 		return nil
 	}
 	interim, err := d.alter(d.old)
@@ -77,6 +82,9 @@ func (d *draft) showNewColumns() error {
 		interim.fills = append(interim.fills, shown)
 	}
 	interim.moved = true
+	if d.functionView != nil && d.hasStableFill {
+		d.unreadable = d.Parents
+	}
 	d.functionView = nil // it would lack the table's own rows, which are written anew here
 	return interim.store()
 }
@@ -101,6 +109,11 @@ func (d *draft) fillAhead() error {
 	if err != nil {
 		return err
 	}
+	if d.Kind() == catalog.KindPartitioned && d.rewritten && d.hasStableFill && len(d.AllParts(d.Tx)) > 1 {
+		d.unreadable = []uint32{d.OID} // PostgreSQL's function finds no rows in the partitions that are done
+	}
+	defer func(before []uint32) { d.Env.Unreadable = before }(d.Env.Unreadable)
+	d.Env.Unreadable = d.unreadable
 	d.filled = map[txlog.Key]types.Row{}
 	return d.Tx.Each(d.Ctx, d.old, func(key txlog.Key, row types.Row) (err error) {
 		if d.functionView != nil {

@@ -1,0 +1,8 @@
+-- TRUNCATE builds the indexes with the safe search path too.
+create function helper(n int) returns int immutable language sql as 'select n'; create function key(n int) returns int immutable language sql as 'select n'
+
+create table t (n int); create index on t (key(n)); truncate t
+
+create or replace function key(n int) returns int immutable language sql as 'select helper(n)'; insert into t values (1)
+
+truncate t
