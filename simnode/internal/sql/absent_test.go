@@ -74,11 +74,11 @@ func TestAbsentFunctionFailsWhenARowReachesIt(t *testing.T) {
 		assert.Regexp(t, `^function xpath(_exists)?\(text, ?xml\) is not supported by the simulated cluster; .*--postgres`, simbed.Fails(t, conn, "0A000", sql).Message)
 	}
 	simbed.Fails(t, conn, "0A000", "select * from pg_ls_dir('.')")
-	simbed.Fails(t, conn, "0A000", "create table later (id uuid default uuidv4())") // PostgreSQL 15 refuses it too
+	simbed.Fails(t, conn, "42883", "create table later (id uuid default uuidv4())") // as PostgreSQL 15 does
 }
 
-func TestTheReferenceNamesTheMissingSystemViews(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference/sql.md")
+func TestTheListNamesTheMissingSystemViews(t *testing.T) {
+	page, err := os.ReadFile("missing-features.md")
 	require.NoError(t, err)
 	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: refereeVersion}), 1)
 	missing := map[string][]string{}

@@ -17,4 +17,5 @@
 //
 //   - query/plan/match.go: why a query reads the whole table. EXPLAIN shows the plan.
 //   - execute/routine/block.go (guarded): how a missing feature is reported if an exception handler has caught it
+// missing-features.md lists what fails with 0A000.
 package sql

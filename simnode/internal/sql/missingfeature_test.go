@@ -47,6 +47,8 @@ func TestCommandsThatWouldDifferAreRefused(t *testing.T) {
 		counted = `create table p (k int, old int) partition by list (k); create table p1 partition of p for values in (1);
 			create table p2 partition of p default; insert into p values (1), (2);
 			create function seen() returns int immutable language plpgsql as 'begin return (select count(*) from p); end'`
+		cast = `create type size as (n int); create function size_of(j json) returns size return row(json_array_length(j))::size;
+			create cast (json as size) with function size_of`
 		watched = `create table t (n int primary key); create function note() returns event_trigger language plpgsql as 'begin end';
 			create event trigger note on ddl_command_end execute function note()`
 	)
@@ -57,6 +59,7 @@ func TestCommandsThatWouldDifferAreRefused(t *testing.T) {
 		"select s.* from parent p join swapped s using (a)":           {attached, "a query without a list of columns"},
 		"alter table p add n int generated always as (seen()) stored": {counted, "reads p while ALTER TABLE"},
 		"alter table p drop old, add n int default seen() + random()": {counted, "reads p while ALTER TABLE"},
+		"select json_array(1 returning size)":                         {cast, "a cast of your own"},
 		"vacuum full t":                                               {replaced, "duplicates from a replaced function"},
 		"cluster t using by_f":                                        {replaced, "duplicates from a replaced function"},
 		"reindex table t":                                             {watched, "REINDEX while an event trigger"},

@@ -14,4 +14,9 @@
 //
 // Open types.go and procs.go first.
 // version.go has what differs in later versions; see also the callers of catalog.ServerVersion.
+//
+// Versions 16 to 18 keep the messages of 15, most of its built-in objects, and the objects of its extensions. An
+// extension's description is the simulator's own, so a dump's COMMENT ON EXTENSION differs. pg_stat_io is empty, and
+// the row of transaction_timeout in pg_settings lacks its bounds. With 18, a password in MD5 causes no warning, and
+// the system catalogs' own columns have no NOT NULL rows in pg_constraint.
 package pgdata

@@ -24,6 +24,8 @@ const (
 
 // CheckSize returns 54000 if PostgreSQL certainly refuses a row's entry in a B-tree as too large. Any
 // other error is that of the index's expressions. The table must be computed (catalog.Table).
+//
+// Other methods have no limit here, and nor has a non-unique index that only some partitions have.
 func CheckSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 	isBTree := ix.Method == "" || ix.Method == "btree"
 	if !isBTree || !mayBeLarge(ix, row) {

@@ -8,4 +8,7 @@
 // No mutex is held during a wait, and a lock timeout is the caller's context.
 //
 // Open manager.go first, then owner.go, session.go and deadlock.go; lost.go for faults.
+//
+// A writer gets 40001 if it holds FOR SHARE or FOR KEY SHARE on a row that a transaction of another node has
+// meanwhile locked FOR UPDATE and committed.
 package lock

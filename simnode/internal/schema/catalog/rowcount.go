@@ -12,6 +12,9 @@ type RowCount struct {
 }
 
 // CountedRows returns the latest count of a table. Its Rows is pg_class.reltuples, -1 if there is none.
+//
+// ANALYZE, VACUUM, CLUSTER, REINDEX and a new index or key count the rows. An index shows the count of its table, and
+// a partial index 0.
 func CountedRows(r Reader, t *Table) RowCount {
 	options := FindEntry(r, ClassRowCount, "", t.OID).Options
 	build, _ := strconv.Atoi(Option(options, "build"))

@@ -6,4 +6,6 @@
 // says when to go back to them.
 //
 // Open settings.go first, then catalogue.go for the definitions. The tests are in package session.
+//
+// The settings of the planner are checked and shown, and change no plan. escape_string_warning produces no warnings.
 package setting

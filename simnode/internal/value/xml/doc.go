@@ -3,4 +3,7 @@
 // expands an entity and never reads a DTD.
 //
 // Open text.go first.
+//
+// A value has at most 256 levels of elements. The declarations inside a DOCTYPE aren't checked, and a name can have
+// only one colon.
 package xml

@@ -14,6 +14,12 @@ import (
 // Locks". Building or dropping an index writes the table anew here, and so takes EXCLUSIVE at least.
 
 // lockMode gives the mode in which a command locks the tables and sequences that it changes.
+//
+// So FOR UPDATE and the checks of foreign keys wait for CREATE INDEX and ATTACH PARTITION, and for a REINDEX of an
+// index that calls a user's function. Two changes of one object wait for each other, even with GRANT. In REPEATABLE
+// READ, a transaction gets 40001 if it writes to a table that was altered since its snapshot. If one transaction
+// changes a type while another defines an object that uses it, one of them gets 40001 at COMMIT. A node that is cut
+// off refuses schema changes and advisory locks with 40001.
 func lockMode(n ast.Definition) lock.Mode {
 	switch n := n.(type) {
 	case *ast.Grant:

@@ -10,4 +10,7 @@
 //
 // The tables are built once by New and immutable afterwards. Open registry.go
 // first; there is one file per family of functions.
+//
+// A cancel or statement_timeout waits for a built-in function to finish its current value, which can take seconds for
+// megabytes.
 package core

@@ -18,4 +18,9 @@
 //     object;
 //   - in table_constraints and check_constraints before version 18, a constraint_name without table_name
 //     that may be the computed name of a NOT NULL column.
+//
+// The catalogs lack internal triggers, TOAST tables, the partitions' rows of a foreign key, and PostgreSQL's text of
+// system views and built-in functions. pg_locks leaves out indexes, catalogs and modes that a stronger mode covers; a
+// lock without a pid belongs to a commit whose outcome is unknown. pg_current_wal_lsn counts the records that the
+// node has applied, and not bytes.
 package pgcatalog

@@ -38,6 +38,9 @@ func (s *scope) sqlJSON(e *ast.Func) (tree.Expr, error) {
 	if err != nil || x.Type() == json.Returning {
 		return x, err
 	}
+	if _, cast := s.UserCast(x.Type(), json.Returning); cast != nil {
+		return nil, sqlerr.Unsupported("RETURNING of a JSON constructor by a cast of your own")
+	}
 	if json.Returning != types.Bytea && s.Values.CastKind(x.Type(), json.Returning) == types.None {
 		return nil, sqlerr.New("42846", "cannot cast type %s to %s", s.NameOf(x.Type()), s.NameOf(json.Returning))
 	}

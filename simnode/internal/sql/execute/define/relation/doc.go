@@ -6,4 +6,6 @@
 // definitions, does.
 //
 // Open command.go first, then draft.go and table.go.
+//
+// If a change fails for several partitions or keys, the error may name another of them than PostgreSQL's.
 package relation

@@ -45,6 +45,9 @@ func (d *draft) planRewrite() error {
 // planAddition looks at the default of a new column. As in PostgreSQL, it computes one that isn't volatile
 // once, even if the table has no rows. If any command rewrites the table, a stable default is computed again
 // for each row.
+//
+// All partitions get the same value, where PostgreSQL calls a stable function once for each. PostgreSQL 15 refuses a
+// stable default that reads the table if that has heirs, and the simulator accepts it.
 func (d *draft) planAddition(f *fill) error {
 	m := d.Meaning()
 	m.Inline = true

@@ -16,6 +16,9 @@ func (c *Command) notNullIsConstraint() bool { return catalog.ServerVersion(c.Tx
 
 // settleNotNull makes the constraints agree with the columns and with the stored parents. It precedes
 // each storing of a draft whose columns or parents may have changed.
+//
+// ALTER COLUMN … TYPE of a parent may succeed where PostgreSQL refuses it because a partition has its own NOT NULL.
+// After a parent's column is dropped, a child's coninhcount can differ too.
 func (d *draft) settleNotNull() error {
 	var unnamed []int
 	for i := range d.Columns {

@@ -29,6 +29,10 @@ type rowSource func(do func(types.Row) error) error
 
 // ProbeIndexes returns the error with which PostgreSQL would fail to build some indexes of a table, because of
 // its safe search path. A partitioned table has no rows of its own.
+//
+// CREATE INDEX, REINDEX, CLUSTER, VACUUM FULL, ANALYZE, TRUNCATE and an ALTER TABLE that builds an index or rewrites
+// the table do that. A simple SQL function fails even on an empty table, unless it has a composite argument. The safe
+// path doesn't reach statistics on expressions, nor a regclass constant that a materialized view casts to text.
 func (c *Command) ProbeIndexes(t *catalog.Table, indexes []catalog.Index) error {
 	if t.Kind() == catalog.KindPartitioned {
 		return nil

@@ -104,6 +104,9 @@ func (d *draft) interimFill(added *catalog.Column) (fill, error) {
 }
 
 // fillAhead sets draft.filled.
+//
+// While a column is converted, a function that reads the table sees the column's old type. It sees NULL in a column
+// that the same command fills by another function.
 func (d *draft) fillAhead() error {
 	form, err := d.formOfColumns()
 	if err != nil {

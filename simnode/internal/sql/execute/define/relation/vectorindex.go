@@ -16,6 +16,8 @@ var maxIndexedDims = map[types.OID]int32{
 
 // checkVectorKey returns the error that pgvector raises when it builds an index over a key with
 // this operator class, type and modifier. It returns nil for an index of another method.
+//
+// The dimensions are checked at once on a table without partitions, and not again by REINDEX.
 func (d *draft) checkVectorKey(ix *catalog.Index, class string, key types.OID, typmod int32) error {
 	if !ix.Approximate() {
 		return nil
