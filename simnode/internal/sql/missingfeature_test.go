@@ -99,8 +99,8 @@ func TestAHandlerThatCatchesAMissingExtensionCausesAWarning(t *testing.T) {
 
 	const postgis = "create extension postgis"
 	for body, feature := range map[string]string{
-		postgis:           `extension "postgis"`,
-		"select uuidv4()": "uuidv4", // PostgreSQL 15 has the same error
+		postgis:                  `extension "postgis"`,
+		"select random_normal()": "random_normal", // PostgreSQL 15 has the same error
 		"set local client_min_messages = error; " + postgis:                  "postgis",
 		block(postgis + "; exception when feature_not_supported then raise"): "postgis",
 		block(postgis + "; exception when others then raise 'no maps'"):      "postgis",

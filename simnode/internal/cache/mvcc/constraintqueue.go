@@ -79,6 +79,9 @@ func (q *ConstraintQueue) SetTiming(ctx context.Context, constraints []uint32, d
 	return q.runDeferred(ctx, func(d *deferral) bool { return constraints == nil || slices.Contains(constraints, d.constraint) })
 }
 
+// HasDeferred reports whether the transaction has deferred any check or trigger.
+func (q *ConstraintQueue) HasDeferred() bool { return len(q.deferred) > 0 }
+
 // RunDeferred does all that was deferred, in order.
 func (q *ConstraintQueue) RunDeferred(ctx context.Context) error {
 	return q.runDeferred(ctx, func(*deferral) bool { return true })

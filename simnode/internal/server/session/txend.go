@@ -200,6 +200,9 @@ func (m *txManager) checkCommit(ctx context.Context, txn *mvcc.Txn) error {
 // beforeCommit runs deferred triggers and the queries of cursors WITH HOLD, each of which can
 // add to the other.
 func (m *txManager) beforeCommit(ctx context.Context, txn *mvcc.Txn) error {
+	if txn.Constraints.HasDeferred() { // the last statement may have been SET
+		m.env.refreshSettings()
+	}
 	for {
 		if err := txn.Constraints.RunDeferred(ctx); err != nil {
 			return err

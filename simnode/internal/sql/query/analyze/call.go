@@ -48,6 +48,8 @@ func (s *scope) call(e *ast.Func) (tree.Expr, error) {
 	}
 	if f := s.functions[c.Proc]; f != nil && s.Found != nil {
 		s.Found(e.Position(), f.Schema, f.OID)
+	} else if s.Found != nil && c.Proc.Since > pgdata.V16 { // projects have their own functions of such names, as uuidv7
+		s.Found(e.Position(), catalog.SchemaCatalog, c.Proc.OID)
 	}
 	if s.functions[c.Proc] == nil && !slices.Contains(s.builtins, c.Proc) {
 		s.builtins = append(s.builtins, c.Proc)

@@ -373,7 +373,7 @@ func (s *scope) star(e *ast.Star) ([]tree.Expr, []tree.OutputColumn, error) {
 
 // requireOwnOrder refuses a star over a table whose columns have another order in PostgreSQL.
 func (s *scope) requireOwnOrder(it *item) error {
-	if it.oid < catalog.FirstUserOID {
+	if isStoredSQL := !s.FollowsPath && s.Found == nil; isStoredSQL || it.oid < catalog.FirstUserOID {
 		return nil
 	}
 	if rel, ok := s.Catalog.RelationByOID(it.oid); ok && rel.Table != nil {

@@ -103,6 +103,19 @@ func (d *draft) interimFill(added *catalog.Column) (fill, error) {
 	return fill{from: -1, added: added}, nil
 }
 
+func (d *draft) countPartsWithRows() (n int, _ error) {
+	for _, part := range d.AllParts(d.Tx) {
+		rows, err := d.Count(part)
+		if err != nil {
+			return 0, err
+		}
+		if rows > 0 && part.Kind() == catalog.KindTable {
+			n++
+		}
+	}
+	return n, nil
+}
+
 // fillAhead sets draft.filled.
 //
 // While a column is converted, a function that reads the table sees the column's old type. It sees NULL in a column
@@ -112,8 +125,14 @@ func (d *draft) fillAhead() error {
 	if err != nil {
 		return err
 	}
-	if d.Kind() == catalog.KindPartitioned && d.rewritten && d.hasStableFill && len(d.AllParts(d.Tx)) > 1 {
-		d.unreadable = []uint32{d.OID} // PostgreSQL's function finds no rows in the partitions that are done
+	if d.Kind() == catalog.KindPartitioned && d.rewritten && d.hasStableFill {
+		parts, err := d.countPartsWithRows()
+		if err != nil {
+			return err
+		}
+		if parts > 1 { // PostgreSQL's function finds no rows in the partitions that are done
+			d.unreadable = []uint32{d.OID}
+		}
 	}
 	defer func(before []uint32) { d.Env.Unreadable = before }(d.Env.Unreadable)
 	d.Env.Unreadable = d.unreadable
