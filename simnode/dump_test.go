@@ -80,7 +80,7 @@ func TestDumpDescribesTheSchema(t *testing.T) {
 			"table shop.users",
 			"type mood (sad, glad)",
 			"type price",
-			"view big SELECT orders.n FROM orders WHERE ((orders.total)::numeric > (100)::numeric);",
+			"view big SELECT n FROM orders WHERE ((total)::numeric > (100)::numeric);",
 			"view counted SELECT count(*) AS count FROM orders;",
 		}, d.Schema)
 	})

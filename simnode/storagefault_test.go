@@ -193,7 +193,7 @@ func TestZoneAndOneMoreLost(t *testing.T) {
 			_, err = sim.StopStorage(2)
 			require.NoError(t, err)
 			for _, write := range []string{
-				"update t set n = 1", "update t set n = 2", "create table u(id serial)",
+				"update t set n = 1", "update t set n = 2", "create schema u",
 				"insert into t select g, g from generate_series(2, 2000) g",
 			} {
 				e := simbed.Fails(t, conn, "53000", write)

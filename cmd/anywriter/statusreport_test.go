@@ -34,7 +34,7 @@ func TestStatusReport(t *testing.T) {
 		require.Equal(t, "p2c", report.Balancer)
 		text := report.String()
 		require.Less(t, time.Since(began), time.Second)
-		require.Regexp(t, `Up +Writer +a +simnode 15\S* +10.00 ms +\d of 100 +writes\n`, text)
+		require.Regexp(t, `Up +Writer +a +simnode 18\S* +10.00 ms +\d of 100 +writes\n`, text)
 		require.Regexp(t, `Up +ReadOnly +b .* reads\n`, text)
 		require.Regexp(t, `Down +Unknown +c +- +- +- +nothing\n`, text)
 		require.Contains(t, text, "A write would go to "+sim.Node(1).Addr()+".\nA read would go to "+sim.Node(2).Addr()+".\n")

@@ -98,7 +98,7 @@ var layouts = []struct {
 	{"Drizzle", files{
 		"z.sql": "a--> statement-breakpoint\nb;--> statement-breakpoint\n", "y.sql": "c", "x.sql": "no",
 		"meta/_journal.json": "\ufeff" + `{"entries": [{"tag": "z"}, {"tag": "y"}]}`,
-	}, "[a,b] c"},
+	}, "[a,b] [c]"},
 	{"Drizzle", files{"20250101120000_a/migration.sql": "a\n--> statement-breakpoint\nb", "20250101120000_a/snapshot.json": "{}"}, "[a,b]"},
 	{"Diesel", files{
 		"2025-01-01-120000_a/up.sql": "a;b", "20250625_b/up.sql": "c;d", "20250625_b/metadata.toml": "run_in_transaction = false",

@@ -56,7 +56,7 @@ func TestIdentity(t *testing.T) {
 		simbed.Fails(t, a, "42704", "show lc_collate")
 
 		plain := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true}), 1)
-		require.Equal(t, "150000 read committed 0", rows(t, plain, `select current_setting('server_version_num'),
+		require.Equal(t, "180006 read committed 0", rows(t, plain, `select current_setting('server_version_num'),
 			current_setting('transaction_isolation'), count(*) from pg_namespace where nspname = 'sys'`))
 	})
 }

@@ -34,7 +34,7 @@ func TestStoredSQLBesideAChangedType(t *testing.T) {
 	} {
 		for _, order := range [][]string{{c.change, c.use}, {c.use, c.change}} {
 			t.Run(order[0], func(t *testing.T) {
-				simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+				simbed.Virtual(t, simnode.Config{ServerVersion: 15}, func(t *testing.T, sim *simnode.Sim) {
 					first, second := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
 					simbed.Exec(t, first, `create type m as enum ('a'); create type pair as (v m);
 					create function f() returns m immutable language sql as 'select enum_first(null::m)'`)

@@ -121,7 +121,7 @@ type Fault struct {
 }
 
 // The versions of a token. Version 2 adds endings and Together, version 3 Timeout, version 4 DSQL's faults,
-// and version 5 ClosesIdle. A plan gets the lowest version that can express it. docs/reference/explore.md
+// and version 5 ClosesIdle. A plan gets the lowest version that can express it. doc.go
 // describes the format.
 const (
 	tokenV1 = "v1"

@@ -32,7 +32,6 @@ func TestRefusalsNameTheFeature(t *testing.T) {
 		"create server s foreign data wrapper w":                "CREATE SERVER",
 		"create type shell":                                     "CREATE TYPE of a base type or a shell type",
 		"drop operator class c using btree":                     "DROP OPERATOR CLASS",
-		"grant a to b granted by c":                             "GRANT … GRANTED BY",
 		"grant set on parameter work_mem to r":                  "GRANT or REVOKE ON PARAMETER",
 		"select * from t tablesample system (1) repeatable (2)": "TABLESAMPLE … REPEATABLE",
 		"select * from xmltable('/a' passing x columns a int)":  "XMLTABLE",
