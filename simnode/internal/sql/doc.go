@@ -11,11 +11,11 @@
 //
 // The catalogs of each later version are those of the one before with a difference, such as
 // base/pgdata/data/16. "bash .ci/run pg18" compares them with servers, and runs the scripts of
-// testdata/sessions17 and sessions18 on both.
+// testdata/sessions16 to sessions18 on both.
 //
 // Where to look:
 //
 //   - query/plan/match.go: why a query reads the whole table. EXPLAIN shows the plan.
 //   - execute/routine/block.go (guarded): how a missing feature is reported if an exception handler has caught it
-// missing-features.md lists what fails with 0A000.
+//   - missing-features.md: what fails with 0A000.
 package sql

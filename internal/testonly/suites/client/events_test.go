@@ -120,7 +120,7 @@ func TestStatsSayWhereWorkGoes(t *testing.T) {
 		var got []string
 		for _, n := range l.c.Stats().Nodes {
 			got = append(got, fmt.Sprintf("%s writes=%t reads=%t err=%t", n.Zone, n.GetsWrites, n.GetsReads, n.Err != nil))
-			require.True(t, strings.HasPrefix(n.Version, "15"), n.Version)
+			require.True(t, strings.HasPrefix(n.Version, "18"), n.Version)
 		}
 		require.Equal(t, []string{
 			"a writes=true reads=false err=false", "b writes=false reads=true err=false", "c writes=false reads=false err=true",
