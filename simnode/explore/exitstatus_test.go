@@ -346,7 +346,7 @@ func TestAnOlderBaselineOnlyShowsWhatNewRulesFind(t *testing.T) {
 			require.Nil(t, r.Finding, r.String())
 			require.Len(t, r.Advisory, 1, r.String())
 			require.Contains(t, r.String(), r.Advisory[0].Replay)
-			require.Equal(t, []string{r.Advisory[0].ID, report.KeyOrderID}, baselineOf(t, r), "this report accepts it")
+			require.Equal(t, []string{r.Advisory[0].ID, report.KeyOrderID, "v10 on PostgreSQL 15"}, baselineOf(t, r), "this report accepts it")
 		})
 	}
 }
