@@ -122,7 +122,7 @@ func TestNoAcceptedFindingHidesARemovedTransaction(t *testing.T) {
 				return with(cfg, test.change)
 			}
 			before, _ := sweep(t, config("begin", debit, credit, "commit"))
-			require.Contains(t, fmt.Sprint(before.IDs()), "v9 "+accepted)
+			require.Contains(t, fmt.Sprint(before.IDs()), "v10 "+accepted)
 			cfg := config(debit, credit)
 			cfg.BaselineReports = []*report.Report{before}
 			r, findings := sweep(t, cfg)
@@ -150,8 +150,8 @@ func TestDamageDependsNeitherOnTheClockNorOnTheServer(t *testing.T) {
 			change(t, &cfg)
 			r, _ := sweep(t, cfg)
 			require.ElementsMatch(t, []string{
-				"v9 ignored error: POST /transfer: update users; damages users.points",
-				"v9 half done: POST /transfer; damages commit#2, commit#3, notes, users, wallets",
+				"v10 ignored error: POST /transfer: update users; damages users.points",
+				"v10 half done: POST /transfer; damages commit#2, commit#3, notes, users, wallets",
 			}, r.IDs(), r.String())
 		})
 	}
@@ -167,7 +167,7 @@ func TestANoteListsTheAcceptedBugsThatAreFixed(t *testing.T) {
 	}
 	before, _ := sweep(t, config("try "+debitUser))
 	note := []string{"A complete search no longer finds these entries of the baseline. Write it again, so that they can't return: " +
-		`"v9 ignored error: POST /a: update users; damages users.points".`}
+		`"v10 ignored error: POST /a: update users; damages users.points".`}
 	for name, test := range map[string]struct {
 		cfg  explore.Config
 		want []string

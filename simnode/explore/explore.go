@@ -70,7 +70,9 @@ func run(ctx context.Context, cfg Config, scope *scratchdb.Scope) (r *report.Rep
 		first := newSimulated(cfg)
 		first.cluster.Image, first.watch = cfg.Image, cfg.watch
 		first.missing = &missingfeature.Log{Known: cfg.knownMissing}
-		r, err = exploreOn(ctx, first, cfg, replay)
+		if r, err = exploreOn(ctx, first, cfg, replay); r != nil {
+			r.ServerVersion = cfg.recordedVersion()
+		}
 		return r, withMissingFeatures(r, err, first.missing.Features())
 	}
 	owner, err := scratchdb.Open(ctx, cfg.Postgres, "explore")
