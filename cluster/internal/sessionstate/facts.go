@@ -93,7 +93,7 @@ const (
 
 func (f *Facts) level() Level {
 	placesWork := f.Event == BeforeStatement || f.Event == BeforeSend
-	if placesWork && f.Use.RanForEffect && !f.Use.Inherited {
+	if placesWork && f.Use.RanFunction && !f.Use.Inherited {
 		return HasState
 	}
 	return f.Use.Level(f.InTx)

@@ -91,7 +91,7 @@ func (l *Lease) readRecord(ctx context.Context) error {
 func (l *Lease) WhyNotWriter() error {
 	t := l.Node.topology
 	if v := t.view.Load(); v.elects && !v.oneWriterPending {
-		return fmt.Errorf("the one writer is %s, but the session has state on %s, such as a setting or a transaction; write on another connection",
+		return fmt.Errorf("the one writer is %s, but the session has state on %s, such as a setting, a transaction or what your function may have left; write on another connection",
 			v.elected.Writer, l.Node.addr)
 	}
 	return t.electionError(0, nil)

@@ -36,7 +36,8 @@ const (
 	// setTenantSQL is followed by a name.
 	setTenantSQL = "set app.tenant = "
 	// callSQL calls a function of the program, which may leave state.
-	callSQL = "select set_tenant()"
+	callSQL        = "select set_tenant()"
+	writingCallSQL = "insert into audit select set_tenant()"
 	// lockSQL never waits.
 	lockSQL   = "select pg_advisory_lock(1)"
 	unlockSQL = "select pg_advisory_unlock_all()"
@@ -346,7 +347,7 @@ func sessionStatement(sql string) *fakeStatement {
 		return command("SET", func(s *fakeSession) { s.hasTimeout = true })
 	case strings.HasPrefix(sql, setTenantSQL):
 		return command("SET", func(s *fakeSession) { s.tenant = sql[len(setTenantSQL):] })
-	case sql == callSQL:
+	case sql == callSQL, sql == writingCallSQL:
 		return command("SELECT 0", func(*fakeSession) {})
 	case sql == lockSQL:
 		return command("SELECT 0", func(s *fakeSession) { s.hasLock = true })
