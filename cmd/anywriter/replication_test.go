@@ -57,11 +57,27 @@ func TestTablesMadeAfterTheSubscriptions(t *testing.T) {
 	_, stdout, _ = command(t, "status", "--timeout=1m", app)
 	assert.Regexp(t, `Up +Writer .* writer\n.*Up +Reserve .*  reserve`, stdout)
 
+	runScript(t, servers[0], "alter publication p set (publish = 'insert')")
+	expectOf(t, statusAndDoctor, app, exitOK, `(?i)warning.*publication p leaves out`)
+
 	// A table that a publication leaves out may be meant to stay on its server, but not all tables.
 	runScript(t, servers[0], "begin; drop publication p; create publication p for table accounts; commit")
 	expectOf(t, statusAndDoctor, app, exitOK, `(?i)warning.*publishes .*public."Ledger"`)
 	runScript(t, servers[0], "alter publication p drop table accounts")
 	expectOf(t, statusAndDoctor, app, exitFailed, `(?i)problem.*publishes .*public."Ledger", public.accounts`)
+}
+
+func TestMeshThatLacksASubscription(t *testing.T) {
+	servers := startPublishers(t, 3)
+	subscribeAll(t, servers[:2])
+	dsn := drivertest.Listed(servers, "engine=mesh", "user=app")
+	expectOf(t, statusAndDoctor, dsn, exitOK, "hasn't joined")
+	subscribe(t, servers[0], servers[2])
+	subscribe(t, servers[1], servers[2])
+	subscribe(t, servers[2], servers[1])
+	expectOf(t, statusAndDoctor, dsn, exitFailed, "(?s)"+servers[2].Addr()+".*It has no subscription to "+servers[0].Addr()+", so")
+	subscribe(t, servers[2], servers[0])
+	expectOf(t, statusAndDoctor, dsn, exitOK, "")
 }
 
 func TestTablesOutsideOfReplicationSets(t *testing.T) {

@@ -74,6 +74,7 @@ func CheckTables(ctx context.Context, query Query, c Cluster) (Catalogs, Finding
 		offers[provider.Server] = offer
 		if c.IsMesh {
 			f.addUnpublished(addr, offer, remedy)
+			f.addPartial(provider, slices.Concat(all.PublicationsInUse(provider)...))
 		}
 	}
 	for _, subscriber := range all {
@@ -128,6 +129,16 @@ func (f *Findings) addUnpublished(addr string, offer publishing, remedy string) 
 		f.problem(addr, what, remedy)
 	default:
 		f.warn(addr, what, "Ignore this if they should stay on their server. "+remedy)
+	}
+}
+
+// addPartial only warns, because a table without a key can be published only for INSERT.
+func (f *Findings) addPartial(provider Catalog, inUse []string) {
+	for _, name := range provider.Partial {
+		if slices.Contains(inUse, name) {
+			f.warn(provider.Server.Addr, "Its publication "+name+" leaves out INSERT, UPDATE or DELETE.",
+				"Unless its tables never get such changes, run: ALTER PUBLICATION "+name+" SET (publish = 'insert, update, delete, truncate').")
+		}
 	}
 }
 

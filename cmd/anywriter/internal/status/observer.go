@@ -200,6 +200,7 @@ func (o *Observer) reportOf(ctx context.Context, stats cluster.Stats, limit time
 	}
 	all.Wait()
 	r.addRecords(records)
+	r.add(replication.CheckLinks(r.members(records)))
 	_, findings := replication.CheckTables(ctx, o.queryValue, r.cluster())
 	r.add(findings)
 	return r

@@ -2,6 +2,7 @@ package status
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/replication"
 	"github.com/anywriter/anywriter/internal/engine"
+	"github.com/anywriter/anywriter/internal/meshrecord"
 )
 
 // Findings says why commits wait or changes don't replicate.
@@ -67,6 +69,18 @@ func (r Report) cluster() replication.Cluster {
 		}
 	}
 	return c
+}
+
+// members returns the primaries of a mesh. records has an entry for each node, which may be nil.
+func (r Report) members(records []*meshrecord.Report) (members []replication.Member) {
+	for i, record := range records {
+		if n := r.Nodes[i]; record != nil {
+			members = append(members, replication.Member{
+				Addr: n.Addr, IsWritable: n.Role == cluster.RoleWriter, Feeds: record.Feeds, Slots: slices.Collect(maps.Keys(record.Slots)),
+			})
+		}
+	}
+	return members
 }
 
 // CheckCommits finds the commits that wait for a standby. limit is the time for the servers' answers.
