@@ -66,7 +66,7 @@ func measureOccupancy(t testing.TB, s fleetServers, f *fleet) (o occupancy) {
 }
 
 // BenchmarkFleet compares many instances of a program on the driver and on pgx's stdlib, and prints the
-// figures of "A fleet" in docs/benchmarks.md. It takes about four minutes:
+// figures of "A fleet" in figures.md. It takes about four minutes:
 //
 //	go test ./driver -run '^$' -bench Fleet -benchtime 1x -v
 //

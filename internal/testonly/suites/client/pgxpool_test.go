@@ -235,7 +235,7 @@ func TestPgxpoolRunTxRetries(t *testing.T) {
 	})
 }
 
-// The README and the guide give these figures.
+// The guide gives these figures.
 func TestStatOfFullPrimary(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true})
