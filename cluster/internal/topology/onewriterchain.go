@@ -2,99 +2,79 @@ package topology
 
 import (
 	"context"
-	"slices"
 	"strconv"
 	"time"
 
-	"github.com/anywriter/anywriter/internal/dsn"
+	"github.com/jackc/pgx/v5"
+
 	"github.com/anywriter/anywriter/internal/meshrecord"
-	"github.com/anywriter/anywriter/internal/sliceset"
 )
 
 // This file tells the middle of a one-way chain of pglogical or Spock from a member of a mesh, while other listed
 // hosts haven't answered.
 //
 // Both read a slot and provide one, and no name or catalog says which server reads a slot. So the missing hosts
-// count as its peers, and the writes wait, unless its links all work and one of two things accounts for those hosts:
-// it has an idle physical slot for each, as for a standby under Patroni, or its catalog names other providers.
+// count as its peers, and the writes wait, unless its links all work and one of two things shows otherwise. It has
+// an idle physical slot for each missing host, as for a standby under Patroni. Or its subscriptions have the default
+// of forward_origins, with which a peer would send its own changes back.
+//
+// The providers' addresses in the catalog prove nothing, because the program may list a provider by its proxy.
 
-// chainSQL counts the idle physical slots, and says whether the role may run engine.Members.Query. A refusal of that
-// query would be in the server's log.
+// chainSQL counts the idle physical slots, and names the extension's schema if the role may read its subscriptions.
+// A refusal of that query would be in the server's log.
 const chainSQL = "select (select pg_catalog.count(*) from pg_catalog.pg_replication_slots s where s.slot_type = 'physical' and not s.active), " +
-	"pg_catalog.bool_and(pg_catalog.has_schema_privilege(n.oid, 'usage') and pg_catalog.has_table_privilege(c.oid, 'select')) " +
-	"from pg_catalog.pg_class c join pg_catalog.pg_namespace n on n.oid = c.relnamespace where n.nspname in ('pglogical', 'spock') " +
-	"and c.relname in ('node', 'node_interface', 'local_node', 'subscription', 'local_sync_status')"
+	"(select n.nspname from pg_catalog.pg_class c join pg_catalog.pg_namespace n on n.oid = c.relnamespace " +
+	"where n.nspname in ('pglogical', 'spock') and c.relname = 'subscription' " +
+	"and pg_catalog.has_schema_privilege(n.oid, 'usage') and pg_catalog.has_table_privilege(c.oid, 'select') limit 1)"
 
 // lookForChain sets nodestate.Evidence.IsChain in a probe that has brought a report.
 func (e *elector) lookForChain(ctx context.Context, n *Node, c *inspector) error {
 	e.mu.Lock()
-	feeds, evidence := e.member(n).relayedFeeds, e.verdict.Evidence
+	relays, evidence := e.member(n).relays, e.verdict.Evidence
 	e.mu.Unlock()
 	isDecided := evidence.HasTable || evidence.IsChain || e.topology.settings.Engine != "auto"
-	if feeds == 0 || isDecided {
+	if !relays || isDecided {
 		return nil
 	}
-	var listed []string
 	missing := 0
 	for _, o := range e.topology.all() {
-		listed = append(listed, o.addr)
 		if o != n && o.state().IdentifiedAt.IsZero() {
 			missing++
 		}
 	}
-	members := n.Profile().Members()
-	if missing == 0 || !members.Mesh {
+	if missing == 0 || !n.Profile().Members().Mesh {
 		return nil
 	}
-	results, err := c.exec(ctx, chainSQL)
-	row := onlyRow(results, 0)
-	if err != nil || len(row) != 2 {
-		return err
-	}
-	idleSlots, _ := strconv.Atoi(string(row[0]))
-	isChain := idleSlots >= missing
-	if mayReadCatalog := string(row[1]) == "t"; !isChain && mayReadCatalog {
-		if results, err = c.exec(ctx, members.Query); err != nil {
-			return err
-		}
-		isChain = len(results) == 1 && namesOtherProviders(results[0].Rows, feeds, n.addr, listed)
-	}
+	isChain, err := showsChain(ctx, c, missing)
 	if isChain {
 		e.update(func(time.Time) { e.verdict.Evidence.IsChain = true })
 	}
-	return nil
+	return err
 }
 
-// relayedFeeds returns the number of a server's feeds if it provides changes too, and all its links are connected.
-// Otherwise it returns 0.
-func relayedFeeds(r meshrecord.Report) int {
+// showsChain reports whether a server shows that a number of missing hosts aren't its peers.
+func showsChain(ctx context.Context, c *inspector, missing int) (bool, error) {
+	results, err := c.exec(ctx, chainSQL)
+	row := onlyRow(results, 0)
+	if err != nil || len(row) != 2 {
+		return false, err
+	}
+	idleSlots, _ := strconv.Atoi(string(row[0]))
+	if row[1] == nil || idleSlots >= missing {
+		return idleSlots >= missing, nil
+	}
+	subscriptions := pgx.Identifier{string(row[1]), "subscription"}.Sanitize()
+	results, err = c.exec(ctx, "select pg_catalog.bool_and(coalesce(s.sub_forward_origins = '{all}', false)) from "+subscriptions+" s")
+	row = onlyRow(results, 0)
+	return len(row) == 1 && string(row[0]) == "t", err
+}
+
+// relays reports whether a server both reads and provides changes, and all its links are connected.
+func relays(r meshrecord.Report) bool {
 	for _, slot := range r.Slots {
 		if !slot.Active {
-			return 0
-		}
-	}
-	if len(r.Slots) == 0 || r.Streams < len(r.Feeds) {
-		return 0
-	}
-	return len(r.Feeds)
-}
-
-// namesOtherProviders reports whether the rows of engine.Members.Query have a provider for each feed, and none is
-// listed. That counts only if the catalog spells the server's own address as the program does.
-func namesOtherProviders(rows [][][]byte, feeds int, own string, listed []string) bool {
-	spellsAlike, others := false, 0
-	for _, row := range rows {
-		if len(row) != 5 {
 			return false
 		}
-		switch addrs, isSelf := dsn.Addresses(string(row[0])), string(row[3]) == "t"; {
-		case isSelf:
-			spellsAlike = slices.Contains(addrs, own)
-		case len(addrs) == 0 || sliceset.Overlap(addrs, listed):
-			return false
-		default:
-			others++
-		}
 	}
-	return spellsAlike && others >= feeds
+	return len(r.Slots) > 0 && len(r.Feeds) > 0 && r.Streams >= len(r.Feeds)
 }

@@ -36,16 +36,22 @@ func TestMiddleOfAChainIsNoMesh(t *testing.T) {
 	const patient, beyondDelay = 30 * time.Second, 4 * time.Second
 	standby := pgtest.ReserveAddr(t)
 
-	assert.NoError(t, write("postgres", standby, patient), "the catalog names another provider")
-	assert.ErrorContains(t, write("app:app", standby, beyondDelay), "engine=postgres", "nothing tells it from a mesh of two")
+	assert.ErrorContains(t, write("postgres", standby, beyondDelay), "engine=postgres", "nothing tells it from a mesh of two")
 	assert.NoError(t, write("app:app", standby, patient, "engine=postgres"))
+
+	m.unsubscribe(t, middle, head)
+	middle.exec(t, "select pglogical.create_subscription('default', $1, synchronize_data => false)", head.conninfo())
+	eventually(t, func(t *assert.CollectT) {
+		if !assert.Equal(t, "replicating", value[string](t, middle, "select status from pglogical.show_subscription_status()")) {
+			wakeManager(t, middle)
+		}
+	})
+	assert.NoError(t, write("postgres", standby, patient), "no mesh forwards all origins")
 
 	middle.exec(t, "select pg_create_physical_replication_slot('standby')")
 	assert.NoError(t, write("app:app", standby, patient), "the idle slot accounts for the missing host")
 
-	// Now the head is the middle's only peer, in both directions, and has stopped.
-	m.unsubscribe(t, tail, middle)
-	m.subscribe(t, head, middle, false)
-	require.NoError(t, head.Stop())
-	assert.ErrorContains(t, write("postgres", head.Addr(), beyondDelay), "may be the one writer")
+	require.NoError(t, tail.Stop())
+	middle.await(t, "select not bool_or(active) from pg_replication_slots")
+	assert.ErrorContains(t, write("app:app", tail.Addr(), beyondDelay), "may be the one writer", "the missing host may be the slot's reader")
 }
