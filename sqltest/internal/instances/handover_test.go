@@ -3,6 +3,8 @@ package instances
 import (
 	"context"
 	"database/sql"
+	"errors"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -83,11 +85,11 @@ func TestMeshHandoverBesideOpenTransactions(t *testing.T) {
 		p := startBusyProgram(t, f.job.DSN)
 		setReadOnlyAtOnce(t, f.first)
 		errs := p.awaitHandover(t, f.first)
-		require.NotEmpty(t, errs, "the handover hasn't waited for the open transactions")
-		for _, err := range errs {
-			if driver.OutcomeOf(err) == driver.NotSent { // on a busy machine, a call that was sent may be late too
-				assert.ErrorContains(t, err, "the one writer: ")
-			}
+		// On a busy machine, a deadline may also pass after the call has got its connection.
+		waited := slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return !errors.Is(err, driver.ErrNoNode) })
+		require.NotEmpty(t, waited, "no call has waited for the open transactions: %v", errs)
+		for _, err := range waited {
+			assert.ErrorContains(t, err, "the one writer: ")
 		}
 		writer := f.awaitWriter(t, f.second, f.third)
 		assert.Regexp(t, "writer.*"+writer.Addr(), f.logged())
