@@ -3,6 +3,7 @@ package driver_test
 import (
 	"context"
 	"database/sql"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -116,30 +117,40 @@ var (
 // TestPageLinks checks that the links between the pages lead to a file and, where they
 // name one, to a heading.
 func TestPageLinks(t *testing.T) {
-	for _, pattern := range []string{
-		"../*.md", "../docs/*.md", "../docs/*/*.md", "../docs/internals/adr/*.md",
-		"../internal/engine/*.md", "../simnode/internal/dsql/dialect/*.md", "../sqltest/availability/*.md",
-	} {
-		pages, err := filepath.Glob(pattern)
-		require.NoError(t, err)
-		require.NotEmpty(t, pages)
-		for _, page := range pages {
-			for _, link := range linkTarget.FindAllStringSubmatch(readPage(t, page), -1) {
-				if strings.Contains(link[1], "://") {
-					continue
-				}
-				path, anchor, _ := strings.Cut(link[1], "#")
-				target := page
-				if path != "" {
-					target = filepath.Join(filepath.Dir(page), path)
-				}
-				if _, err := os.Stat(target); !assert.NoError(t, err, page) || anchor == "" {
-					continue
-				}
-				assert.Contains(t, anchors(readPage(t, target)), anchor, "%s links to %s", page, link[1])
+	for _, page := range allPages(t) {
+		for _, link := range linkTarget.FindAllStringSubmatch(readPage(t, page), -1) {
+			if strings.Contains(link[1], "://") {
+				continue
 			}
+			path, anchor, _ := strings.Cut(link[1], "#")
+			target := page
+			if path != "" {
+				target = filepath.Join(filepath.Dir(page), path)
+			}
+			if _, err := os.Stat(target); !assert.NoError(t, err, page) || anchor == "" {
+				continue
+			}
+			assert.Contains(t, anchors(readPage(t, target)), anchor, "%s links to %s", page, link[1])
 		}
 	}
+}
+
+// allPages returns the repository's Markdown files, also those beside the code.
+func allPages(t *testing.T) (pages []string) {
+	t.Helper()
+	require.NoError(t, filepath.WalkDir("..", func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && slices.Contains([]string{".git", "testdata", "node_modules"}, entry.Name()):
+			return filepath.SkipDir
+		case filepath.Ext(path) == ".md":
+			pages = append(pages, path)
+		}
+		return nil
+	}))
+	require.Contains(t, pages, filepath.Join("..", "README.md"))
+	return pages
 }
 
 // anchors returns the names of a page's headings in links.
