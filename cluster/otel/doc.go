@@ -64,3 +64,13 @@
 //
 // [monitoring guide]: https://github.com/anywriter/anywriter/blob/main/docs/guides/monitoring.md
 package otel
+
+// This exporter and that for Prometheus are modules of their own, because their clients have more dependencies than
+// the driver, and most programs use at most one. They use only the public Stats, EventListener.Attempted and
+// EventListener.Calling. The commands status and doctor, and the simulator's page, open the real driver too, so
+// none of them can disagree with it.
+//
+// pgx's tracers can't serve instead: they know neither an attempt's outcome nor the attempts that found no node.
+// The listener is called once, after the attempt, because with a call before it every return in between would have
+// to end the span. So the span of an attempt is created when that has ended, and what pgx's tracers record stands
+// below the operation's span. Without a listener, an attempt pays two atomic loads and no allocation.
