@@ -2,6 +2,7 @@ package explore
 
 import (
 	"context"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 )
@@ -40,6 +41,7 @@ func (e *executor) executeOnce(d database, plan record.Plan) (*record.Run, error
 		return nil, err
 	}
 	e.observer.annotate(run)
+	run.Passwords = slices.Concat(run.Passwords, e.bed.serverPasswords)
 	e.count(run)
 	return run, nil
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/anywriter/anywriter/internal/simsupport/secret"
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -75,6 +77,19 @@ func inheritedSecrets() secret.Known {
 		}
 	}
 	return known
+}
+
+// serverPasswords returns the password of Config.Postgres, which the programs get too. It returns none if that is
+// the user's name, because a hidden name would give it away.
+func (c Config) serverPasswords() []string {
+	if c.Postgres == "" {
+		return nil
+	}
+	server, err := pgconn.ParseConfig(c.Postgres)
+	if err != nil || server.Password == "" || server.Password == server.User {
+		return nil
+	}
+	return []string{server.Password}
 }
 
 func newSecrets(known secret.Known, operations []string) secrets {

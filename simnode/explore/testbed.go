@@ -25,6 +25,8 @@ type testbed struct {
 	ignored *ignoreList
 	// front is the service's address with Config.EachRequest, and otherwise nil.
 	front *runner.Front
+	// serverPasswords is the result of Config.serverPasswords.
+	serverPasswords []string
 
 	runner   *runner.Runner
 	database database
@@ -40,6 +42,7 @@ type testbed struct {
 // openTestbed returns a testbed without a database. The caller closes its runner.
 func openTestbed(ctx context.Context, cfg Config, front *runner.Front) (*testbed, error) {
 	b := &testbed{ctx: ctx, cfg: cfg, front: front, profile: profile.New(), workerProfile: cfg.newWorkerProfile()}
+	b.serverPasswords = cfg.serverPasswords()
 	b.runner = b.newRunner()
 	b.service, _ = b.runner.Subject.(*runner.Service)
 	return b, b.runner.Open()

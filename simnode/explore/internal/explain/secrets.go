@@ -46,6 +46,7 @@ func secretsOf(runs ...*record.Run) secrets {
 		if run.Secrets != nil {
 			s.addCredentials(run)
 		}
+		s.addPasswords(run)
 		for i := range run.Statements[:min(len(run.Statements), maxSteps)] {
 			s.addStatement(&run.Statements[i])
 		}
@@ -97,6 +98,10 @@ func (s secrets) addCredentials(run *record.Run) {
 			s[html.EscapeString(value)], s[markupEscaper.Replace(value)] = true, true
 		}
 	}
+}
+
+// addPasswords adds Run.Passwords.
+func (s secrets) addPasswords(run *record.Run) {
 	for _, password := range run.Passwords {
 		// To hide "admin" where it is a column would give it away, and spoil the statement.
 		isName := slices.ContainsFunc(run.Statements, func(st record.Statement) bool {

@@ -39,7 +39,7 @@ type Run struct {
 	// Secrets has the credentials of recorded requests, and is nil for other programs. A report of such a
 	// run hides all random words too, because the service may have made them credentials.
 	Secrets []string
-	// Passwords has those of Secrets that are passwords. They may be short words.
+	// Passwords has those of Secrets that are passwords, and that of the PostgreSQL server. They may be short words.
 	Passwords []string
 	// LearnedFailures has the responses that count as failures only because they are like one that was learned.
 	LearnedFailures []LearnedFailure
