@@ -166,7 +166,7 @@ func TestANoteListsTheAcceptedBugsThatAreFixed(t *testing.T) {
 		return cfg
 	}
 	before, _ := sweep(t, config("try "+debitUser))
-	note := []string{"A complete search no longer finds these entries of the baseline. Write it again, so that they can't return: " +
+	note := []string{"The search no longer finds these entries of the baseline. Write it again, so that they can't return: " +
 		`"v10 ignored error: POST /a: update users; damages users.points".`}
 	for name, test := range map[string]struct {
 		cfg  explore.Config

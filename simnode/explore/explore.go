@@ -134,6 +134,9 @@ func exploreOn(ctx context.Context, empty database, cfg Config, replay record.Pl
 	}
 	s.report.Runs = s.executor.runs
 	s.report.Notes = s.notes.texts()
+	if s.notes.hasGap() {
+		markIncomplete(&s.report)
+	}
 	s.examiner.rankFindings()
 	if err != nil && ctx.Err() != nil && s.report.Finding != nil {
 		s.report.End = report.Interrupted
@@ -141,19 +144,20 @@ func exploreOn(ctx context.Context, empty database, cfg Config, replay record.Pl
 	return &s.report, err
 }
 
-// withNote adds a note to the error, or else to the report.
-func withNote(r *report.Report, err error, note string) error {
+// withGap adds a note on work that the database has skipped to the error, or else to the report.
+func withGap(r *report.Report, err error, note string) error {
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, note)
 	}
 	r.Notes = append(r.Notes, note)
+	markIncomplete(r)
 	return nil
 }
 
 // withMissingFeatures adds a warning for each feature to the error, or else to the report.
 func withMissingFeatures(r *report.Report, err error, features []string) error {
 	for _, feature := range features {
-		err = withNote(r, err, "In the database, "+missingfeature.Warning(feature)+".")
+		err = withGap(r, err, "In the database, "+missingfeature.Warning(feature)+".")
 	}
 	return err
 }
@@ -163,11 +167,11 @@ func withMissingFeatures(r *report.Report, err error, features []string) error {
 func withRefusals(r *report.Report, err error, reasons []string) error {
 	const refused = "A login or a statement was refused: "
 	if err == nil && len(reasons) > 0 {
-		return withNote(r, nil, refused+strings.Join(reasons, "; ")+".")
+		return withGap(r, nil, refused+strings.Join(reasons, "; ")+".")
 	}
 	for _, reason := range reasons {
 		if err != nil && !strings.Contains(err.Error(), reason) {
-			err = withNote(r, err, refused+reason)
+			err = withGap(r, err, refused+reason)
 		}
 	}
 	return err

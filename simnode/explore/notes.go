@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
 // notes has the notes of a search or of several, one of each kind.
@@ -16,6 +18,8 @@ type note struct {
 	args []any
 	// routes has the routes of a sweep that the note is about.
 	routes []string
+	// isGap is set if the note names something that wasn't tried or compared.
+	isGap bool
 }
 
 // subjects is an argument of a note that lists columns, statements or reasons.
@@ -49,11 +53,23 @@ func (ns *notes) add(format string, args ...any) *note {
 	return n
 }
 
+// addGap is add for something that wasn't tried or compared.
+func (ns *notes) addGap(format string, args ...any) { ns.add(format, args...).isGap = true }
+
+func (ns notes) hasGap() bool { return slices.ContainsFunc(ns, func(n *note) bool { return n.isGap }) }
+
+// markIncomplete keeps a report with a gap from saying that its search is complete.
+func markIncomplete(r *report.Report) {
+	if r.End == report.Complete {
+		r.End = report.Incomplete
+	}
+}
+
 // merge adds the notes of a search that is about a route.
 func (ns *notes) merge(others notes, route string) {
 	for _, other := range others {
 		n := ns.add(other.format, other.args...)
-		n.routes = appendNew(n.routes, route)
+		n.routes, n.isGap = appendNew(n.routes, route), other.isGap
 	}
 }
 

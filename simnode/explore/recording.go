@@ -104,7 +104,7 @@ func (rec *recording) noteClient(recorded recorder.Recording, clientErr error) {
 	if clientErr != nil {
 		lines := strings.Split(strings.TrimSpace(rec.hide(clientErr.Error())), "\n")
 		rec.client, rec.clientOutput = lines[0], strings.Join(lines[max(1, len(lines)-clientOutputLines):], "\n")
-		rec.notes.add("The client has failed, so it may have left requests out: %s.", rec.client)
+		rec.notes.addGap("The client has failed, so it may have left requests out: %s.", rec.client)
 	}
 	if recorded.Dropped > 0 {
 		rec.notes.add("Only the first %d requests were recorded, and %d more weren't. Explore the tests in parts.", recorder.MaxRequests, recorded.Dropped)
@@ -160,7 +160,7 @@ func (b *testbed) checkRecording(rec *recording) error {
 	connected, rec.stopErr = b.service.StopAndDiagnose()
 	if text, _ := b.profile.Health.Exit(); text != "" {
 		rec.breakdown = "the service has died during the recording"
-		rec.notes.add("%s%s", noteOfDeath, strings.Join(strings.Fields(rec.hide(text)), " "))
+		rec.notes.addGap("%s%s", noteOfDeath, strings.Join(strings.Fields(rec.hide(text)), " "))
 	}
 	switch {
 	case rec.history == nil:

@@ -85,7 +85,7 @@ func (s *searcher) explore(sequences []sequence, replay record.Plan) error {
 		return err
 	}
 	if endpoints := oracle.UncomparedCalls(clean); endpoints != nil {
-		s.notes.add("Binary bodies, bodies above 1 MiB and JSON beyond 32 levels aren't compared, in %s.", subjects(endpoints))
+		s.notes.addGap("Binary bodies, bodies above 1 MiB and JSON beyond 32 levels aren't compared, in %s.", subjects(endpoints))
 	}
 	return s.checkHiddenNumbers()
 }
@@ -118,8 +118,8 @@ func (s *searcher) search(clean *record.Run) error {
 	s.noteWorker()
 	gaps := s.gaps(coverage)
 	s.notes.merge(gaps, "")
-	if gaps != nil && s.report.End == report.Complete {
-		s.report.End = report.Incomplete
+	if gaps != nil {
+		markIncomplete(&s.report)
 	}
 	return nil
 }
@@ -290,7 +290,7 @@ func (s *searcher) checkDoubts() error {
 		return errors.New("no verdict: " + strings.Join(reasons, "\n"))
 	}
 	if reasons != nil {
-		s.notes.add("A difference has no verdict: %s", subjects(reasons))
+		s.notes.addGap("A difference has no verdict: %s", subjects(reasons))
 	}
 	return nil
 }
@@ -311,7 +311,7 @@ func (s *searcher) checkHiddenNumbers() error {
 		return errors.New("no verdict: the " + reason)
 	}
 	if names := s.reference.masks.Uncompared(); len(names) > 0 {
-		s.notes.add("Numbers that differ between clean runs aren't compared, in %s.", subjects(names))
+		s.notes.addGap("Numbers that differ between clean runs aren't compared, in %s.", subjects(names))
 	}
 	return nil
 }

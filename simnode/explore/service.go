@@ -73,12 +73,10 @@ func (s *searcher) noteService() {
 	}
 	if sql := s.bed.profile.Origins.Ambiguous(); sql != "" && s.report.Finding == nil {
 		s.notes.add("Requests send %s, or wait for it, but the service also sends it without a request. Some faults and orders may be missing.", quoted(sql))
-		if s.report.End == report.Complete {
-			s.report.End = report.Incomplete
-		}
+		markIncomplete(&s.report)
 	}
 	if sql := s.bed.profile.Origins.Background(); sql != "" {
-		s.notes.add("The service sends statements without a request, such as %s. They meet no fault, and their writes aren't compared.", quoted(sql))
+		s.notes.addGap("The service sends statements without a request, such as %s. They meet no fault, and their writes aren't compared.", quoted(sql))
 	}
 }
 

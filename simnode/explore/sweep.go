@@ -159,6 +159,12 @@ func (s *sweep) addNote(format string, args ...any) {
 	s.report.Notes = append(s.report.Notes, fmt.Sprintf(format, args...))
 }
 
+// addGap is addNote for something that wasn't tried. The report must have its End.
+func (s *sweep) addGap(format string, args ...any) {
+	s.addNote(format, args...)
+	markIncomplete(&s.report)
+}
+
 // replayExperiment makes the run of Config.Replay. It returns an error if the run has no verdict.
 func (s *sweep) replayExperiment(job *testbed) error {
 	replay, _ := experiment.ParseToken(s.cfg.Replay) // it was checked before the service started
@@ -209,12 +215,17 @@ func (s *sweep) conclude() {
 	default:
 		r.End = report.Complete
 	}
+	// The gaps that follow have kept no planned run from being made, so they don't explain a finding's absence.
+	unused := s.baseline.Unused(effectsOf(s.trials), s.isCompleteFor)
+	if s.recording.notes.hasGap() {
+		markIncomplete(r)
+	}
 	s.collect()
 	s.noteRoutesWithoutWrite()
 	s.noteUnracedKeys()
 	r.Notes = append(r.Notes, s.baseline.AmbiguousIDs(effectsOf(s.trials))...)
-	if unused := s.baseline.Unused(effectsOf(s.trials), s.isCompleteFor); len(unused) > 0 {
-		s.addNote("A complete search no longer finds these entries of the baseline. Write it again, so that they can't return: %s.", subjects(unused))
+	if len(unused) > 0 {
+		s.addNote("The search no longer finds these entries of the baseline. Write it again, so that they can't return: %s.", subjects(unused))
 	}
 }
 
@@ -277,19 +288,19 @@ func (s *sweep) checkVerdict() error {
 		baseline = withPresentNames(baseline, r, s.baseline.PresentNames)
 		lines, uncalled := compareCoverage(baseline, r, rec.hide)
 		if lost = appendNew(lost, lines...); uncalled != nil {
-			s.addNote("The client no longer calls these routes of the baseline: %s.", strings.Join(uncalled, ", "))
+			s.addGap("The client no longer calls these routes of the baseline: %s.", strings.Join(uncalled, ", "))
 		}
 		resets := newFailedResets(baseline, r, rec.hide)
 		if !s.cfg.hasBaselineBefore(dedup.VersionOfFailedResets) {
 			lost = appendNew(lost, resets...)
 		} else if resets != nil {
-			s.addNote("The baseline has explored more, which is advisory under its version: %s.", listOf(resets, maxNotedRoutes))
+			s.addGap("The baseline has explored more, which is advisory under its version: %s.", listOf(resets, maxNotedRoutes))
 		}
 	}
 	switch {
 	case r.Finding != nil:
 		if lost != nil {
-			s.addNote("The baseline has explored more: %s.", strings.Join(lost, "; "))
+			s.addGap("The baseline has explored more: %s.", strings.Join(lost, "; "))
 		}
 		return nil
 	case s.stopReason != "":
@@ -376,7 +387,7 @@ func (s *sweep) noteRoutesWithoutWrite() {
 		}
 	}
 	if slices.Sort(names); names != nil {
-		s.addNote("These routes haven't written in the recording, so they weren't raced: %s.", strings.Join(names, ", "))
+		s.addGap("These routes haven't written in the recording, so they weren't raced: %s.", strings.Join(names, ", "))
 	}
 }
 
@@ -390,6 +401,9 @@ func (s *sweep) collect() {
 	}
 	for _, text := range all.texts() {
 		s.addNote("%s", s.recording.hide(text))
+	}
+	if all.hasGap() {
+		markIncomplete(&s.report)
 	}
 }
 

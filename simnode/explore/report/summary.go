@@ -7,8 +7,8 @@ import (
 	"github.com/anywriter/anywriter/internal/plural"
 )
 
-// Incomplete is the End of a search that has nothing left to try, but had to leave something out. The
-// notes say what.
+// Incomplete is the End of a search that has nothing left to try, but hasn't tried or compared
+// something. The notes say what.
 const Incomplete End = "incomplete"
 
 // Summary says in a line how many runs there were, how much they have covered, and how the search has ended.
