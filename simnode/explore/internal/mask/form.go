@@ -263,6 +263,16 @@ func (d Difference) Names() (names []string) {
 	return names
 }
 
+// WholeNames returns those of Names that are no column, in any order.
+func (d Difference) WholeNames() (names []string) {
+	for f := range d.fields() {
+		if f.column == "" {
+			names = append(names, f.String())
+		}
+	}
+	return names
+}
+
 func (d Difference) fields() map[field]bool {
 	dropped := map[field]bool{}
 	remaining := func() Difference { return compareLines(drop(d.run, dropped), drop(d.reference, dropped)) }

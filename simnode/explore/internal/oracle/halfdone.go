@@ -55,6 +55,9 @@ func differsBeyond(d mask.Difference, tables []string) bool {
 // a log from a table of orders.
 var logName = regexp.MustCompile(`(?i:(?:^|[^a-z])(?:logs?|audit(?:s|log)?|history)(?:$|[^a-z]))|[a-z](?:Logs?|History)$`)
 
+// IsNamedLikeLog reports whether a table's name says that it is a log.
+func IsNamedLikeLog(table string) bool { return logName.MatchString(table) }
+
 func (o *Oracle) logsOf(run *record.Run) []string { return LogsOf(run, o.Recording.Logs) }
 
 // LogsOf returns the logs to which a run only adds. If it writes nothing else, they are its work, and no logs.
