@@ -39,8 +39,13 @@ func (o *Oracle) compensations(run, ref *record.Run) map[purpose][]call {
 	}
 	purposes := make([]purpose, len(made))
 	surplus := map[string]int{} // of work, by endpoint
+	usual := map[callKind]*usualCalls{}
 	for i, c := range made {
-		if purposes[i] = o.purposeOf(c, ref); purposes[i] == work {
+		kind := o.kindOf(c)
+		if usual[kind] == nil {
+			usual[kind] = o.usualCalls(kind, ref)
+		}
+		if purposes[i] = o.purposeOf(c, usual[kind]); purposes[i] == work {
 			surplus[c.endpoint]++
 		}
 	}
@@ -88,21 +93,49 @@ const (
 	refund
 )
 
-// purposeOf compares a call with those of the copies that succeed in a reference, and with those of
-// its own copy in the clean run.
-func (o *Oracle) purposeOf(c call, ref *record.Run) purpose {
+// callKind is what the calls that are compared with the same usualCalls have in common.
+type callKind struct {
+	endpoint string
+	undoes   bool
+	copy     int
+}
+
+func (o *Oracle) kindOf(c call) callKind { return callKind{c.endpoint, o.undoes(c), c.Copy} }
+
+// usualCalls has the calls of one kind that a program makes without a failure.
+type usualCalls struct {
+	calls []call
+	// next follows the latest match. A loop makes its calls in the same order in each run, so a search begins there.
+	next int
+}
+
+// usualCalls returns the calls of the copies that succeed in a reference, and those of the kind's own copy in the
+// clean run.
+func (o *Oracle) usualCalls(kind callKind, ref *record.Run) *usualCalls {
 	clean := o.Reference(record.Clean(len(ref.Copies)))
-	usual := slices.DeleteFunc(slices.Concat(callsOf(ref), callsOf(clean)), func(u call) bool {
-		return u.endpoint != c.endpoint || o.undoes(u) != o.undoes(c) ||
-			u.status() != record.Succeeded || u.run != ref && u.Copy != c.Copy
-	})
-	same := func(u call) bool { return o.Masks.Compare(c.outcome(), u.outcome()).Size() == 0 }
+	return &usualCalls{calls: slices.DeleteFunc(slices.Concat(callsOf(ref), callsOf(clean)), func(u call) bool {
+		return u.endpoint != kind.endpoint || o.undoes(u) != kind.undoes ||
+			u.status() != record.Succeeded || u.run != ref && u.Copy != kind.copy
+	})}
+}
+
+func (u *usualCalls) contains(c call, masks *mask.Masks) bool {
+	for i := range u.calls {
+		if at := (u.next + i) % len(u.calls); masks.Compare(c.outcome(), u.calls[at].outcome()).Size() == 0 {
+			u.next = at + 1
+			return true
+		}
+	}
+	return false
+}
+
+func (o *Oracle) purposeOf(c call, usual *usualCalls) purpose {
 	switch {
-	case len(usual) == 0 && o.undoes(c):
+	case len(usual.calls) == 0 && o.undoes(c):
 		return refund
-	case len(usual) == 0:
+	case len(usual.calls) == 0:
 		return notice
-	case c.status() == record.Failed && !o.AllOrNothing && !slices.ContainsFunc(usual, same): // such as a mail that says "failed"
+	case c.status() == record.Failed && !o.AllOrNothing && !usual.contains(c, o.Masks): // such as a mail that says "failed"
 		return notice
 	default:
 		return work

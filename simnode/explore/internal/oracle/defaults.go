@@ -17,11 +17,19 @@ func dropsDefaults(c *comparison) (subject string, ok bool) {
 		return "", false
 	}
 	rows := maps.Clone(c.want.Rows)
-	for key, row := range c.want.Rows {
-		isMissing := !c.got.Rows.HasTable(row.Table.Name) && slices.ContainsFunc(c.Difference.Missing, func(missing record.Row) bool { return missing.Table.Name == row.Table.Name })
-		if isMissing && row.Count > 0 && c.isCreatedAgain(row) {
-			delete(rows, key)
-			subject = max(subject, row.Table.Name)
+	seen := map[string]bool{}
+	for _, missing := range c.Difference.Missing {
+		table := missing.Table.Name
+		if seen[table] {
+			continue
+		}
+		seen[table] = true
+		isCreatedAgain := c.creationTest(table)
+		for key, row := range c.want.Rows {
+			if isCreatedAgain != nil && row.Table.Name == table && row.Count > 0 && isCreatedAgain(row) {
+				delete(rows, key)
+				subject = max(subject, table)
+			}
 		}
 	}
 	c.want.Rows = rows
@@ -32,14 +40,24 @@ func dropsDefaults(c *comparison) (subject string, ok bool) {
 // if the schema doesn't show that its values are defaults.
 const minRoutesOfDefaults = 3
 
-// isCreatedAgain reports whether a later request, or a later run of the program, creates a row of the reference.
-func (c *comparison) isCreatedAgain(row record.Row) bool {
-	lookup, insert := creationOnDemand(c.Reference, row.Table.Name)
-	if insert == nil {
-		return false
+// creationTest returns isCreatedAgain for the rows of a table. It returns nil if the run has rows there, or if the
+// reference doesn't create them on demand.
+func (c *comparison) creationTest(table string) func(record.Row) bool {
+	if c.got.Rows.HasTable(table) {
+		return nil
 	}
+	lookup, insert := creationOnDemand(c.Reference, table)
+	if insert == nil {
+		return nil
+	}
+	others := c.Reference.Rows(len(c.Reference.Commits)).Where(func(other record.Row) bool { return other.Table.Name != table })
+	return func(row record.Row) bool { return c.isCreatedAgain(row, lookup, insert, others) }
+}
+
+// isCreatedAgain reports whether a later request, or a later run of the program, creates a row of the reference.
+// lookup and insert are the results of creationOnDemand, and others has the reference's rows of other tables.
+func (c *comparison) isCreatedAgain(row record.Row, lookup, insert *record.Statement, others record.Delta) bool {
 	defaults, onlyDefaults := c.defaultsOf(row, lookup)
-	others := c.Reference.Rows(len(c.Reference.Commits)).Where(func(other record.Row) bool { return other.Table.Name != row.Table.Name })
 	// The row isn't the purpose of a program that writes other rows too, or that wants its values.
 	isIncidental := len(others) > 0 || slices.ContainsFunc(lookup.Sample.Columns, func(column string) bool { return slices.Contains(defaults, column) })
 	recording := c.oracle.Recording

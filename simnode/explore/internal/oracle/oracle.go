@@ -200,7 +200,7 @@ func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
 		if ref == nil {
 			return Verdict{}, &plan
 		}
-		for _, commits := range ends(run, ref) {
+		for _, commits := range o.likelyEnds(run, ref) {
 			c := o.compare(run, ref, commits)
 			if c.distance() == 0 {
 				if excused = o.objection(run, ref, commits); excused == "" && c.exempted == nil {

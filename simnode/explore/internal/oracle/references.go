@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"cmp"
 	"iter"
 	"maps"
 	"slices"
@@ -54,15 +55,42 @@ func ends(run, ref *record.Run) []int {
 	return all
 }
 
+const (
+	// maxEnds is the number of a reference's states up to which a run is compared with each.
+	maxEnds = 32
+	// nearEnds is how many of the nearest states stand in for more, since an exemption may accept a few rows.
+	nearEnds = 4
+)
+
+// likelyEnds is ends without the states of a long reference that are far from the run's, the nearest first. One
+// comparison costs as much as the whole reference, so a loop of autocommit writes would else take quadratic time.
+func (o *Oracle) likelyEnds(run, ref *record.Run) []int {
+	all := ends(run, ref)
+	if len(all) <= maxEnds || o.compensations(run, ref)[refund] != nil { // refunds may lead back to any state
+		return all
+	}
+	distances := o.Masks.Distances(Outcome(run), ref)
+	offset := func(commits int) int { return max(commits-len(run.Commits), len(run.Commits)-commits) }
+	slices.SortStableFunc(all, func(a, b int) int { return cmp.Or(distances[a]-distances[b], offset(a)-offset(b)) })
+	var likely []int
+	for i, commits := range all {
+		if i < nearEnds || distances[commits] == 0 || offset(commits) <= 1 {
+			likely = append(likely, commits)
+		}
+	}
+	return likely
+}
+
 // absent stands in a plan's Halt, while it is made, for a copy that doesn't take part.
 const absent = -1
 
 // serialPlans gives the plans of the references that a run may end like, the likeliest first.
 func serialPlans(run *record.Run) iter.Seq[record.Plan] {
 	return func(yield func(record.Plan) bool) {
+		order := byEnd(run)
 		for _, halts := range haltsOf(run) {
 			var plan record.Plan
-			present := slices.DeleteFunc(byEnd(run), func(number int) bool { return halts[number] == absent })
+			present := slices.DeleteFunc(slices.Clone(order), func(number int) bool { return halts[number] == absent })
 			for _, number := range present {
 				plan.Halt[number] = halts[number]
 			}
