@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/anywriter/anywriter/cluster"
+	clusterpool "github.com/anywriter/anywriter/cluster/pgxpool"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/simnode/explore"
 )
@@ -25,10 +26,11 @@ type Copy struct {
 	// response is that of the latest Request that has succeeded, or nil.
 	response atomic.Pointer[httpResponse]
 
-	mu    sync.Mutex
-	sql   *sql.DB
-	nodes *cluster.Cluster // of sql
-	pool  *pgxpool.Pool
+	mu          sync.Mutex
+	sql         *sql.DB
+	nodes       *cluster.Cluster // of sql
+	pool        *pgxpool.Pool
+	clusterPool *clusterpool.Pool
 }
 
 // newCopy returns a Copy that is closed when ctx ends. closing counts it until then.
@@ -87,9 +89,23 @@ func (c *Copy) Pool() *pgxpool.Pool {
 	return c.pool
 }
 
+// ClusterPool returns the database by anywriter's own package pgxpool. Each call returns the same pool.
+func (c *Copy) ClusterPool() *clusterpool.Pool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.clusterPool == nil {
+		pool, err := clusterpool.New(context.Background(), c.env.URL+shortLivedSettings)
+		if err != nil {
+			panic(err) // as in SQL
+		}
+		c.clusterPool = pool
+	}
+	return c.clusterPool
+}
+
 func (c *Copy) close() {
 	c.mu.Lock()
-	handle, nodes, pool := c.sql, c.nodes, c.pool
+	handle, nodes, pool, clusterPool := c.sql, c.nodes, c.pool, c.clusterPool
 	c.mu.Unlock()
 	if handle != nil {
 		_ = handle.Close() // its connections are reset already
@@ -97,5 +113,8 @@ func (c *Copy) close() {
 	}
 	if pool != nil {
 		pool.Close()
+	}
+	if clusterPool != nil {
+		clusterPool.Close()
 	}
 }

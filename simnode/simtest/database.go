@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/anywriter/anywriter/cluster"
+	clusterpool "github.com/anywriter/anywriter/cluster/pgxpool"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/simsupport/missingfeature"
@@ -30,8 +31,8 @@ const noSocket = "/simtest/this-DSN-needs-DB.Dial-as-the-dial-function"
 const releaseWait = 2 * time.Second
 
 // DB is the database of one test, on a cluster of its own. All methods are safe for concurrent use. The
-// cluster and all that the methods return are closed when the test ends. A connection of SQL or Pool that
-// was never released fails the test then.
+// cluster and all that the methods return are closed when the test ends. A connection of SQL, Pool or
+// ClusterPool that was never released fails the test then.
 type DB struct {
 	// Sim is the cluster, for faults. A fault of statements or commits that never fires fails the test.
 	Sim *simnode.Sim
@@ -41,10 +42,11 @@ type DB struct {
 	journal  journal
 	attempts *attempts // nil without FailFirstAttempts
 
-	mu    sync.Mutex
-	sql   *sql.DB
-	nodes *cluster.Cluster // of sql
-	pool  *pgxpool.Pool
+	mu          sync.Mutex
+	sql         *sql.DB
+	nodes       *cluster.Cluster // of sql
+	pool        *pgxpool.Pool
+	clusterPool *clusterpool.Pool
 }
 
 // New starts three nodes with a copy of the schema, which may be nil. Inside testing/synctest they run in
@@ -103,11 +105,7 @@ func (db *DB) SQL() *sql.DB {
 	db.mu.Lock()
 	defer db.mu.Unlock()
 	if db.sql == nil {
-		u := db.url()
-		if db.settings.cluster.Postgres != "" {
-			u.RawQuery += "&min_idle=0" // parallel tests share the server's max_connections
-		}
-		cfg, err := driver.ParseConfig(u.String())
+		cfg, err := driver.ParseConfig(db.driverURL())
 		if err != nil {
 			db.t.Fatalf("simtest: %v", err)
 		}
@@ -123,6 +121,25 @@ func (db *DB) SQL() *sql.DB {
 		db.sql = sql.OpenDB(connector)
 	}
 	return db.sql
+}
+
+// ClusterPool returns the database by anywriter's own package pgxpool, for a program that has moved to it from
+// pgx's. It uses all nodes, as SQL does, but the option Driver doesn't apply. Each call returns the same pool.
+func (db *DB) ClusterPool() *clusterpool.Pool {
+	db.t.Helper()
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	if db.clusterPool == nil {
+		cfg, err := clusterpool.ParseConfig(fmt.Sprint(db.driverURL(), "&max_writers=", allWriters))
+		if err == nil {
+			cfg.ConnConfig.DialFunc = db.Dial
+			db.clusterPool, err = clusterpool.NewWithConfig(context.Background(), cfg)
+		}
+		if err != nil {
+			db.t.Fatalf("simtest: %v", err)
+		}
+	}
+	return db.clusterPool
 }
 
 // Pool returns the database by pgx, which connects to the first node that answers. Each call returns the
@@ -173,6 +190,15 @@ func (db *DB) url() *url.URL {
 	return u
 }
 
+// driverURL is url for anywriter's own clients.
+func (db *DB) driverURL() string {
+	u := db.url()
+	if db.settings.cluster.Postgres != "" {
+		u.RawQuery += "&min_idle=0" // parallel tests share the server's max_connections
+	}
+	return u.String()
+}
+
 // Dial connects to an address of DSN or Sim.DSN in memory. It has the signature of pgx's DialFunc.
 func (db *DB) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := db.Sim.Dial(ctx, network, addr)
@@ -202,16 +228,23 @@ func (db *DB) end() {
 
 func (db *DB) closeClients() (err error) {
 	db.mu.Lock()
-	handle, nodes, pool := db.sql, db.nodes, db.pool
+	handle, nodes, pool, clusterPool := db.sql, db.nodes, db.pool, db.clusterPool
 	db.mu.Unlock()
 	if handle != nil {
 		_ = handle.Close() // its connections are reset already, and it doesn't wait for those in use
-		err = closeWhenFree("SQL", nodes.Close, func() bool { return friend.Of(nodes).Busy(nodes) })
+		err = closeCluster("SQL", nodes)
+	}
+	if clusterPool != nil {
+		err = errors.Join(err, closeCluster("ClusterPool", clusterPool.Cluster()))
 	}
 	if pool != nil {
 		err = errors.Join(err, closeWhenFree("Pool", pool.Close, func() bool { return pool.Stat().AcquiredConns() > 0 }))
 	}
 	return err
+}
+
+func closeCluster(name string, c *cluster.Cluster) error {
+	return closeWhenFree(name, c.Close, func() bool { return friend.Of(c).Busy(c) })
 }
 
 // closeWhenFree calls a Close that waits for all connections, and gives up if one stays in use.

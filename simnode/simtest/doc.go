@@ -9,9 +9,10 @@
 //		...
 //	}
 //
-// [DB.SQL] is for database/sql, [DB.Pool] for pgx, and [DB.DSN] for any other client. [Files]
-// builds a schema from SQL files, and [Migrate] builds one with a migration tool. [Explore] runs
-// a function with faults at its statements, and reports what goes wrong.
+// [DB.SQL] is for database/sql, [DB.Pool] for pgx, [DB.ClusterPool] for anywriter's own pgxpool,
+// and [DB.DSN] for any other client. [Files] builds a schema from SQL files, and [Migrate] builds one
+// with a migration tool. [Explore] runs a function with faults at its statements, and reports what
+// goes wrong.
 //
 // The schema is built once for the process, and each test begins with a copy whose cost doesn't
 // depend on the number of rows. Inside [testing/synctest] the cluster runs in virtual time. The
