@@ -15,16 +15,17 @@ const (
 	maxDepth     = 4000
 	weightNested = 4 // parentheses, CASE
 	weightChain  = 2 // operators and the like: a + b + c is a tree as deep as long
+	weightSet    = 1 // UNION and the like, whose operands have no node around them
 
 	// maxFlatBytes is the longest text that cannot reach maxDepth.
 	maxFlatBytes = maxDepth / weightNested
 )
 
-// chainWords make chains of expressions; unionWords of queries and joins, which go
-// on over commas.
+// chainWords make chains of expressions; setWords and JOIN of queries and tables, which
+// go on over commas.
 var (
 	chainWords = " not is isnull notnull collate at in like ilike similar between overlaps operator "
-	unionWords = " union intersect except join "
+	setWords   = " union intersect except "
 	// breakWords end a chain: what stands after them is no deeper for what stood
 	// before. AND and OR make one flat list.
 	breakWords = " and or when then else "
@@ -136,7 +137,11 @@ func (m *depthMeter) word() {
 	case strings.Contains(chainWords, word):
 		m.top().chain += weightChain
 		m.sum += weightChain
-	case strings.Contains(unionWords, word):
+	case strings.Contains(setWords, word):
+		m.breakChain()
+		m.top().unions += weightSet
+		m.sum += weightSet
+	case word == " join ":
 		m.top().unions += weightChain
 		m.sum += weightChain
 	case strings.Contains(breakWords, word):

@@ -54,7 +54,7 @@ func TestDeepTextIsRefusedAndNotFatal(t *testing.T) {
 // What the estimate lets through, both builds of the grammar survive.
 func TestDeepestText(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	for _, n := range []int{maxDepth / weightChain, maxDepth / weightNested, maxDepth/weightNested - 10} {
+	for _, n := range []int{maxDepth / weightSet, maxDepth / weightChain, maxDepth / weightNested, maxDepth/weightNested - 10} {
 		for name, text := range chains(n) {
 			if checkDepth(text) == nil {
 				_, err := Parse(text, pgdata.V15)

@@ -39,18 +39,24 @@ func (c *Compiler) virtualColumn(e *tree.Column) Eval {
 
 // withVirtual returns record, which reads a whole row, with the values of its virtual columns.
 func (c *Compiler) withVirtual(record Eval, columns map[int]*tree.Virtual) Eval {
-	for _, i := range slices.Sorted(maps.Keys(columns)) {
-		before, compute := record, c.virtual(columns[i])
-		record = func(f *Frame) (types.Datum, error) {
-			d, err := before(f)
-			stored, ok := d.(*types.Record)
-			if err != nil || !ok || i >= len(stored.Values) {
-				return d, err
-			}
-			out := &types.Record{Fields: stored.Fields, Values: slices.Clone(stored.Values)}
-			out.Values[i], err = compute(f.Run, stored.Values)
-			return out, err
-		}
+	if len(columns) == 0 {
+		return record
 	}
-	return record
+	positions := slices.Sorted(maps.Keys(columns))
+	computes := make([]func(*Run, types.Row) (types.Datum, error), len(positions))
+	for k, i := range positions {
+		computes[k] = c.virtual(columns[i])
+	}
+	return func(f *Frame) (types.Datum, error) {
+		d, err := record(f)
+		stored, ok := d.(*types.Record)
+		if err != nil || !ok {
+			return d, err
+		}
+		out := &types.Record{Fields: stored.Fields, Values: slices.Clone(stored.Values)}
+		for k := 0; k < len(positions) && positions[k] < len(out.Values) && err == nil; k++ {
+			out.Values[positions[k]], err = computes[k](f.Run, stored.Values)
+		}
+		return out, err
+	}
 }

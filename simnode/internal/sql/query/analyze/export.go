@@ -43,6 +43,10 @@ func Default(c Context, e ast.Expr) (x tree.Expr, slots int, err error) {
 // OverTable analyses an expression that reads the columns of a table's row, which is
 // relation 0. clause names the place in messages.
 func OverTable(c Context, e ast.Expr, t *catalog.Table, clause string) (x tree.Expr, slots int, err error) {
+	return overNamedColumns(t, e, func(t *catalog.Table) (tree.Expr, int, error) { return overTable(c, e, t, clause) })
+}
+
+func overTable(c Context, e ast.Expr, t *catalog.Table, clause string) (x tree.Expr, slots int, err error) {
 	c.FollowsPath = clause == InTransform // the others are stored, or must match an index
 	a := newAnalyzer(c)
 	s := &scope{analyzer: a, query: &tree.Query{}, clause: clause}
@@ -195,7 +199,23 @@ func TypeOIDs(c Context, names []ast.TypeName) ([]types.OID, error) {
 
 // OverRows analyses an expression that reads a row of a table under each of the aliases. The
 // query has these rows as its relations.
-func OverRows(c Context, e ast.Expr, t *catalog.Table, aliases ...string) (tree.Expr, *tree.Query, error) {
+func OverRows(c Context, e ast.Expr, t *catalog.Table, aliases ...string) (x tree.Expr, q *tree.Query, err error) {
+	var used *catalog.Table
+	x, _, err = overNamedColumns(t, e, func(t *catalog.Table) (x tree.Expr, _ int, err error) {
+		used = t
+		x, q, err = overRows(c, e, t, aliases)
+		return x, 0, err
+	})
+	if used != t {
+		columns := columnsOfTable(t)
+		for _, r := range q.Rels {
+			r.Table, r.Columns = t, columns
+		}
+	}
+	return x, q, err
+}
+
+func overRows(c Context, e ast.Expr, t *catalog.Table, aliases []string) (tree.Expr, *tree.Query, error) {
 	s := &scope{analyzer: newAnalyzer(c), query: &tree.Query{}, clause: "expressions"}
 	for _, alias := range aliases {
 		it, err := s.targetItem(t, alias)

@@ -156,10 +156,17 @@ func (s *scope) relOf(t *catalog.Table) (*tree.Rel, error) {
 		}
 		r.Table, r.View, r.Query = nil, t, q
 	}
-	for i, c := range t.Columns {
-		r.Columns = append(r.Columns, tree.OutputColumn{Name: c.Name, Type: c.Type, TypMod: c.TypMod, TableOID: t.OID, Attr: t.Number(i)})
-	}
+	r.Columns = columnsOfTable(t)
 	return r, nil
+}
+
+func columnsOfTable(t *catalog.Table) []tree.OutputColumn {
+	columns := slices.Grow([]tree.OutputColumn(nil), len(t.Columns))
+	for i := range t.Columns {
+		c := &t.Columns[i]
+		columns = append(columns, tree.OutputColumn{Name: c.Name, Type: c.Type, TypMod: c.TypMod, TableOID: t.OID, Attr: t.Number(i)})
+	}
+	return columns
 }
 
 // cte finds a query of WITH by its name, the nearest one.

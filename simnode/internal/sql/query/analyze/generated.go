@@ -22,6 +22,18 @@ func Generation(c Context, t *catalog.Table, i int) (x tree.Expr, slots int, err
 
 // generation analyses text as the value of a column, except for the rows of those parts that have another.
 func generation(c Context, t *catalog.Table, column *catalog.Column, text string, parts []*catalog.Table) (tree.Expr, int, error) {
+	analyse := func(t *catalog.Table) (tree.Expr, int, error) { return generationOver(c, t, column, text, parts) }
+	if len(t.Columns) < wideColumns || len(parts) > 0 {
+		return analyse(t)
+	}
+	e, err := ParseExpr(c, text)
+	if err != nil {
+		return nil, 0, err
+	}
+	return overNamedColumns(t, e, analyse)
+}
+
+func generationOver(c Context, t *catalog.Table, column *catalog.Column, text string, parts []*catalog.Table) (tree.Expr, int, error) {
 	s := &scope{analyzer: newAnalyzer(c), query: &tree.Query{}, clause: InGenerated}
 	it, err := s.targetItem(t, "")
 	if err != nil {

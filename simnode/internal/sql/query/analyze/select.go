@@ -24,13 +24,23 @@ func (s *scope) subquery(n *ast.Select) (*tree.Query, error) { return s.topQuery
 // maxQueryDepth keeps views of views of views from filling the stack.
 const maxQueryDepth = 200
 
+// termsPerQuery is how many terms of a set operation count as one query inside another. A list of terms is a tree
+// as deep as it is long, and the longest one that the grammar takes must fit.
+const termsPerQuery = 25
+
 // topQuery analyses a query with its WITH; keepUnknown leaves literals of the select list
 // without a type, for INSERT and set operations.
 func (s *scope) topQuery(n *ast.Select, keepUnknown bool) (*tree.Query, error) {
-	if s.depth++; s.depth > maxQueryDepth {
+	return s.nestedQuery(n, keepUnknown, termsPerQuery)
+}
+
+// nestedQuery is topQuery for a query that adds so much to the depth.
+func (s *scope) nestedQuery(n *ast.Select, keepUnknown bool, depth int) (*tree.Query, error) {
+	s.depth += depth
+	defer func() { s.depth -= depth }()
+	if s.depth > maxQueryDepth*termsPerQuery {
 		return nil, sqlerr.TooDeep(maxQueryDepth, "queries and views inside each other")
 	}
-	defer func() { s.depth-- }()
 	q := &tree.Query{}
 	inner := &scope{analyzer: s.analyzer, parent: s, query: q, rowsOf: s.rowsOf}
 	if s.query == nil && s.items == nil {

@@ -25,11 +25,11 @@ func (s *scope) setQuery(n *ast.Select) error {
 }
 
 func (s *scope) setOperation(n *ast.SetOperation) (*tree.SetOperation, []tree.OutputColumn, error) {
-	left, err := s.topQuery(n.Left, true)
+	left, err := s.nestedQuery(n.Left, true, 1)
 	if err != nil {
 		return nil, nil, err
 	}
-	right, err := s.topQuery(n.Right, true)
+	right, err := s.nestedQuery(n.Right, true, 1)
 	if err != nil {
 		return nil, nil, err
 	}
