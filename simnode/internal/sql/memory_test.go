@@ -1,6 +1,7 @@
 package sql_test
 
 import (
+	"fmt"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -76,6 +77,7 @@ var greedy = []string{
 	"update w set v = repeat('x', 10000000)",
 	"alter table w alter v type text using repeat('x', 10000000)",
 	"create table big as table many",
+	"select " + strings.Repeat("row(", 30) + "1" + strings.Repeat(")", 30),
 }
 
 func TestStatementsEndAtTheMemoryLimit(t *testing.T) {
@@ -96,6 +98,38 @@ func TestStatementsEndAtTheMemoryLimit(t *testing.T) {
 			simbed.Exec(t, conn, "rollback")
 		}
 		assert.Equal(t, 300, simbed.Ask(t, conn, "select count(*) from w where v = 'v'"))
+	})
+}
+
+// Each level of a row doubles the quotes in the text of the level below.
+func TestTextOfNestedRowsCounts(t *testing.T) {
+	nested := func(levels int, before, after string) string {
+		return strings.Repeat(before, levels) + "1" + strings.Repeat(after, levels)
+	}
+	deep := nested(22, "row(", ")") // 4 MB
+	simbed.Virtual(t, simnode.Config{Nodes: 1, StatementMemoryBytes: 1 << 20}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 1)
+		simbed.Exec(t, conn, "create extension hstore; create type t0 as (v int)")
+		for level := 1; level < 22; level++ {
+			simbed.Exec(t, conn, fmt.Sprintf("create type t%d as (v t%d)", level, level-1))
+		}
+		simbed.Exec(t, conn, "create table checked (v t21 check (v is null))")
+		for _, sql := range []string{
+			"select @", "select length(@::text)", "select length(r::text) from (select @ r offset 0) s", "select array[@]::text[] is null",
+			"select " + nested(11, "array[row(", ")]"), "copy (select @) to stdout", "select length(concat(@))", "select length(concat_ws('', @))",
+			"select length(format('%s', @))", "select length('' || @)", "select length(@ || '')", "select length(quote_literal(@))",
+			"select length(array_to_string(array[@], ''))", "select hstore(@) is null",
+			"select pg_column_size(@)", "do $$ begin raise notice '%', @; end $$", "do $$ declare s text; begin s := @; end $$",
+			"do $$ declare s text; begin select @ into s; end $$",
+			"do $$ declare r record; begin select 1 v into r; for i in 1..22 loop select r v into r; end loop; perform r::text; end $$",
+		} {
+			_, err := conn.Exec(t.Context(), strings.ReplaceAll(sql, "@", deep))
+			assert.Equal(t, "53200", simbed.CodeOf(err), "%s: %.100v", sql, err)
+		}
+		assert.Equal(t, "Failing row contains (...).", simbed.Fails(t, conn, "23514", "insert into checked values ("+deep+")").Detail)
+		assert.Equal(t, "true", simbed.Value(t, conn, "select (length(to_json("+deep+")::text) < 1000)::text"), "JSON has no such text")
+		assert.Equal(t, `("(""(1)"")")`, simbed.Value(t, conn, "select "+nested(3, "row(", ")")+"::text"))
+		simbed.Exec(t, conn, "select "+nested(15, "row(", ")"))
 	})
 }
 

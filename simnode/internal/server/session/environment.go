@@ -60,6 +60,7 @@ func (e *environment) notice(n *sqlerr.Error) {
 func (e *environment) style() Style {
 	style := e.settings.Cached.Style
 	style.Types, style.Version = e.Types(nil), e.cfg.ServerVersion
+	style.Memory = e.Memory
 	if style.Now = e.tx.began; style.Now.IsZero() {
 		style.Now = e.cfg.now()
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -23,6 +24,7 @@ type Style struct {
 	Times       types.TimeStyle // DateStyle and IntervalStyle
 	Now         time.Time       // what 'now' means in a parameter
 	Types       types.UserTypes // those of the last statement
+	Memory      *memory.Budget  // of the statement; may be nil
 }
 
 // AppendText writes a value as text, in the style that the session's settings ask for.
@@ -35,6 +37,10 @@ func (style Style) AppendText(buf []byte, oid types.OID, d types.Datum) ([]byte,
 	case float64:
 		if style.FloatDigits < 1 {
 			return appendRounded(buf, v, style.FloatDigits), nil
+		}
+	case *types.Record, *types.Array:
+		if err := style.Memory.TextFits(d); err != nil {
+			return buf, err
 		}
 	}
 	return types.AppendStyled(buf, oid, d, style.Location, style.Times)

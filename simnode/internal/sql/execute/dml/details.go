@@ -88,6 +88,10 @@ func (r *run) rowText(columns []catalog.Column, row types.Row) string {
 			parts[i] = "null"
 			continue
 		}
+		if r.env.TextFits(d) != nil {
+			parts[i] = "..."
+			continue
+		}
 		parts[i] = types.FormatText(columns[i].Type, d, r.env.Location)
 		if chars := []rune(parts[i]); len(parts[i]) > maxFieldChars && len(chars) > maxFieldChars {
 			parts[i] = string(chars[:maxFieldChars]) + "..."

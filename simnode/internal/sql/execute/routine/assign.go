@@ -39,6 +39,9 @@ func (a *activation) cast(d types.Datum, from, to types.OID, typmod int32) (type
 	if from == to {
 		return types.ApplyTypmod(d, to, typmod, false)
 	}
+	if err := a.env.TextFits(d); err != nil {
+		return nil, err
+	}
 	if env.CastKind(from, to) >= types.Assignment {
 		return types.Cast(d, from, to, typmod, types.Assignment, env)
 	}

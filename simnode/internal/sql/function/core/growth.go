@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"iter"
 	"strconv"
 	"strings"
@@ -107,8 +108,54 @@ func (c *Context) Fits(bytes int64) error {
 	return c.Memory.Fits(bytes)
 }
 
-// CastFits is Fits for a cast that reads a long text as a value of many parts.
+// TextFits is Fits for the texts of some values.
+func (c *Context) TextFits(values ...types.Datum) (err error) {
+	for i := 0; c != nil && i < len(values) && err == nil; i++ {
+		err = c.Memory.TextFits(values[i])
+	}
+	return err
+}
+
+// printsArguments reports whether a function writes arguments of any type as text.
+func printsArguments(p *pgdata.Proc) bool {
+	switch p.Name {
+	case "anytextcat", "textanycat", "concat", "concat_ws", "format", "quote_literal", "quote_nullable", "array_to_string",
+		"hstore", "pg_column_size":
+		return true
+	}
+	return false
+}
+
+// withRoomForTexts makes code ask for the room that the texts of its arguments need.
+func withRoomForTexts(code Code) Code {
+	fn, two := code.Fn, code.Two
+	if two != nil {
+		code.Two = func(c *Context, l, r types.Datum) (types.Datum, error) {
+			if err := c.TextFits(l, r); err != nil {
+				return nil, err
+			}
+			return two(c, l, r)
+		}
+	}
+	if fn != nil {
+		code.Fn = func(c *Context, args []types.Datum) (types.Datum, error) {
+			if err := c.TextFits(args...); err != nil {
+				return nil, err
+			}
+			return fn(c, args)
+		}
+	}
+	return code
+}
+
+// CastFits is Fits for a cast that writes a row or an array as text, or reads a long text as a value of many parts.
 func (c *Context) CastFits(d types.Datum, to types.OID) error {
+	switch d.(type) {
+	case *types.Record, *types.Array:
+		if c != nil && c.Values.Info(cmp.Or(c.Values.Elem(c.Values.BaseType(to)), to)).Category == types.CategoryString {
+			return c.TextFits(d)
+		}
+	}
 	const long = 1 << 12
 	text, _ := d.(string)
 	if document, ok := d.(jsonb.Text); ok {

@@ -75,6 +75,9 @@ func NewRoutine(p *pgdata.Proc, code Code, call Call) *Routine {
 	if needs := growthOf(p); needs != nil {
 		code = bounded(code, needs)
 	}
+	if printsArguments(p) {
+		code = withRoomForTexts(code)
+	}
 	return &Routine{Name: p.Name, OID: p.OID, Volatility: volatility(p.Volatility), Strict: p.Strict, Code: code}
 }
 
