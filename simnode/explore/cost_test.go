@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -58,25 +59,43 @@ func loopConfig(rounds int, step loopStep, onError ...loopStep) explore.Config {
 
 var insertStep = sqlStep("insert into entries (account) values ($1 % 2 + 1)")
 
+var loopSteps = map[string]loopStep{
+	"inserts": insertStep, "updates": sqlStep("update accounts set balance = balance + $1 + 1 where id = 1"), "calls": callStep,
+}
+
+// The allocated bytes stand for the work, so no other test runs beside this one. BenchmarkLoop has the times.
 func TestCostOfALoopIsLinear(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	// maxCostOfTenTimes leaves room for the noise of a measurement. A quadratic cost would be 100.
-	const maxCostOfTenTimes = 25
-	for name, step := range map[string]loopStep{
-		"inserts": insertStep, "updates": sqlStep("update accounts set balance = balance + $1 + 1 where id = 1"), "calls": callStep,
-	} {
+	// maxCostOfTenTimes allows for slices and maps that grow in steps. A quadratic cost would be 100.
+	const maxCostOfTenTimes = 13
+	for name, step := range loopSteps {
 		t.Run(name, func(t *testing.T) {
 			costOfARun := func(rounds int) float64 {
-				began := longtest.CPUTime()
+				var before, after runtime.MemStats
+				runtime.ReadMemStats(&before)
 				r, _ := sweep(t, loopConfig(rounds, step))
+				runtime.ReadMemStats(&after)
 				require.Nil(t, r.Finding, r.String())
 				require.Positive(t, r.Faults)
-				return float64(longtest.CPUTime()-began) / float64(r.Runs)
+				return float64(after.TotalAlloc-before.TotalAlloc) / float64(r.Runs)
 			}
-			small, large := costOfARun(50), costOfARun(500)
-			t.Logf("%.0f and %.0f ms for each run", small/1e6, large/1e6)
+			costOfARun(1) // loads the catalogs
+			small, large := costOfARun(20), costOfARun(200)
 			require.Less(t, large/small, float64(maxCostOfTenTimes))
 		})
+	}
+}
+
+func BenchmarkLoop(b *testing.B) {
+	for name, step := range loopSteps {
+		for _, rounds := range []int{100, 1000} {
+			b.Run(fmt.Sprint(name, "/", rounds), func(b *testing.B) {
+				b.ReportAllocs()
+				for b.Loop() {
+					sweep(b, loopConfig(rounds, step))
+				}
+			})
+		}
 	}
 }
 
