@@ -25,15 +25,22 @@ func addItem(ctx context.Context, pool *pgxpool.Pool) (node, attempts int, err e
 
 func TestClusterPoolUsesAllNodes(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		db, nodes := simtest.New(t, items, simtest.FailFirstAttempts(true)), map[int]bool{}
+		db, nodes := simtest.New(t, items), map[int]bool{}
 		require.Same(t, db.ClusterPool(), db.ClusterPool())
 		for i := 0; len(nodes) < 3; i++ {
 			require.Less(t, i, 1000, "only nodes %v get transactions", nodes)
-			node, attempts, err := addItem(t.Context(), db.ClusterPool())
+			node, _, err := addItem(t.Context(), db.ClusterPool())
 			require.NoError(t, err)
-			require.Equal(t, 2, attempts)
 			nodes[node] = true
 		}
+	})
+}
+
+func TestClusterPoolMeetsFaults(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		_, attempts, err := addItem(t.Context(), simtest.New(t, items, simtest.FailFirstAttempts(true)).ClusterPool())
+		require.NoError(t, err)
+		require.Equal(t, 2, attempts)
 	})
 }
 
