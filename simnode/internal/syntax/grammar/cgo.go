@@ -18,8 +18,8 @@ func parse(text string) (*pgquery.ParseResult, error) {
 	return tree, err
 }
 
-// Deparse writes a tree as text.
-func Deparse(tree *pgquery.ParseResult) (string, error) { return pgquery.Deparse(tree) }
+// deparse writes a tree as text.
+func deparse(tree *pgquery.ParseResult) (string, error) { return pgquery.Deparse(tree) }
 
 // scan takes a text apart.
 func scan(text string) (*pgquery.ScanResult, error) {

@@ -28,8 +28,8 @@ func parse(text string) (*pgquery.ParseResult, error) {
 	return tree, err
 }
 
-// Deparse writes a tree as text.
-func Deparse(tree *pgquery.ParseResult) (string, error) {
+// deparse writes a tree as text.
+func deparse(tree *pgquery.ParseResult) (string, error) {
 	oneAtATime.Lock()
 	defer oneAtATime.Unlock()
 	return wasm.Deparse(tree)

@@ -46,13 +46,14 @@ func (s *scope) combine(n *ast.SetOperation, left, right *tree.Query) (*tree.Set
 	for i := range columns {
 		l, r := left.Columns[i], right.Columns[i]
 		both := []tree.Expr{&tree.Const{T: l.Type}, &tree.Const{T: r.Type}}
-		t, err := s.CommonType(what, both, []ast.Expr{targetAt(n.Left, i), targetAt(n.Right, i)})
+		// The left side of a long list is deep, so its place is looked up only for an error. CommonType blames the right.
+		t, err := s.CommonType(what, both, []ast.Expr{nil, targetAt(n.Right, i)})
 		if err != nil {
 			return nil, nil, err
 		}
 		if !n.All || n.Kind != ast.SetUnion {
-			if err := s.NeedEquality(t, ast.Locate(targetAt(n.Left, i))); err != nil {
-				return nil, nil, err
+			if err := s.NeedEquality(t, 0); err != nil {
+				return nil, nil, sqlerr.Placed(err, ast.Locate(targetAt(n.Left, i)))
 			}
 		}
 		if err := s.retype(left, i, t, what); err != nil {

@@ -36,7 +36,7 @@ func (w *writer) enter(q *tree.Query) {
 	w.levels = append(w.levels, l)
 	for _, r := range q.Rels {
 		name := r.Name
-		for n := 1; name != "" && w.taken(name); n++ {
+		for n := 1; name != "" && r.Set == nil && w.taken(name); n++ { // the name of a set operation isn't written
 			name = r.Name + "_" + strconv.Itoa(n)
 		}
 		l.names = append(l.names, name)

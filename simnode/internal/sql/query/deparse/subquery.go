@@ -1,8 +1,6 @@
 package deparse
 
 import (
-	"strings"
-
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 )
 
@@ -79,7 +77,7 @@ func setOf(q *tree.Query) *tree.SetOperation {
 
 func (w *writer) setOperation(s *tree.SetOperation, columns []string) {
 	w.side(s.Left, columns, setOf(s.Left) == nil || sameSet(setOf(s.Left), s))
-	if strings.HasSuffix(w.String(), ") ") {
+	if w.endsWith(") ") {
 		w.put(s.Kind.String(), " ")
 	} else {
 		w.line(w.indent, s.Kind.String()+" ")

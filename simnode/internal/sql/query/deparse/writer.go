@@ -1,6 +1,7 @@
 package deparse
 
 import (
+	"bytes"
 	"slices"
 	"strconv"
 	"strings"
@@ -59,7 +60,7 @@ func Expr(e tree.Expr, o Options) (string, error) {
 // writer puts the text together.
 type writer struct {
 	Options
-	strings.Builder
+	bytes.Buffer
 	err    error
 	held   map[int]tree.Expr // what is written for held values
 	indent int
@@ -77,6 +78,8 @@ func (w *writer) put(parts ...string) {
 		w.WriteString(p)
 	}
 }
+
+func (w *writer) endsWith(text string) bool { return bytes.HasSuffix(w.Bytes(), []byte(text)) }
 
 func (w *writer) fail(what string) {
 	if w.err == nil {
@@ -129,10 +132,8 @@ func (w *writer) newline(keyword string, before, after int) {
 // line begins a line, without spaces at the end of the one before. One that is empty
 // still is taken.
 func (w *writer) line(indent int, text string) {
-	s := strings.TrimRight(w.String(), " ")
-	w.Reset()
-	w.put(s)
-	if !strings.HasSuffix(s, "\n") {
+	w.Truncate(len(bytes.TrimRight(w.Bytes(), " ")))
+	if !w.endsWith("\n") {
 		w.put("\n")
 	}
 	w.put(strings.Repeat(" ", indent), text)

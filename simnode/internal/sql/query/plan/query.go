@@ -42,7 +42,7 @@ func (pl *Planner) plan(given *tree.Query) *Plan {
 	if pl.stopped() {
 		return &Plan{Query: given, Root: &Result{}}
 	}
-	q := rewrite.Query(given, pl.stopped)
+	q := rewrite.BalanceSets(rewrite.Query(given, pl.stopped))
 	out := &Plan{Query: q, Root: &Result{Filter: q.Where}, Estimated: Estimated{Rows: 1, Cost: 1}}
 	out.Having = filterOf(pl.sequence(qualsOf(tree.Conjuncts(q.Having))))
 	if err := cmp.Or(rewrite.CheckLocks(given), rewrite.CheckOuterLocks(q)); err != nil {
