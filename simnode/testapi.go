@@ -15,7 +15,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
 
-// testAPI has the functions that the simulator's own tests, simtest and explore need, and users don't.
+// testAPI has the functions that the simulator's own tests, simtest, explore and the command need, and users don't.
 type testAPI struct{}
 
 // testAccess lets those packages obtain a testAPI. The alias hides the embedded field.
@@ -54,6 +54,23 @@ func (testAPI) WatchMigrations(s *Sim, w *migrationwatch.Watch) {
 // LogMissingFeatures adds to log, in place of an earlier one, each feature that the simulator lacks and whose
 // error an exception handler catches. log may be nil.
 func (testAPI) LogMissingFeatures(s *Sim, log *missingfeature.Log) { s.missing.Store(log) }
+
+// TryCommit commits an empty transaction through a node's quorum and the storage. No hook and no fault of statements
+// sees it.
+func (testAPI) TryCommit(ctx context.Context, n *Node) error {
+	p := n.process.Load()
+	if p == nil {
+		return errKilled
+	}
+	result := make(chan error, 1)
+	go func() { result <- p.node.Vote(ctx) }() // ends with the node's response, which a freeze holds up, or with its process
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
 
 // MaintenanceUser returns the login to a cluster with Config.DSQL for the tools' own SQL. Its sessions
 // are a superuser's, on the plain engine: DSQL's refusals and limits don't hold for them.

@@ -36,7 +36,8 @@ func program(name string, args ...string) *exec.Cmd {
 // process is a running anywriter command.
 type process struct {
 	t         *testing.T
-	output    string       // the name of a file
+	output    string // the name of a file
+	signal    func(os.Signal) error
 	interrupt func() error // presses Ctrl-C, and returns how the process ended
 }
 
@@ -47,7 +48,7 @@ func start(t *testing.T, args ...string) process {
 	cmd := program("anywriter", args...)
 	cmd.Stdout, cmd.Stderr = output, output
 	require.NoError(t, cmd.Start())
-	p := process{t, output.Name(), sync.OnceValue(func() error {
+	p := process{t, output.Name(), cmd.Process.Signal, sync.OnceValue(func() error {
 		_ = cmd.Process.Signal(os.Interrupt)
 		defer time.AfterFunc(patience, func() { _ = cmd.Process.Kill() }).Stop()
 		return cmd.Wait()

@@ -62,10 +62,12 @@ func TestSimulator(t *testing.T) {
 	b.click(button("Kill head 1"))
 	b.shows(field("head 2", "role"), "leads")
 	b.click(button("Replace storage 3"))
+	b.click("#confirm")
 	b.shows("#events", "refilled")
 	b.click(button("Add node"))
 	b.shows("#summary", "^4 of 4")
 	b.click(button("Remove node 1"))
+	b.click("#confirm")
 	b.shows("#events", "node 1 has left")
 	b.shows(field("node 4", "proposals"), "[1-9]")
 	b.picture("changed")
@@ -89,7 +91,7 @@ func TestKeyboardAndScreenReader(t *testing.T) {
 	b.shows("[role=status]", "^3 of 3")
 	names := b.names()
 	require.Len(t, slices.Compact(slices.Sorted(slices.Values(names["button"]))), 5+3*8+3*3+6*4, "each has its own name")
-	require.Len(t, names["region"], 6)
+	require.Len(t, names["region"], 7)
 	require.Len(t, names["rowheader"], 3+6)
 	require.Contains(t, strings.Join(names["image"], "\n"), "statements per second: node 1:")
 
@@ -104,9 +106,10 @@ func TestKeyboardAndScreenReader(t *testing.T) {
 			b.press("Enter")
 			b.shows(field("node 3", "about"), "frozen")
 			b.shows("[role=status]", "node 3 is Down")
-			b.until(`document.activeElement.ariaPressed == "true"`) // the focus survives updates
+			b.until(`document.activeElement.ariaLabel == "Thaw node 3"`) // the focus survives updates
 			b.press("Enter")
 			b.shows(field("node 3", "about"), "running")
+			b.shows("#faults", "none is active")
 		}
 	}
 	require.ElementsMatch(t, names["button"], reached)

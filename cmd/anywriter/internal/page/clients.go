@@ -35,8 +35,8 @@ type statement struct {
 
 // load is the statements that a node has answered, and the time that they took.
 type load struct {
-	statements, timed int64
-	spent             time.Duration
+	statements, failed, timed int64
+	spent                     time.Duration
 }
 
 // clients records what the simulator's clients do. A statement costs two short locks and no allocation.
@@ -58,6 +58,8 @@ type ended struct {
 	code, message string
 	cut           bool
 }
+
+func (e *ended) failed() bool { return e.cut || e.code != "" }
 
 func newClients() *clients { return &clients{begun: map[uint32]time.Time{}, loads: map[int]load{}} }
 
@@ -87,6 +89,9 @@ func (c *clients) after(s hook.Statement, r hook.Result) {
 	defer c.mu.Unlock()
 	l := c.loads[s.Node]
 	l.statements++
+	if e.failed() {
+		l.failed++
+	}
 	if begun, ok := c.begun[s.PID]; ok {
 		delete(c.begun, s.PID)
 		e.spent = e.at.Sub(begun)
@@ -112,7 +117,7 @@ func (c *clients) take() (loads map[int]load, statements []statement) {
 	statements = []statement{}
 	for id := count; id > max(count-keptStatements, 0); id-- {
 		e := latest[(id-1)%keptStatements]
-		s := statement{ID: id, Time: e.at, Node: e.node, PID: e.pid, SQL: e.sql, Outcome: e.tag, Failed: e.cut || e.code != ""}
+		s := statement{ID: id, Time: e.at, Node: e.node, PID: e.pid, SQL: e.sql, Outcome: e.tag, Failed: e.failed()}
 		if e.cut {
 			s.Outcome = "connection cut"
 		} else if e.code != "" {

@@ -36,7 +36,7 @@ func TestThePageShowsOtherClients(t *testing.T) {
 		time.Sleep(time.Second)
 		r := recorder{config: Simulated("sim", sim, own), clients: newClients()}
 		defer sim.Intercept(r.clients.hooks())()
-		next := func() frame { return r.next(r.config.Report(t.Context())) }
+		next := func() frame { return r.next(t.Context()) }
 		next()
 
 		began := time.Now()

@@ -17,7 +17,7 @@ const (
 	storageLoss = 0.3
 )
 
-// memberPatience bounds a change of members, which a fault of the storage can hold up.
+// memberPatience bounds a change of members or the start of a node, which a fault of the storage can hold up.
 const memberPatience = 15 * time.Second
 
 // wholeCluster is the owner of the switches that aren't faults.
@@ -273,14 +273,25 @@ func (cs *controls) states() []switchState {
 	return out
 }
 
-// heal ends all faults that a switch shows.
-func (cs *controls) heal() {
+// heal ends all faults, also those that no switch shows, and waits until the nodes serve.
+func (cs *controls) heal() error {
+	cs.mu.Lock()
+	sim := cs.sim
+	cs.mu.Unlock()
+	if sim == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), memberPatience)
+	defer cancel()
+	return sim.EndFaults(ctx)
+}
+
+// endFault ends the fault with an ID, if it is active.
+func (cs *controls) endFault(id int) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	for _, c := range cs.all {
-		if c.of != wholeCluster {
-			c.turnOff(cs.sim)
-		}
+	if cs.sim != nil {
+		cs.sim.EndFault(id)
 	}
 }
 

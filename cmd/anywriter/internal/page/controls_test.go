@@ -68,7 +68,7 @@ func TestSwitchesFollowFaultsBySQL(t *testing.T) {
 
 		call("stop_az(3)")
 		call("freeze(2)")
-		switches.heal()
+		require.NoError(t, switches.heal())
 		require.Empty(t, pressed(switches))
 		for _, fault := range sim.Injections() {
 			require.False(t, fault.Active, "Heal all ends %v", fault)
@@ -83,7 +83,7 @@ func TestDialsToAnUnreachableNodeAreNoConnections(t *testing.T) {
 		require.NoError(t, err)
 		defer c.Close()
 		r := recorder{config: Simulated("sim", sim, c)}
-		shown := func() *int64 { return r.next(r.config.Report(t.Context())).Nodes[1].Connections }
+		shown := func() *int64 { return r.next(t.Context()).Nodes[1].Connections }
 		time.Sleep(time.Second)
 		before := *shown()
 		require.Positive(t, before)

@@ -1,6 +1,7 @@
 package page
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -16,17 +18,27 @@ const keptEvents = 100
 
 // frame is all that the page shows at one moment.
 type frame struct {
-	Title     string        `json:"title"`
-	Time      time.Time     `json:"time"`
-	Simulated bool          `json:"simulated"`
-	Writers   int           `json:"writers"`
-	Nodes     []node        `json:"nodes"`
-	Heads     []head        `json:"heads"`
-	Storage   []storage     `json:"storage"`
-	Switches  []switchState `json:"switches"`
-	Events    []event       `json:"events"` // the oldest first
+	Title     string    `json:"title"`
+	Time      time.Time `json:"time"`
+	Simulated bool      `json:"simulated"`
+	// IntervalMillis is the usual time until the next frame.
+	IntervalMillis int64  `json:"interval_ms"`
+	Headline       string `json:"headline"`
+	// Writers counts the nodes that take writes.
+	Writers int `json:"writers"`
+	// FailedRate is the statements per second that have failed for good since the previous frame. It is nil
+	// without a simulator.
+	FailedRate *float64      `json:"failed_rate"`
+	Faults     []fault       `json:"faults"`
+	Nodes      []node        `json:"nodes"`
+	Heads      []head        `json:"heads"`
+	Storage    []storage     `json:"storage"`
+	Switches   []switchState `json:"switches"`
+	Events     []event       `json:"events"` // the oldest first
 	// Statements is the latest of other clients, the newest first; nil without Config.Clients.
 	Statements []statement `json:"statements"`
+	// unsent is the result of Config.Unsent.
+	unsent int64
 }
 
 type node struct {
@@ -37,14 +49,19 @@ type node struct {
 	// are nil if there is nothing to measure.
 	Rate          *float64 `json:"rate"`
 	LatencyMillis *float64 `json:"latency_ms"`
+	getsWrites    bool
 
 	// Process and the fields below are the simulator's.
-	Process      string  `json:"process"`
-	Proposals    int64   `json:"proposals"`
-	VotesFor     int64   `json:"votes_for"`
-	VotesAgainst int64   `json:"votes_against"`
-	LagRecords   *uint64 `json:"lag"`
-	others       load    // of other clients, since the previous frame
+	Process string `json:"process"`
+	// Blocked says why the writes of a running node don't commit, or is "".
+	Blocked string `json:"blocked"`
+	// FailedRate is the part of Rate that has failed, and wasn't retried.
+	FailedRate   *float64 `json:"failed_rate"`
+	Proposals    int64    `json:"proposals"`
+	VotesFor     int64    `json:"votes_for"`
+	VotesAgainst int64    `json:"votes_against"`
+	LagRecords   *uint64  `json:"lag"`
+	others       load     // of other clients, since the previous frame
 }
 
 type head struct {
@@ -80,25 +97,34 @@ type recorder struct {
 	lastSeq  uint64 // of the simulator's events
 }
 
-func (r *recorder) next(report status.Report) frame {
+func (r *recorder) next(ctx context.Context) frame {
+	report := r.config.Report(ctx)
 	f := frame{
-		Title: r.config.Title, Time: report.Time, Simulated: r.config.Sim != nil, Writers: len(report.Writes),
-		Nodes: []node{}, Heads: []head{}, Storage: []storage{},
+		Title: r.config.Title, Time: report.Time, Simulated: r.config.Sim != nil, IntervalMillis: r.config.Interval.Milliseconds(),
+		Nodes: []node{}, Heads: []head{}, Storage: []storage{}, Faults: []fault{},
 	}
 	for _, n := range report.Nodes {
-		f.Nodes = append(f.Nodes, node{Node: n, Name: n.Addr, Server: n.Server()})
+		// The driver avoids a slow node, which still takes the writes of a simulator's other clients.
+		getsWrites := slices.Contains(report.Writes, n.Addr) || f.Simulated && status.WriterInUse(n.Stats)
+		f.Nodes = append(f.Nodes, node{Node: n, Name: n.Addr, Server: n.Server(), getsWrites: getsWrites})
 	}
 	if f.Simulated {
 		r.addSimulator(&f)
+		f.checkCommits(ctx, r.config.Sim)
 	}
-	for i := range f.Nodes {
-		n := &f.Nodes[i]
-		before := r.previous.find(n.Addr)
-		if before == nil || before.summary() != n.summary() {
+	f.Writers = count(f.Nodes, node.takesWrites)
+	f.Headline = f.headline()
+	f.measure(&r.previous)
+	r.noteChanges(&f)
+	f.Events, r.previous = append([]event{}, r.events...), f
+	return f
+}
+
+// noteChanges adds to the time line what is new in a frame.
+func (r *recorder) noteChanges(f *frame) {
+	for _, n := range f.Nodes {
+		if before := r.previous.find(n.Addr); before == nil || before.summary() != n.summary() {
 			r.note(f.Time, "driver", n.summary())
-		}
-		if elapsed := f.Time.Sub(r.previous.Time).Seconds(); before != nil && elapsed > 0 {
-			n.measure(before, elapsed, f.Simulated)
 		}
 	}
 	for _, n := range r.previous.Nodes {
@@ -106,8 +132,36 @@ func (r *recorder) next(report status.Report) frame {
 			r.note(f.Time, "driver", n.Name+" has left the cluster")
 		}
 	}
-	f.Events, r.previous = append([]event{}, r.events...), f
-	return f
+	switch outage := f.outage(); outage {
+	case r.previous.outage():
+	case "":
+		r.note(f.Time, wholeCluster, "writes commit again")
+	default:
+		r.note(f.Time, wholeCluster, "no write commits: "+outage)
+	}
+}
+
+// measure sets the rates and latencies since an earlier frame.
+func (f *frame) measure(earlier *frame) {
+	seconds := f.Time.Sub(earlier.Time).Seconds()
+	if seconds <= 0 {
+		return
+	}
+	failed := float64(f.unsent-earlier.unsent) / seconds
+	for i := range f.Nodes {
+		n := &f.Nodes[i]
+		switch before := earlier.find(n.Addr); {
+		case before == nil:
+		case f.Simulated:
+			n.measureStatements(before, seconds)
+			failed += *n.FailedRate
+		default:
+			n.measureServer(before, seconds)
+		}
+	}
+	if earlier.Simulated {
+		f.FailedRate = &failed
+	}
 }
 
 func (f *frame) find(addr string) *node {
@@ -125,8 +179,12 @@ func (r *recorder) note(at time.Time, source, text string) {
 func (r *recorder) addSimulator(f *frame) {
 	sim := r.config.Sim
 	log := sim.LogLength()
+	f.Faults = activeFaults(sim)
+	if r.config.Unsent != nil {
+		f.unsent = r.config.Unsent()
+	}
 	for _, h := range sim.Heads() {
-		f.Heads = append(f.Heads, head{headName(h), h.State.String(), h.Leads, h.Epoch})
+		f.Heads = append(f.Heads, head{headName(h), f.processOf(h.State, "isolate_head", h.Number), h.Leads, h.Epoch})
 	}
 	for _, s := range sim.Storage() {
 		f.Storage = append(f.Storage, storage{storageName(s), s.AZ, s.Running, s.Refilling, s.Stored, log - min(s.Stored, log)})
@@ -140,7 +198,9 @@ func (r *recorder) addSimulator(f *frame) {
 		if n == nil {
 			continue
 		}
-		n.Name, n.Process, n.Connections = nodeName(simulated), s.State.String(), pointer(int64(s.Connections))
+		n.Name, n.Connections = nodeName(simulated), pointer(int64(s.Connections))
+		n.Process = f.processOf(s.State, "isolate", simulated.Number())
+		n.explainSilence()
 		if s.State == simnode.StateFrozen {
 			n.Connections = nil // its count includes the clients that have gone since
 		}
@@ -158,16 +218,37 @@ func (r *recorder) addSimulator(f *frame) {
 	}
 }
 
-func (n *node) summary() string { return fmt.Sprintf("%s is %s and gets %s", n.Name, n.State, n.Gets) }
-
-// measure sets rate and latency: on a simulator those of the driver's and the other clients'
-// statements, and otherwise the server's transactions and the round trip.
-func (n *node) measure(before *node, seconds float64, simulated bool) {
-	if simulated {
-		n.Rate = pointer(float64(n.Stats.Ops-before.Stats.Ops+n.others.statements) / seconds)
-		n.LatencyMillis = meanMillis(before.Stats.Latency, n.Stats.Latency, n.others)
-		return
+func (n *node) summary() string {
+	text := fmt.Sprintf("%s is %s and gets %s", n.Name, n.State, n.Gets)
+	if n.Blocked != "" {
+		text += ", but can't commit"
 	}
+	return text
+}
+
+// explainSilence replaces the driver's note, which calls every silent node frozen, by what the simulator knows.
+func (n *node) explainSilence() {
+	switch {
+	case n.Process == isolated:
+		n.Note = "it is isolated, so all its links are cut"
+	case n.Process != running:
+		n.Note = "its process is " + n.Process
+	case n.Stats.Reason == health.ReasonFrozen:
+		n.Note = "its process runs, but the driver gets no response"
+	}
+}
+
+// measureStatements measures the statements of the driver and of a simulator's other clients.
+func (n *node) measureStatements(before *node, seconds float64) {
+	now, earlier := n.Stats, before.Stats
+	unretried := max(now.Errors-earlier.Errors-(now.Retries-earlier.Retries), 0)
+	n.Rate = pointer(float64(now.Ops-earlier.Ops+n.others.statements) / seconds)
+	n.FailedRate = pointer(float64(unretried+n.others.failed) / seconds)
+	n.LatencyMillis = meanMillis(earlier.Latency, now.Latency, n.others)
+}
+
+// measureServer measures a real server's transactions and its round trip.
+func (n *node) measureServer(before *node, seconds float64) {
 	if n.Transactions != nil && before.Transactions != nil && *n.Transactions >= *before.Transactions {
 		n.Rate = pointer(float64(*n.Transactions-*before.Transactions) / seconds)
 	}

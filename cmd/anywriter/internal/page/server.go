@@ -33,6 +33,8 @@ type Config struct {
 	// Sim adds the simulator's figures and faults. Traffic is then the driver's, and
 	// otherwise what the servers count.
 	Sim *simnode.Sim
+	// Unsent, if set with Sim, counts the driver's statements that have failed because they found no node.
+	Unsent func() int64
 	// Clients, if set with Sim, adds the traffic and the latest statements of all other clients.
 	// The driver must then be named Application.
 	Clients bool
@@ -45,6 +47,7 @@ func Simulated(title string, sim *simnode.Sim, c *cluster.Cluster) Config {
 	return Config{
 		Title: title, Sim: sim, Interval: 500 * time.Millisecond, // about the time in which a fault is noticed
 		Report: func(context.Context) status.Report { return status.Of(c.Stats(), time.Now()) },
+		Unsent: func() int64 { return c.Stats().NoNode },
 	}
 }
 
@@ -84,7 +87,8 @@ func Start(addr string, config Config) (*Server, error) {
 	mux.Handle("GET /", http.FileServerFS(files))
 	mux.Handle("GET /events", s.guard.withToken(s.stream))
 	mux.Handle("POST /switch", s.guard.withToken(s.flip))
-	mux.Handle("POST /heal", s.guard.withToken(func(http.ResponseWriter, *http.Request) { s.controls.heal() }))
+	mux.Handle("POST /heal", s.guard.withToken(s.heal))
+	mux.Handle("POST /end", s.guard.withToken(s.endFault))
 	s.http.Handler, s.http.ReadHeaderTimeout, s.http.IdleTimeout = s.guard.sameSite(mux), clientPatience, clientPatience
 	r := recorder{config: config}
 	if config.Clients {
@@ -120,7 +124,7 @@ func (s *Server) Close() {
 // publish takes frames until ctx ends.
 func (s *Server) publish(ctx context.Context, r recorder) {
 	for ticks := time.Tick(r.config.Interval); ; {
-		f := r.next(r.config.Report(ctx))
+		f := r.next(ctx)
 		f.Switches = s.controls.states()
 		if data, err := json.Marshal(f); err == nil {
 			close(s.latest.Swap(&message{data, make(chan struct{})}).superseded)
@@ -159,5 +163,21 @@ func (s *Server) flip(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "on must be true or false", http.StatusBadRequest)
 	} else if err := s.controls.set(query.Get("of"), query.Get("name"), on); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
+	}
+}
+
+// heal ends all faults.
+func (s *Server) heal(w http.ResponseWriter, _ *http.Request) {
+	if err := s.controls.heal(); err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	}
+}
+
+// endFault ends one fault.
+func (s *Server) endFault(w http.ResponseWriter, r *http.Request) {
+	if id, err := strconv.Atoi(r.URL.Query().Get("id")); err != nil {
+		http.Error(w, "id must be the number of a fault", http.StatusBadRequest)
+	} else {
+		s.controls.endFault(id)
 	}
 }

@@ -76,7 +76,7 @@ func TestEverySwitchShowsAndHeals(t *testing.T) {
 			_, err := s.Exec(cluster.WithNode(t.Context(), sim.Node(1).Addr()), sql, nil)
 			require.NoError(t, err)
 			synctest.Wait()
-			return r.next(config.Report(t.Context()))
+			return r.next(t.Context())
 		}
 		const write = "insert into t values (1)"
 		first, second := after(0, "create table t (a int)"), after(time.Second, write)
@@ -102,7 +102,7 @@ func TestEverySwitchShowsAndHeals(t *testing.T) {
 			require.NoError(t, switches.set(c.of, c.name, true))
 			require.Contains(t, switches.states(), switchState{c.of, c.name, true, false})
 			require.True(t, c.shows(after(2*time.Second, write)), c.name)
-			switches.heal()
+			require.NoError(t, switches.heal())
 			require.False(t, c.shows(after(5*time.Second, write)), c.name)
 		}
 	})

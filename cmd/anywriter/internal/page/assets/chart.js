@@ -45,13 +45,15 @@ export function logarithmic(greatest) {
   };
 }
 
-// drawChart draws one field of the nodes over samples, each of which is {time, nodes}.
-export function drawChart(svg, samples, field, scale, unit) {
+// drawChart draws one field of the nodes over samples, each of which is {time, nodes, failed}.
+// With withFailures it also draws failed, as an area.
+export function drawChart(svg, samples, { field, scale, unit, withFailures }) {
   const { clientWidth: width, clientHeight: height } = svg;
   const latest = samples.at(-1);
   const span = Math.max(latest.time - samples[0].time, 10_000);
   const values = samples.flatMap((s) => s.nodes.flatMap((n) => n[field] ?? []));
-  const { ticks, share } = scale(Math.max(1, ...values));
+  const failures = withFailures ? samples.map((s) => s.failed ?? 0) : [];
+  const { ticks, share } = scale(Math.max(1, ...values, ...failures));
   const x = (time) => width - ((latest.time - time) / span) * (width - margin.left);
   const y = (value) => margin.top + (1 - share(value)) * (height - margin.top - margin.bottom);
 
@@ -70,8 +72,11 @@ export function drawChart(svg, samples, field, scale, unit) {
     }
     return styleLine(shape("path", { d }), index);
   });
+  const outline = failures.map((value, i) => `L${x(samples[i].time)} ${y(value)}`).join("");
+  const area = shape("path", { class: "failures", d: `M${x(samples[0].time)} ${y(0)}${outline}V${y(0)}` });
   svg.replaceChildren(
     ...grid,
+    ...(failures.some(Boolean) ? [area] : []),
     shape("text", { x: margin.left, y: height - 3 }, `${Math.round(span / 1000)} s ago`),
     shape("text", { x: width, y: height - 3, "text-anchor": "end" }, "now"),
     shape("text", { x: width / 2, y: height / 3, "text-anchor": "middle" }, values.length ? "" : "no measurements"),

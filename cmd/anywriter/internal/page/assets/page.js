@@ -4,22 +4,26 @@
 import { drawChart, figure, linear, logarithmic, styleLine } from "./chart.js";
 
 const keptSamples = 120;
+// silenceMillis exceeds the time for which the trial of a commit can hold up a frame.
+const silenceMillis = 3000;
 const token = location.hash.slice(1);
 const samples = [];
-const hints = {
-  "Send traffic": "Run sample statements through the driver",
-  "Add node": "Start one more node and give it a vote",
-  Remove: "Take the node out of the cluster for good",
-  Kill: "End the process",
-  Freeze: "Stop the process and leave its connections open",
-  Isolate: "Cut all its links",
-  Partition: "Cut the node off from the other nodes",
-  Slow: "Delay its clients' requests",
-  "Read-only": "Make the node refuse writes",
-  Lag: "Make the node's cache apply the log late",
-  Stop: "Stop the storage node; it keeps its records",
-  Lossy: "Lose a share of the storage node's requests",
-  Replace: "Wipe the storage node; it refills itself from the others",
+// A switch has the label "on" while it is on. An action has the label "busy" while it runs, and a
+// "warning" if it can't be undone.
+const controls = {
+  "Send traffic": { hint: "Run sample statements through the driver", on: "Stop traffic" },
+  "Add node": { hint: "Start one more node and give it a vote", busy: "Adding…" },
+  Remove: { hint: "Take the node out of the cluster for good", busy: "Removing…", warning: "It leaves the cluster for good." },
+  Kill: { hint: "End the process", on: "Restart" },
+  Freeze: { hint: "Stop the process and leave its connections open", on: "Thaw" },
+  Isolate: { hint: "Cut all its links", on: "Reconnect" },
+  Partition: { hint: "Cut the node off from the other nodes", on: "Rejoin" },
+  Slow: { hint: "Delay its clients' requests", on: "Speed up" },
+  "Read-only": { hint: "Make the node refuse writes", on: "Allow writes" },
+  Lag: { hint: "Make the node's cache apply the log late", on: "End lag" },
+  Stop: { hint: "Stop the storage node; it keeps its records", on: "Start" },
+  Lossy: { hint: "Lose a share of the storage node's requests", on: "End loss" },
+  Replace: { hint: "Wipe the storage node; it refills itself from the others", busy: "Replacing…", warning: "Its records are wiped." },
 };
 
 const $ = (selector, root = document) => root.querySelector(selector);
@@ -63,39 +67,92 @@ async function post(path, parameters) {
   }
 }
 
+const isBusy = (button) => button.ariaDisabled === "true";
+
+// onClick calls act for a click, but not for the second half of a double-click, nor while act runs.
+function onClick(button, act) {
+  button.onclick = async ({ detail }) => {
+    if (detail > 1 || isBusy(button)) return;
+    button.ariaDisabled = true;
+    await act();
+    button.ariaDisabled = null;
+  };
+}
+
+// confirmed asks a question, and returns whether the user has chosen the action.
+function confirmed(question, action) {
+  const dialog = $("dialog");
+  setText($("#question"), question);
+  setText($("#confirm"), action);
+  dialog.returnValue = "";
+  dialog.showModal();
+  return new Promise((resolve) => (dialog.onclose = () => resolve(dialog.returnValue === "confirmed")));
+}
+
+function setLabel(button, text, of = "cluster") {
+  setText(button, text);
+  button.ariaLabel = of === "cluster" ? text : `${text} ${of}`;
+}
+
+function showSwitch(button, { of, name, on }) {
+  const control = controls[name];
+  setLabel(button, on ? control.on : name, of);
+  button.classList.toggle("on", on);
+  button.title = on ? "" : control.hint;
+  onClick(button, async () => {
+    if (await post("switch", { of, name, on: !on })) showSwitch(button, { of, name, on: !on });
+  });
+}
+
+function showAction(button, { of, name }) {
+  const { hint, busy, warning } = controls[name];
+  if (!isBusy(button)) setLabel(button, name, of);
+  button.title = hint;
+  onClick(button, async () => {
+    if (warning && !await confirmed(`${name} ${of}? ${warning}`, name)) return;
+    setLabel(button, busy, of);
+    await post("switch", { of, name, on: true });
+    setLabel(button, name, of);
+  });
+}
+
 function showSwitches(parent, frame, of) {
-  showList(parent, "#switch", frame.switches.filter((s) => s.of === of), "name", (button, { name, on, action }) => {
-    setText(button, name);
-    if (!action) press(button, on);
-    button.title = hints[name];
-    button.setAttribute("aria-label", of === "cluster" ? name : `${name} ${of}`);
-    button.onclick = async () => {
-      const next = !pressed(button);
-      if (await post("switch", { of, name, on: next }) && !action) press(button, next);
-    };
+  showList(parent, "#switch", frame.switches.filter((s) => s.of === of), "name", (button, s) => {
+    (s.action ? showAction : showSwitch)(button, s);
+  });
+}
+
+function showFaults({ faults }) {
+  fill($("#faults"), { about: faults.length ? `${faults.length} active` : "none is active" });
+  showList($("#faults ul"), "#fault", faults, "id", (item, { id, text }) => {
+    fill(item, { text });
+    $("button", item).ariaLabel = `End fault ${id}: ${text}`;
+    onClick($("button", item), () => post("end", { id }));
   });
 }
 
 function showNodes(frame) {
   showList($("#nodes"), "#node", frame.nodes, "name", (card, n, index) => {
-    card.dataset.state = n.state;
+    const state = n.blocked && n.state === "Up" ? "Can't commit" : n.state;
+    card.dataset.state = state;
     styleLine($("path", card), index);
     const about = frame.simulated ? [n.addr, n.role, n.process] : [n.server, n.role, n.zone && `zone ${n.zone}`];
     fill(card, {
       name: n.name,
-      state: n.state,
+      state,
       about: about.filter(Boolean).join(" · "),
       gets: n.gets,
       trip: figure(n.round_trip_ms || null, " ms"),
       replication: figure(n.lag_seconds, " s") + (n.replication_stopped ? " (stopped)" : ""),
       connections: figure(n.connections, n.max_connections ? ` of ${n.max_connections}` : ""),
       rate: figure(n.rate, "/s"),
+      failed: figure(n.failed_rate, "/s"),
       latency: figure(n.latency_ms, " ms"),
       lag: figure(n.lag, n.lag === 1 ? " record" : " records"),
       proposals: figure(n.proposals),
       for: figure(n.votes_for),
       against: figure(n.votes_against),
-      note: n.note,
+      note: n.blocked ? `No write commits here: ${n.blocked}` : n.note,
     });
     showSwitches($(".switches", card), frame, n.name);
   });
@@ -107,7 +164,7 @@ function showStorage(frame) {
   fill($("#storage"), { quorum: `${running} of ${frame.storage.length} running; a commit needs 4` });
   showList($("#heads"), "#head", frame.heads, "name", (row, h) => {
     row.dataset.state = h.process;
-    fill(row, { name: h.name, state: h.process, role: h.leads ? `leads in epoch ${h.epoch}` : h.process === "running" ? "stands by" : "" });
+    fill(row, { name: h.name, state: h.process, role: h.process !== "running" ? "" : h.leads ? `leads in epoch ${h.epoch}` : "stands by" });
     showSwitches(row.lastElementChild, frame, h.name);
   });
   showList($("#storage-nodes"), "#storage-node", frame.storage, "name", (row, s) => {
@@ -128,9 +185,21 @@ function showStatements({ statements }) {
   });
 }
 
-function showChart(section, field, scale, unit) {
-  fill(section, { unit });
-  drawChart($("svg", section), samples, field, scale, unit);
+function showChart(section, chart) {
+  fill(section, { unit: chart.unit });
+  drawChart($("svg", section), samples, chart);
+}
+
+function showCharts({ statements, simulated, failed_rate }) {
+  const unit = statements ? "statements per second" : simulated ? "this driver's statements per second" : "each server's transactions per second";
+  showChart($("#traffic"), { field: "rate", scale: linear, unit, withFailures: true });
+  fill($("#traffic"), { failed: samples.some((s) => s.failed) ? `failed: ${figure(failed_rate, "/s")}` : "" });
+  showChart($("#latency"), { field: "latency_ms", scale: logarithmic, unit: simulated ? "mean of a statement in ms" : "round trip in ms" });
+}
+
+function showSummary(text, isBad) {
+  setText($("#summary"), text);
+  $("#summary").classList.toggle("bad", isBad);
 }
 
 function show(frame) {
@@ -139,34 +208,42 @@ function show(frame) {
   $("main").classList.toggle("simulated", frame.simulated);
   $("#heal").hidden = !frame.simulated;
   setText($("#title"), frame.title);
-  const unwell = frame.nodes.filter((n) => n.state !== "Up").map((n) => `; ${n.name} is ${n.state}`);
-  setText($("#summary"), `${frame.writers} of ${frame.nodes.length} nodes take writes${unwell.join("")}`);
+  showSummary(frame.headline, frame.writers === 0);
   showSwitches($("#cluster-switches"), frame, "cluster");
   showNodes(frame);
+  showFaults(frame);
   showStorage(frame);
   showStatements(frame);
-  showChart($("#traffic"), "rate", linear, frame.statements ? "statements per second" : frame.simulated ? "this driver's statements per second" : "each server's transactions per second");
-  showChart($("#latency"), "latency_ms", logarithmic, frame.simulated ? "mean of a statement in ms" : "round trip in ms");
+  showCharts(frame);
   showList($("#events"), "#event", frame.events.toReversed(), "id", (item, { time, source, text }) => {
     fill(item, { time: clock(time), source, text });
   });
 }
 
+// showStale says why the page isn't live.
+function showStale(reason) {
+  $("main").classList.add("stale");
+  showSummary("Not connected", true);
+  setText($("#alert"), reason);
+}
+
 function connect() {
   const stream = new EventSource(`events?${new URLSearchParams({ token })}`);
-  stream.onopen = () => {
-    $("main").classList.remove("stale");
-    setText($("#alert"), "");
-  };
+  let watchdog;
   stream.onmessage = ({ data }) => {
     const frame = JSON.parse(data);
-    if (samples.push({ time: Date.parse(frame.time), nodes: frame.nodes }) > keptSamples) samples.shift();
-    if (!pressed($("#pause"))) show(frame);
+    const wasStale = $("main").classList.contains("stale");
+    $("main").classList.remove("stale");
+    if (wasStale) setText($("#alert"), "");
+    // A suspended command keeps its connection open.
+    clearTimeout(watchdog);
+    watchdog = setTimeout(showStale, 2 * frame.interval_ms + silenceMillis, "The command has stopped sending, and may be suspended. This is the last state that it sent.");
+    if (samples.push({ time: Date.parse(frame.time), nodes: frame.nodes, failed: frame.failed_rate }) > keptSamples) samples.shift();
+    if (wasStale || !pressed($("#pause"))) show(frame);
   };
   stream.onerror = () => {
-    $("main").classList.add("stale");
-    setText($("#summary"), "Not connected");
-    setText($("#alert"), stream.readyState === EventSource.CLOSED
+    clearTimeout(watchdog);
+    showStale(stream.readyState === EventSource.CLOSED
       ? "The token is missing or wrong. Open the whole address that the command printed."
       : "The command has ended or can't be reached. This is the last state that it sent.");
   };
@@ -181,7 +258,13 @@ function setDark(on) {
 prefersDark.onchange = () => setDark(prefersDark.matches);
 $("#dark").onclick = () => setDark(!pressed($("#dark")));
 $("#pause").onclick = () => press($("#pause"), !pressed($("#pause")));
-$("#heal").onclick = () => post("heal");
+$("#cancel").onclick = () => $("dialog").close();
+$("#confirm").onclick = ({ detail }) => detail > 1 || $("dialog").close("confirmed");
+onClick($("#heal"), async () => {
+  setText($("#heal"), "Healing…");
+  await post("heal");
+  setText($("#heal"), "Heal all");
+});
 addEventListener("hashchange", () => location.reload());
 setDark(prefersDark.matches);
 connect();
