@@ -14,6 +14,10 @@ const majorityKind = "majority"
 // majorityLog writes an event when the cluster loses or regains its majority, and when a single node
 // does while the cluster has one. The protocol doesn't depend on it. A nil majorityLog writes nothing.
 // It is safe for concurrent use.
+//
+// A node on the smaller side of a partition gets its event after 250 ms. The log goes by what each node hears, so it
+// has nothing for a node that hears the others but isn't heard, although that node's commits fail. A single writer
+// needs no votes, and has no such events.
 type majorityLog struct {
 	sim *Sim
 

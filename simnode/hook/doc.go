@@ -44,6 +44,9 @@
 //
 // At a Flush, Idle reports [InTransaction] while an implicit transaction is open.
 //
+// anywriter's driver sends an empty statement after an Exec without arguments that returns rows in a transaction,
+// or that has over 64 KiB. With commit_fence=xid it also sends one after the query for the transaction's ID.
+//
 // # Cuts
 //
 // With [CutBefore] and [CutAfter] the client gets nothing of the statement's result. With

@@ -5,4 +5,7 @@
 // Linux the processes that have left that group are found too (orphans_linux.go). On Windows a job object
 // holds a program and its descendants. watchdog.go covers the death of this process, and failure.go
 // tells a crash from a reported error. The package knows nothing of clusters. Open capture.go first.
+//
+// Except on Windows, a service first gets SIGTERM. A program doesn't inherit the variables that choose another
+// server, such as PGSERVICE (environment.go).
 package child

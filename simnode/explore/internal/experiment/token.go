@@ -17,7 +17,8 @@ import (
 // and, after a fix, other statements, so a request is named by its route, its status and its number among
 // those. Version e1 has the routes of traffic.LegacyRoutes, and doesn't tell an error in the body from a
 // success. Version e3 has only Fresh, which names the recorded request: a replay chooses the copy again.
-// docs/reference/explore.md describes the format.
+// In "e2-pair-6c28de39n1-2b747467n1", each request is the FNV-1a hash of its route and status, and that number. The
+// routes of e1 have no operation, and {id} for a version. A replay records the client again.
 var tokenForm = regexp.MustCompile(`^(?:e[12]-(alone|twice|again|pair)|e3-(fresh))((?:-[0-9a-f]{8}n[1-9]\d{0,4}){1,2})\.(.+)$`)
 
 func hashOf(route, status string) uint32 {

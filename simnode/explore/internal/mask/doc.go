@@ -6,4 +6,9 @@
 // amount is compared by the change that a run makes to it.
 //
 // It is pure, and doesn't know what a difference means. Open masks.go first, then form.go.
+//
+// A time is compared by its distance from the start of the run, in hours. Reports show the change of a hidden
+// amount as "initial-10". Each sequence of the schema is moved to a range of its own, so its values are recognised
+// anywhere. The values of a sequence that the program creates are recognised only in the column whose default it
+// is.
 package mask
