@@ -73,7 +73,9 @@ func TestRandomCodeIsNotTakenForAnID(t *testing.T) {
 		return fmt.Sprintf("your code is %d", codes[int(runs.Add(1))%len(codes)]), err
 	})
 	require.Nil(t, r.Finding)
-	require.Equal(t, report.Complete, r.End)
+	require.Equal(t, report.Incomplete, r.End)
+	require.Len(t, r.Notes, 1)
+	require.Contains(t, r.Notes[0], "Numbers that differ between clean runs aren't compared")
 }
 
 func TestRunsThatDifferShowTheirDifference(t *testing.T) {

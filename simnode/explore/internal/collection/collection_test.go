@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -144,7 +145,10 @@ func replays(t *testing.T, e simtest.Explorer, token string, kind report.Kind, f
 	return r.Finding
 }
 
-// findsNothing requires a search without a finding, which is complete unless e has a budget.
+// uncompared matches the notes on what a correct program may keep from being compared.
+var uncompared = regexp.MustCompile(`^(Numbers that differ|Binary bodies|The service sends statements without a request)`)
+
+// findsNothing requires a search without a finding, which makes all its runs unless e has a budget.
 // Below depth long it makes only the first runs.
 func findsNothing(t *testing.T, e simtest.Explorer, fns ...simtest.Func) {
 	t.Helper()
@@ -156,7 +160,11 @@ func findsNothing(t *testing.T, e simtest.Explorer, fns ...simtest.Func) {
 	t.Log(r)
 	require.Nil(t, r.Finding, "a false alarm")
 	if e.Budget == untimed {
-		require.Equal(t, report.Complete, r.End)
+		want := report.Complete
+		if slices.ContainsFunc(r.Notes, uncompared.MatchString) {
+			want = report.Incomplete
+		}
+		require.Equal(t, want, r.End)
 	}
 	require.Positive(t, r.Faults)
 }
