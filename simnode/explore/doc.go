@@ -31,22 +31,22 @@
 //
 // A finding is shrunk to the fewest faults and switches, and names the most ordinary fault that shows it. Where
 // PostgreSQL wouldn't raise 40001, Run tries a lost connection or a statement timeout in its place. If only the
-// conflict shows the bug, the finding says that it needs a multi-writer cluster. Without Config.EachRequest, a
+// conflict shows the bug, the finding says that it needs a multi-writer cluster. Without [Config.EachRequest], a
 // budget in runs gives the same verdict and token for any number of jobs.
 //
-// With Config.EachRequest the experiments run in passes of growing depth (pass.go), so that each route gets a part
-// of any budget. The default budget counts experiments and their planned runs, so neither timing nor Config.Jobs
+// With [Config.EachRequest] the experiments run in passes of growing depth, so that each route gets a part
+// of any budget. The default budget counts experiments and their planned runs, so neither timing nor [Config.Jobs]
 // changes what is tried. It races at most 100 requests with a fresh value, and 100 more at a limit or with the key
 // of a log. In an API with more than six different requests, it gives a request that needs a restart for each run
 // only a few faults. A small budget may try no pair. The report's last line then says so, with a generous estimate
 // of the runs that would reach all pairs.
 //
 // There is no verdict if the setup or the clean run fails, clean runs differ, no fault was tried, a difference
-// can't be judged, or the context ends. With Config.EachRequest and no finding, there is also none if no request
+// can't be judged, or the context ends. With [Config.EachRequest] and no finding, there is also none if no request
 // that writes could be explored, if the baseline has explored more, or if the client fails and most routes were
 // only refused. If those refusals are intended, that run's report serves as the baseline.
 //
-// The doc.go of each package in internal has its part of the design, and its rarer limits. Begin with search,
+// Each internal package describes its part of the design, and its rarer limits. Begin with search,
 // oracle and runner.
 //
 // [manual]: https://github.com/anywriter/anywriter/blob/main/docs/reference/explore.md

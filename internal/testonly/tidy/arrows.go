@@ -126,7 +126,7 @@ func forbiddenImport(from, path string) string {
 		return ""
 	case local == fixtures, local == simFixtures, local == virtualTime, local == pgxSuite, local == "internal/testonly/longtest", local == "internal/testonly/repeater":
 		return "only tests may"
-	case from == testPackage && (local == "driver" || local == "cluster"), local == seam && covers("simnode/...", from):
+	case from == testPackage && (local == "driver" || local == "cluster" || local == "cluster/pgxpool"), local == seam && covers("simnode/...", from):
 		return ""
 	}
 	for _, rule := range forbidden {
