@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -29,20 +28,25 @@ func openSimPage(t *testing.T) simPage {
 	return p
 }
 
-// psql runs SQL on a node.
-func (p simPage) psql(limit time.Duration, node int, sql string) error {
+// psql starts to run SQL on a node. The result waits until that has ended.
+func (p simPage) psql(limit time.Duration, node int, sql string) (wait func() error) {
 	ctx, cancel := context.WithTimeout(p.t.Context(), limit)
-	defer cancel()
-	out, err := exec.CommandContext(ctx, "psql", "-X", "-c", sql, p.sim.printed(fmt.Sprint("URL ", node))).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("%w: %s", err, out)
+	var stderr strings.Builder
+	cmd := exec.CommandContext(ctx, "psql", "-X", "-c", sql, p.sim.printed(fmt.Sprint("URL ", node)))
+	cmd.Stderr = &stderr
+	require.NoError(p.t, cmd.Start(), "install psql")
+	return func() error {
+		defer cancel()
+		if err := cmd.Wait(); err != nil {
+			return fmt.Errorf("%w: %s", err, &stderr)
+		}
+		return nil
 	}
-	return nil
 }
 
 func (p simPage) exec(sql string) {
 	p.t.Helper()
-	require.NoError(p.t, p.psql(patience, 1, sql))
+	require.NoError(p.t, p.psql(patience, 1, sql)())
 }
 
 // hangingInsert is the time after which an insert counts as failed, if it is expected to fail.
@@ -57,18 +61,16 @@ func (p simPage) agreesWithInserts(writers string, faults int) {
 	}
 	p.shows("#summary", headline)
 	p.until(`$("#faults ul").children.length == %d && new RegExp(%q).test($("#summary").textContent)`, faults, headline)
-	var inserts sync.WaitGroup
-	for node := 1; node <= 3; node++ {
-		inserts.Go(func() { // ends with psql
-			const insert = "insert into t values (1)"
-			if strings.Contains(writers, strconv.Itoa(node)) {
-				assert.NoError(p.t, p.psql(patience, node, insert), "node %d", node)
-			} else {
-				assert.Error(p.t, p.psql(hangingInsert, node, insert), "node %d", node)
-			}
-		})
+	const insert = "insert into t values (1)"
+	for node := 1; node <= 3; node++ { // the inserts run side by side
+		if strings.Contains(writers, strconv.Itoa(node)) {
+			wait := p.psql(patience, node, insert)
+			defer func() { assert.NoError(p.t, wait(), "node %d", node) }()
+		} else {
+			wait := p.psql(hangingInsert, node, insert)
+			defer func() { assert.Error(p.t, wait(), "node %d", node) }()
+		}
 	}
-	inserts.Wait()
 }
 
 // offeredFault is a button that a test presses on one part after the other.
@@ -211,7 +213,7 @@ func TestPermanentStepsNeedCare(t *testing.T) {
 func TestNothingIsOutOfSightInANarrowWindow(t *testing.T) {
 	t.Parallel()
 	p := openSimPage(t)
-	require.Error(t, p.psql(patience, 1, "select n, n + 1, n + 2 from a_table_that_does_not_exist where n > 0"))
+	require.Error(t, p.psql(patience, 1, "select n, n + 1, n + 2 from a_table_that_does_not_exist where n > 0")())
 	p.shows("#statements tbody", "42P01")
 	p.click(button("Isolate head 2"))
 	p.click(button("Slow storage 1"))

@@ -84,9 +84,11 @@ function confirmed(question, action) {
   const dialog = $("dialog");
   setText($("#question"), question);
   setText($("#confirm"), action);
-  dialog.returnValue = "";
   dialog.showModal();
-  return new Promise((resolve) => (dialog.onclose = () => resolve(dialog.returnValue === "confirmed")));
+  return new Promise((resolve) => {
+    dialog.oncancel = $("#cancel").onclick = () => resolve(false);
+    $("#confirm").onclick = ({ detail }) => detail > 1 || resolve(true);
+  }).finally(() => dialog.close());
 }
 
 function setLabel(button, text, of = "cluster") {
@@ -258,8 +260,6 @@ function setDark(on) {
 prefersDark.onchange = () => setDark(prefersDark.matches);
 $("#dark").onclick = () => setDark(!pressed($("#dark")));
 $("#pause").onclick = () => press($("#pause"), !pressed($("#pause")));
-$("#cancel").onclick = () => $("dialog").close();
-$("#confirm").onclick = ({ detail }) => detail > 1 || $("dialog").close("confirmed");
 onClick($("#heal"), async () => {
   setText($("#heal"), "Healing…");
   await post("heal");
