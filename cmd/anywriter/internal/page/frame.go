@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -24,6 +25,8 @@ type frame struct {
 	// IntervalMillis is the usual time until the next frame.
 	IntervalMillis int64  `json:"interval_ms"`
 	Headline       string `json:"headline"`
+	// Alarm is set if writes don't commit or don't replicate.
+	Alarm bool `json:"alarm"`
 	// Writers counts the nodes that take writes.
 	Writers int `json:"writers"`
 	// FailedRate is the statements per second that have failed for good since the previous frame. It is nil
@@ -39,6 +42,8 @@ type frame struct {
 	Statements []statement `json:"statements"`
 	// unsent is the result of Config.Unsent.
 	unsent int64
+	// problem says why the writes of real servers wait or don't replicate, or is "".
+	problem string
 }
 
 type node struct {
@@ -113,7 +118,8 @@ func (r *recorder) next(ctx context.Context) frame {
 		f.checkCommits(ctx, r.config.Sim)
 	}
 	f.Writers = count(f.Nodes, node.takesWrites)
-	f.Headline = f.headline()
+	f.addProblems(report)
+	f.Headline, f.Alarm = f.headline(), f.Writers == 0 || f.problem != ""
 	f.measure(&r.previous)
 	r.noteChanges(&f)
 	f.Events, r.previous = append([]event{}, r.events...), f
@@ -131,6 +137,9 @@ func (r *recorder) noteChanges(f *frame) {
 		if f.find(n.Addr) == nil {
 			r.note(f.Time, "driver", n.Name+" has left the cluster")
 		}
+	}
+	if f.problem != r.previous.problem {
+		r.note(f.Time, wholeCluster, cmp.Or(f.problem, "no problem is left"))
 	}
 	switch outage := f.outage(); outage {
 	case r.previous.outage():

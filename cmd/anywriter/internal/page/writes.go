@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -107,7 +108,20 @@ func (f *frame) headline() string {
 	if slices.ContainsFunc(f.Faults, fault.selectsStatements) {
 		parts = append(parts, "a fault fails or delays the statements that it selects")
 	}
-	return strings.Join(parts, "; ")
+	return strings.TrimSpace(f.problem + " " + strings.Join(parts, "; "))
+}
+
+// addProblems puts each problem of real servers on its node's card, and keeps the first for the headline.
+func (f *frame) addProblems(report status.Report) {
+	if cause := report.Placement.WaitsFor; cause != "" {
+		f.problem = "Writes wait: " + cause + "."
+	}
+	for _, p := range report.Findings().Problems {
+		f.problem = cmp.Or(f.problem, "Problem at "+p.Node+": "+p.What)
+		if n := f.find(p.Node); n != nil {
+			n.Note = strings.TrimSpace(p.What + " " + p.Remedy + " " + n.Note)
+		}
+	}
 }
 
 func count[T any](list []T, matches func(T) bool) (n int) {

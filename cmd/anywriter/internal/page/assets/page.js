@@ -210,7 +210,7 @@ function show(frame) {
   $("main").classList.toggle("simulated", frame.simulated);
   $("#heal").hidden = !frame.simulated;
   setText($("#title"), frame.title);
-  showSummary(frame.headline, frame.writers === 0);
+  showSummary(frame.headline, frame.alarm);
   showSwitches($("#cluster-switches"), frame, "cluster");
   showNodes(frame);
   showFaults(frame);

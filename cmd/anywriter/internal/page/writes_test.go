@@ -1,0 +1,57 @@
+package page
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/replication"
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+func TestHeadlineNamesAProblemOfRealServers(t *testing.T) {
+	report := status.Report{Nodes: []status.Node{{Addr: "a:1", State: "Up"}}, Writes: []string{"a:1"}}
+	r := recorder{config: Config{Report: func(context.Context) status.Report { return report }}}
+	require.False(t, r.next(t.Context()).Alarm)
+
+	report.Problems = []replication.Finding{{Node: "a:1", What: "Commits wait.", Remedy: "Start the standby."}}
+	f := r.next(t.Context())
+	require.True(t, f.Alarm)
+	require.Equal(t, "Problem at a:1: Commits wait. 1 of 1 nodes take writes", f.Headline)
+	require.Equal(t, "Commits wait. Start the standby.", f.Nodes[0].Note)
+	require.Contains(t, f.Events[len(f.Events)-1].Text, "Commits wait.")
+}
+
+func TestTrialsOfCommitsLeaveOtherFaultsAlone(t *testing.T) {
+	for name, cfg := range map[string]simnode.Config{"several writers": {}, "one writer": {SingleWriter: true}, "DSQL": {DSQL: true}} {
+		virtualtime.Test(t, func(t *testing.T) {
+			cfg.InMemory = true
+			sim := drivertest.StartSim(t, cfg)
+			c, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{sim.DSN()}, DialFunc: sim.Dial})
+			require.NoError(t, err)
+			defer c.Close()
+			r := recorder{config: Simulated("sim", sim, c)}
+			time.Sleep(time.Second)
+			length := sim.LogLength()
+			healthy := r.next(t.Context())
+			require.Equal(t, length, sim.LogLength(), "%s: no trial without a fault", name)
+
+			_, err = sim.RejectCommits(1)
+			require.NoError(t, err)
+			require.Equal(t, healthy.Headline+"; a fault fails or delays the statements that it selects", r.next(t.Context()).Headline, name)
+			require.Zero(t, sim.Injections()[0].Hits, name)
+
+			for storage := 1; storage <= 3; storage++ {
+				_, err = sim.FailStorage(storage, 1)
+				require.NoError(t, err)
+			}
+			require.Contains(t, r.next(t.Context()).Headline, "No write commits: ", name)
+		})
+	}
+}
