@@ -291,6 +291,9 @@ func (a *activation) text(e *plpgsql.Expr) (*string, error) {
 	if err != nil || d == nil {
 		return nil, err
 	}
+	if err := a.env.TextFits(d); err != nil {
+		return nil, err
+	}
 	s := types.FormatTextIn(from, d, a.values())
 	return &s, nil
 }
