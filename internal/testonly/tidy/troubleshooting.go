@@ -88,8 +88,9 @@ func stringsIn(root ast.Node) (texts []string) {
 	return texts
 }
 
-// remedy matches a later sentence or clause of a message that tells the user what to do.
-var remedy = regexp.MustCompile(`(?i)[.:;] +(add|call|check|do|give|grant|list|make|put|raise|remove|run|set|stop|take|use) `)
+// remedy matches a later sentence or clause of a message that tells the user what to do. A word
+// after a colon may be a noun, as in "discovery: set is empty".
+var remedy = regexp.MustCompile(`[.;] +(?i:add|do|give|grant|make|put|raise|remove|set|stop|take|use) `)
 
 func unexplainedWarnings(f *File, messages []quotedMessage) (out []Finding) {
 	for n := range ast.Preorder(f.Syntax) {

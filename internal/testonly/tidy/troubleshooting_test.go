@@ -60,8 +60,9 @@ func TestTroubleshootingFindsPlantedFaults(t *testing.T) {
 		"after the server's words":  {"cluster/a.go", "", foreign + "## Warnings\n" + entry, 1},
 		"an explained warning":      {"cluster/a.go", warning, entry, 0},
 		"an unexplained warning":    {"cluster/a.go", warning, "", 1},
-		"a warning with its remedy": {"cluster/a.go", `func f() { warn("a node is down. " + "Check its log") }`, "", 0},
-		"a remedy's verb as a noun": {"cluster/a.go", `func f() { warn("discovery: the list is empty") }`, "", 1},
+		"a warning with its remedy": {"cluster/a.go", `func f() { warn("a node is down. " + "Remove it") }`, "", 0},
+		"a remedy's verb as a noun": {"cluster/a.go", `func f() { warn("discovery: set is empty") }`, "", 1},
+		"a noun in a later clause":  {"cluster/a.go", `func f() { warn("a node is down; check failed") }`, "", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file, err := tidy.Parse(c.path, []byte("package p\n"+c.code))

@@ -2,6 +2,7 @@ package parity_test
 
 import (
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -309,13 +310,28 @@ func checkExcusesAreNeeded(t *testing.T, uses map[string]int) {
 	}
 }
 
+// otherRows are the rows of the reference that no generated program meets. The lists of exceptions to pgx's own
+// tests, or the tests of their subjects, cover them.
+var otherRows = []string{
+	"names of prepared statements", "Rollback", "error before the first row", "Exec that lacks its arguments",
+	"temporary table on the pool", "COPY … FROM STDIN as a statement", "an Exec without arguments, as operators see it",
+	"traces", "BeforeConnect",
+}
+
 // TestChangedResultsAreInTheReference checks that the reference has a row for each difference that changes
-// the result of a call. The others only cost time or memory, and stand at their excuses.
+// the result of a call, and no row for one that has gone. The costs stand only at their excuses.
 func TestChangedResultsAreInTheReference(t *testing.T) {
 	page, err := os.ReadFile("../../../../docs/reference/pgx-differences.md")
 	require.NoError(t, err)
-	rows := strings.ReplaceAll(string(page), "`", "")
-	for _, x := range slices.Concat(outcomeExcuses(), batchEntryExcuses()) {
-		assert.True(t, strings.Contains(rows, "\n| "+x.name+" | "), "the reference has no row %q", x.name)
+	_, table, _ := strings.Cut(string(page), "|---|\n")
+	var rows []string
+	for _, match := range regexp.MustCompile(`(?m)^\| ([^|]+) \|`).FindAllStringSubmatch(table, -1) {
+		rows = append(rows, strings.ReplaceAll(match[1], "`", ""))
 	}
+	names := slices.Clone(otherRows)
+	for _, x := range slices.Concat(outcomeExcuses(), batchEntryExcuses()) {
+		names = append(names, x.name)
+	}
+	slices.Sort(names)
+	require.ElementsMatch(t, slices.Compact(names), rows)
 }
