@@ -49,6 +49,8 @@ func TestCommandsThatWouldDifferAreRefused(t *testing.T) {
 			create function seen() returns int immutable language plpgsql as 'begin return (select count(*) from p); end'`
 		cast = `create type size as (n int); create function size_of(j json) returns size return row(json_array_length(j))::size;
 			create cast (json as size) with function size_of`
+		inherited = `create table base (n int); create table heir () inherits (base);
+			create function rows_of_base() returns int stable language sql as 'select count(*) from base'`
 		watched = `create table t (n int primary key); create function note() returns event_trigger language plpgsql as 'begin end';
 			create event trigger note on ddl_command_end execute function note()`
 	)
@@ -60,10 +62,12 @@ func TestCommandsThatWouldDifferAreRefused(t *testing.T) {
 		"alter table p add n int generated always as (seen()) stored": {counted, "reads p while ALTER TABLE"},
 		"alter table p drop old, add n int default seen() + random()": {counted, "reads p while ALTER TABLE"},
 		"select json_array(1 returning size)":                         {cast, "a cast of your own"},
-		"vacuum full t":                                               {replaced, "duplicates from a replaced function"},
-		"cluster t using by_f":                                        {replaced, "duplicates from a replaced function"},
-		"reindex table t":                                             {watched, "REINDEX while an event trigger"},
-		"select age(timestamp 'infinity', 'epoch')":                   {"select", "infinite interval"},
+		"alter table base add c int default rows_of_base()":           {inherited, "reads base while ALTER TABLE"},
+		"create materialized view m as select 'base'::regclass::text": {inherited, "a regclass constant"},
+		"vacuum full t":                             {replaced, "duplicates from a replaced function"},
+		"cluster t using by_f":                      {replaced, "duplicates from a replaced function"},
+		"reindex table t":                           {watched, "REINDEX while an event trigger"},
+		"select age(timestamp 'infinity', 'epoch')": {"select", "infinite interval"},
 	} {
 		conn := simbed.Connect(t, simbed.Start(t, simnode.Config{InMemory: true, Nodes: 1, ServerVersion: 17}), 1)
 		simbed.Exec(t, conn, test.schema)

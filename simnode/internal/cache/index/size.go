@@ -12,20 +12,23 @@ import (
 
 // The sizes of PostgreSQL with pages of 8 kB. See "Database Physical Storage" in its manual.
 const (
-	maxBTreeEntryBytes = 2704
-	maxEntryBytes      = 8191 // of any index
-	entryHeaderBytes   = 8
-	entryAlignment     = 8
+	maxEntryBytes    = 8191 // of any index
+	entryHeaderBytes = 8
+	entryAlignment   = 8
 
 	maxShortValueBytes    = 126 // such a value has a header of one byte
 	valueHeaderBytes      = 4
 	compressedHeaderBytes = 8
 )
 
+// MaxBTreeEntryBytes is the most that an entry of a B-tree may have, after compression.
+const MaxBTreeEntryBytes = 2704
+
 // CheckSize returns 54000 if PostgreSQL certainly refuses a row's entry in a B-tree as too large. Any
 // other error is that of the index's expressions. The table must be computed (catalog.Table).
 //
-// Other methods have no limit here, and nor has a non-unique index that only some partitions have.
+// Other methods have no limit here, and nor has a non-unique index with an expression or a predicate that only some
+// partitions have.
 func CheckSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 	isBTree := ix.Method == "" || ix.Method == "btree"
 	if !isBTree || !mayBeLarge(ix, row) {
@@ -50,7 +53,7 @@ func CheckSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 	for _, c := range ix.Include {
 		e.types = append(e.types, table.Columns[c].Type)
 	}
-	if e.size(plainSize) <= maxBTreeEntryBytes || e.size(leastSize) <= maxBTreeEntryBytes {
+	if e.size(plainSize) <= MaxBTreeEntryBytes || e.size(leastSize) <= MaxBTreeEntryBytes {
 		return nil
 	}
 	return errTooLarge(table, ix, e.size(leastDefaultSize))
@@ -60,7 +63,7 @@ func errTooLarge(table *catalog.Table, ix *catalog.Index, sizeBytes int) error {
 	if sizeBytes > maxEntryBytes {
 		return sqlerr.New("54000", "index row requires %d bytes, maximum size is %d", sizeBytes, maxEntryBytes)
 	}
-	err := sqlerr.New("54000", "index row size %d exceeds btree version 4 maximum %d for index \"%s\"", sizeBytes, maxBTreeEntryBytes, ix.Name).
+	err := sqlerr.New("54000", "index row size %d exceeds btree version 4 maximum %d for index \"%s\"", sizeBytes, MaxBTreeEntryBytes, ix.Name).
 		WithHint("Index a hash of the value, such as md5(value), or limit its length.")
 	err.Schema, err.Table, err.Constraint = table.Schema, table.Name, ix.Name
 	return err
@@ -137,12 +140,12 @@ func leastDefaultSize(d types.Datum) int {
 	return plainSize(d)
 }
 
-// leastSize returns a lower bound of a value's size, or any size above maxBTreeEntryBytes if the value
+// leastSize returns a lower bound of a value's size, or any size above MaxBTreeEntryBytes if the value
 // can't fit. It allows for both methods, since the catalog doesn't record a column's.
 func leastSize(d types.Datum) int {
 	least := leastDefaultSize(d)
 	if s, ok := asString(d); ok {
-		if size, ok := lz4.leastSize([]byte(s), maxBTreeEntryBytes); ok {
+		if size, ok := lz4.leastSize([]byte(s), MaxBTreeEntryBytes); ok {
 			return min(least, compressedHeaderBytes+size)
 		}
 	}

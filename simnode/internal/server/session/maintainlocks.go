@@ -112,7 +112,11 @@ func (s *Session) probeIndexes(ctx context.Context, txn *mvcc.Txn, node *ast.Mai
 	}
 	s.env.refresh(ctx)
 	defer s.env.Enter(ctx, txn)()
-	return (&relation.Command{Ctx: ctx, Env: &s.env.Env, Tx: txn}).ProbeIndexes(t, indexes)
+	c := &relation.Command{Ctx: ctx, Env: &s.env.Env, Tx: txn}
+	if err := c.ProbeIndexes(t, indexes); err != nil || !node.Analyze {
+		return err
+	}
+	return c.ProbeStatistics(t)
 }
 
 func maintenanceMode(node *ast.Maintenance) lock.Mode {

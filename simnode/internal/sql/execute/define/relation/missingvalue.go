@@ -46,8 +46,7 @@ func (d *draft) planRewrite() error {
 // once, even if the table has no rows. If any command rewrites the table, a stable default is computed again
 // for each row.
 //
-// All partitions get the same value, where PostgreSQL calls a stable function once for each. PostgreSQL 15 refuses a
-// stable default that reads the table if that has heirs, and the simulator accepts it.
+// All partitions get the same value, where PostgreSQL calls a stable function once for each.
 func (d *draft) planAddition(f *fill) error {
 	m := d.Meaning()
 	m.Inline = true
@@ -66,8 +65,13 @@ func (d *draft) planAddition(f *fill) error {
 	if err != nil {
 		return err
 	}
+	hasHeirs := d.callsUserFunction(x) && len(d.Heirs(d.Tx)) > 0
+	if hasHeirs { // they lack the column yet, so PostgreSQL fails a query of the table
+		defer func(before []uint32) { d.Env.Unreadable = before }(d.Env.Unreadable)
+		d.Env.Unreadable = []uint32{d.OID}
+	}
 	datum, err := value(nil)
-	if sqlerr.HasCode(err, "0A000") { // what only the simulator lacks mustn't fail the command before a row needs it
+	if sqlerr.HasCode(err, "0A000") && !hasHeirs { // what only the simulator lacks mustn't fail the command before a row needs it
 		f.missing = true
 		return nil
 	}

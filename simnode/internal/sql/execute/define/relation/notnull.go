@@ -17,8 +17,7 @@ func (c *Command) notNullIsConstraint() bool { return catalog.ServerVersion(c.Tx
 // settleNotNull makes the constraints agree with the columns and with the stored parents. It precedes
 // each storing of a draft whose columns or parents may have changed.
 //
-// ALTER COLUMN … TYPE of a parent may succeed where PostgreSQL refuses it because a partition has its own NOT NULL.
-// After a parent's column is dropped, a child's coninhcount can differ too.
+// After a parent's column is dropped, a child's coninhcount can differ from PostgreSQL's.
 func (d *draft) settleNotNull() error {
 	var unnamed []int
 	for i := range d.Columns {
@@ -46,6 +45,30 @@ func (d *draft) settleNotNull() error {
 		}
 		if err := d.addNotNull(&d.Columns[i].NotNullConstraint, d.constraintName(d.Columns[i].Name, "not_null")); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// checkRetypedNotNull fails as PostgreSQL does if a column gets another type. That adds the column's NOT NULL again,
+// which a partition refuses if it has its own under another name.
+func (d *draft) checkRetypedNotNull() error {
+	if d.Kind() != catalog.KindPartitioned || !d.notNullIsConstraint() {
+		return nil
+	}
+	for i, f := range d.fills {
+		if !f.cast || f.from < 0 || !d.Columns[i].NotNull {
+			continue
+		}
+		column := &d.Columns[i]
+		for _, part := range d.AllParts(d.Tx) {
+			at, ok := part.Column(column.Name)
+			if !ok {
+				continue
+			}
+			if own := part.Columns[at].NotNullConstraint; !own.Inherited && own.Name != "" && own.Name != column.NotNullConstraint.Name {
+				return sqlerr.New("55000", "cannot create not-null constraint \"%s\" on column \"%s\" of table \"%s\"", own.Name, column.Name, part.Name)
+			}
 		}
 	}
 	return nil

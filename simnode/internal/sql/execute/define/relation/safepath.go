@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
@@ -31,8 +32,7 @@ type rowSource func(do func(types.Row) error) error
 // its safe search path. A partitioned table has no rows of its own.
 //
 // CREATE INDEX, REINDEX, CLUSTER, VACUUM FULL, ANALYZE, TRUNCATE and an ALTER TABLE that builds an index or rewrites
-// the table do that. A simple SQL function fails even on an empty table, unless it has a composite argument. The safe
-// path doesn't reach statistics on expressions, nor a regclass constant that a materialized view casts to text.
+// the table do that. A simple SQL function fails even on an empty table, unless it has a composite argument.
 func (c *Command) ProbeIndexes(t *catalog.Table, indexes []catalog.Index) error {
 	if t.Kind() == catalog.KindPartitioned {
 		return nil
@@ -154,5 +154,38 @@ func (c *Command) checkViewInlining(t *catalog.Table, session catalog.Path) erro
 	if err != nil {
 		return err
 	}
-	return analyze.CheckInlining(c.Meaning(), &tree.Subquery{Query: q})
+	query, printsName := &tree.Subquery{Query: q}, false
+	tree.Walk(query, func(e tree.Expr, _ int) { printsName = printsName || printsUsersRegclass(e) }, nil)
+	if printsName { // the constant has the name that the session's path gives it
+		return sqlerr.Unsupported("a regclass constant that a materialized view casts to text")
+	}
+	return analyze.CheckInlining(c.Meaning(), query)
+}
+
+func printsUsersRegclass(e tree.Expr) bool {
+	cast, ok := e.(*tree.Cast)
+	if !ok || !tree.Collatable(cast.To) {
+		return false
+	}
+	constant, ok := cast.Arg.(*tree.Const)
+	if !ok {
+		return false
+	}
+	class, ok := constant.Value.(types.Regclass)
+	return ok && class.OID >= catalog.FirstUserOID
+}
+
+// ProbeStatistics is ProbeIndexes for the expressions of a table's extended statistics, which ANALYZE computes.
+func (c *Command) ProbeStatistics(t *catalog.Table) error {
+	for _, e := range catalog.Entries(c.Tx, catalog.ClassStatistics) {
+		if e.OIDs[0] != t.OID || e.Keys == nil {
+			continue
+		}
+		keys := strings.TrimPrefix(e.Keys.SQL[:max(strings.LastIndex(e.Keys.SQL, " FROM "), 0)], "SELECT ")
+		err := c.ProbeIndexes(t, []catalog.Index{{Exprs: []string{"ROW(" + keys + ")"}}})
+		if err != nil && !sqlerr.HasCode(err, "42703") { // the text has the columns' first names
+			return err
+		}
+	}
+	return nil
 }
