@@ -55,3 +55,26 @@ func TestMiddleOfAChainIsNoMesh(t *testing.T) {
 	middle.await(t, "select not bool_or(active) from pg_replication_slots")
 	assert.ErrorContains(t, write("app:app", tail.Addr(), beyondDelay), "may be the one writer", "the missing host may be the slot's reader")
 }
+
+// After the cutover, the old server is read-only and subscribes to the new one, whose subscription is disabled.
+func TestUpgradeWithAWayBackIsNoMeshIfTheProgramSaysSo(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Long)
+	t.Parallel()
+	m := &mesh{replication: pglogical{}}
+	old, upgraded := m.startServer(t), m.startServer(t)
+	m.subscribe(t, upgraded, old, false)
+	m.alter(t, upgraded, old, "disable")
+	m.subscribe(t, old, upgraded, false)
+	setReadOnly(t, old)
+	write := func(timeout time.Duration, keys ...string) (port int, err error) {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		err = drivertest.OpenDSN(t, dsn([]*server{old, upgraded}, keys...)).QueryRowContext(ctx, emptyWriteSQL).Scan(&port)
+		return port, err
+	}
+	_, err := write(5 * time.Second)
+	assert.ErrorContains(t, err, "set engine=postgres")
+	port, err := write(20*time.Second, "engine=postgres")
+	require.NoError(t, err)
+	assert.Equal(t, upgraded.Port(), port)
+}

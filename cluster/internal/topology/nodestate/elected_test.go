@@ -32,6 +32,8 @@ func TestWhereTheWriterIsElected(t *testing.T) {
 		"engine=independent":                {engine: "pglogical", policy: Policy{Engine: "independent"}, linked: true},
 		"the table proves a mesh":           {engine: "postgres", policy: Policy{Elected: Elected{Evidence: Evidence{HasTable: true}}}, silent: true, want: true},
 		"a peer overrules a chain":          {engine: "pglogical", policy: Policy{Elected: Elected{Evidence: Evidence{IsChain: true}}}, linked: true, want: true},
+		"engine=postgres":                   {engine: "postgres", policy: Policy{Engine: "postgres"}, linked: true},
+		"engine=postgres beside a record":   {engine: "postgres", policy: Policy{Engine: "postgres", Elected: Elected{Evidence: Evidence{HasRecords: true}}}, linked: true, want: true},
 		"one server only may be a mesh":     {engine: "postgres", linked: true, silent: true},
 		"one server's record proves a mesh": {engine: "postgres", policy: Policy{Elected: Elected{Evidence: Evidence{HasRecords: true}}}, linked: true, silent: true, want: true},
 	} {
