@@ -111,7 +111,11 @@ func (r *recorder) next(ctx context.Context) frame {
 	for _, n := range report.Nodes {
 		// The driver avoids a slow node, which still takes the writes of a simulator's other clients.
 		getsWrites := slices.Contains(report.Writes, n.Addr) || f.Simulated && status.WriterInUse(n.Stats)
-		f.Nodes = append(f.Nodes, node{Node: n, Name: n.Addr, Server: n.Server(), getsWrites: getsWrites})
+		name := n.Addr
+		if before := r.previous.find(n.Addr); before != nil {
+			name = before.Name // a simulator no longer lists a node that is being removed
+		}
+		f.Nodes = append(f.Nodes, node{Node: n, Name: name, Server: n.Server(), getsWrites: getsWrites})
 	}
 	if f.Simulated {
 		r.addSimulator(&f)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -71,7 +72,8 @@ func (n node) takesWrites() bool {
 
 // outage says why no write commits on a simulator, or returns "".
 func (f *frame) outage() string {
-	if !f.Simulated || f.Writers > 0 {
+	isStarting := count(f.Nodes, func(n node) bool { return n.Stats.State == health.Unknown }) == len(f.Nodes)
+	if !f.Simulated || f.Writers > 0 || isStarting {
 		return ""
 	}
 	if cause := f.storageOutage(); cause != "" {
