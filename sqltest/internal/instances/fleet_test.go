@@ -252,13 +252,20 @@ func (f *fleet) judge(t testing.TB) {
 }
 
 // followsPhases reports whether a sequence of writers passes through the phases, and never goes back.
+// Within a phase, the writes may return to one of its servers once.
 func followsPhases(ports []int, phases [][]int) bool {
+	inPhase := 0
 	for _, port := range ports {
 		i := slices.IndexFunc(phases, func(phase []int) bool { return slices.Contains(phase, port) })
 		if i < 0 {
 			return false
 		}
-		phases = phases[i:]
+		if i > 0 {
+			phases, inPhase = phases[i:], 0
+		}
+		if inPhase++; inPhase > len(phases[0])+1 {
+			return false
+		}
 	}
 	return true
 }
@@ -268,6 +275,7 @@ func TestFollowsPhases(t *testing.T) {
 	assert.True(t, followsPhases([]int{1, 3, 2, 1}, phases))
 	assert.False(t, followsPhases([]int{1, 2, 1, 2, 1}, phases), "a late write on the former writer")
 	assert.False(t, followsPhases([]int{1, 4, 1}, phases), "a write on a stranger")
+	assert.False(t, followsPhases([]int{1, 2, 3, 2, 3, 2, 1}, phases), "the writes flap between the reserves")
 }
 
 // longestPause returns the longest time without a confirmed write, among the writes that ended after a time.
