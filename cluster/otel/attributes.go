@@ -26,7 +26,7 @@ const (
 )
 
 // callAttributes returns the attributes that a call's span and metric share. Each has few
-// possible values. summary may be empty.
+// possible values, except for summary, which may be empty; see summarySet.
 func (r *reporter) callAttributes(c cluster.CallEvent, summary string) []attribute.KeyValue {
 	system := semconv.DBSystemNamePostgreSQL
 	if c.Engine == "cockroachdb" {

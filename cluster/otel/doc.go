@@ -49,7 +49,8 @@
 // # Metrics
 //
 //   - db.client.operation.duration measures each call, by node, db.query.summary,
-//     db.operation.name, outcome and error type.
+//     db.operation.name, outcome and error type. After 500 different summaries, a new one is
+//     reduced to its operation, such as SELECT.
 //   - anywriter.attempt.duration measures each attempt, by node, outcome and error type.
 //   - db.client.connection.count, .max and .wait_time describe each node's pool, which is named
 //     NAME/ADDRESS.

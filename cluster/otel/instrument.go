@@ -79,6 +79,7 @@ type reporter struct {
 	text                    Text
 	tracer                  trace.Tracer
 	duration, attempt, wait metric.Float64Histogram
+	measured                summarySet
 }
 
 // calling starts the span of a call.
@@ -93,6 +94,9 @@ func (r *reporter) calling(ctx context.Context, c cluster.CallEvent) (context.Co
 			r.describe(span, c)
 		}
 		span.End(trace.WithTimestamp(c.Start.Add(c.Duration)))
+		if !r.measured.admits(summary) {
+			attrs = r.callAttributes(c, operationsOf(textsOf(c)))
+		}
 		r.duration.Record(ctx, c.Duration.Seconds(), metric.WithAttributeSet(attribute.NewSet(attrs...)))
 	}
 }

@@ -200,6 +200,20 @@ func TestDurationHasTheSummary(t *testing.T) {
 	}
 }
 
+func TestGeneratedNamesAddFewSeries(t *testing.T) {
+	instrumented(t, TextSanitized, func(t *testing.T, f *fixture) {
+		for i := range maxMeasuredSummaries + 20 {
+			_, err := f.db.Exec(fmt.Sprintf("delete from tenant%d.t", i))
+			require.Error(t, err)
+		}
+		var data metricdata.ResourceMetrics
+		require.NoError(t, f.metrics.Collect(t.Context(), &data))
+		i := slices.IndexFunc(data.ScopeMetrics[0].Metrics, func(m metricdata.Metrics) bool { return m.Name == "db.client.operation.duration" })
+		require.Equal(t, maxMeasuredSummaries+1, len(data.ScopeMetrics[0].Metrics[i].Data.(metricdata.Histogram[float64]).DataPoints))
+		require.Equal(t, fmt.Sprintf("DELETE tenant%d.t", maxMeasuredSummaries), f.calls()[maxMeasuredSummaries].Name())
+	})
+}
+
 func TestSpanOfQueryEndsWithItsRows(t *testing.T) {
 	instrumented(t, TextSanitized, func(t *testing.T, f *fixture) {
 		stmt, err := f.db.Prepare("select n from generate_series(1, 3) n")

@@ -4,10 +4,37 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 )
 
 // maxSummaryBytes is the conventions' limit for db.query.summary.
 const maxSummaryBytes = 255
+
+// maxMeasuredSummaries is more than most programs have. Generated names, such as a schema for each
+// tenant, would otherwise add a histogram each.
+const maxMeasuredSummaries = 500
+
+// summarySet has the summaries that get series of their own: the first maxMeasuredSummaries, or
+// slightly more after a race. The zero value is ready, and it is safe for concurrent use.
+type summarySet struct {
+	known sync.Map
+	size  atomic.Int32
+}
+
+// admits reports whether a summary is in the set, after adding it if there is room.
+func (s *summarySet) admits(summary string) bool {
+	if _, ok := s.known.Load(summary); ok {
+		return true
+	}
+	if s.size.Load() >= maxMeasuredSummaries {
+		return false
+	}
+	if _, raced := s.known.LoadOrStore(summary, nil); !raced {
+		s.size.Add(1)
+	}
+	return true
+}
 
 // operationsOf returns a summary without targets for one text, or for the texts of a batch. A
 // text of several commands has none.

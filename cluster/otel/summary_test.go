@@ -49,3 +49,18 @@ func TestSummary(t *testing.T) {
 		assert.Equal(t, c.summary, summaryOf([]string{c.sql}), c.sql)
 	}
 }
+
+// Each call is summarized, because the metric of durations needs that even if the span isn't sampled.
+func BenchmarkSummary(b *testing.B) {
+	for name, sql := range map[string]string{
+		"short":     "select id, balance from accounts where id = $1",
+		"1000 rows": "insert into t values " + strings.Repeat("(12345, 'some text'), ", 999) + "(1, '')",
+	} {
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				summaryOf([]string{sql})
+			}
+		})
+	}
+}
