@@ -70,7 +70,7 @@ func runFence(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 	cfg.Settings.CommitFence = "table"
 	ctx, cancel := context.WithTimeout(ctx, flags.timeout)
 	defer cancel()
-	if err := checkCommits(ctx, cfg); err != nil {
+	if err := checkCommits(ctx, cfg, stderr); err != nil {
 		return err
 	}
 	if action == "install" {
@@ -94,8 +94,8 @@ func runFence(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 }
 
 // checkCommits fails if commits wait for a standby. An installation or a purge would hang then, and
-// the fence can confirm no commit.
-func checkCommits(ctx context.Context, config cluster.Config) error {
+// the fence can confirm no commit. It warns if the role can't tell.
+func checkCommits(ctx context.Context, config cluster.Config, stderr io.Writer) error {
 	config.Settings.CommitFence = "off" // the table may not exist yet
 	observer, err := status.Open(ctx, config)
 	if err != nil {
@@ -103,8 +103,10 @@ func checkCommits(ctx context.Context, config cluster.Config) error {
 	}
 	defer observer.Close()
 	observer.Settle(ctx, answerPatience)
-	if problems := observer.CheckCommits(ctx, answerPatience).Problems; len(problems) > 0 {
-		return errors.New(problems[0].String())
+	findings := observer.CheckCommits(ctx, answerPatience).Certain()
+	_, _ = io.WriteString(stderr, status.Findings{Warnings: findings.Warnings}.String())
+	if len(findings.Problems) > 0 {
+		return errors.New(findings.Problems[0].String())
 	}
 	return nil
 }

@@ -90,6 +90,10 @@ func TestTablesOutsideOfReplicationSets(t *testing.T) {
 	expectOf(t, statusAndDoctor, drivertest.Listed(servers), exitFailed, `(?s)public.accounts.*replication_set_add_table`)
 	expectOf(t, statusAndDoctor, drivertest.Listed(servers, "user=app"), exitOK, `couldn't be checked`)
 	for _, s := range servers {
+		runScript(t, s, "select pglogical.create_replication_set('unread'); select pglogical.replication_set_add_table('unread', 'accounts')")
+	}
+	expectOf(t, statusAndDoctor, drivertest.Listed(servers), exitFailed, `(?s)public.accounts.*subscribe to`)
+	for _, s := range servers {
 		runScript(t, s, "select pglogical.replication_set_add_table('default', 'accounts')")
 	}
 	expectOf(t, statusAndDoctor, drivertest.Listed(servers), exitOK, "")
@@ -150,6 +154,13 @@ func verifyAfterItsSQL(t *testing.T, servers []*pgtest.Server, dsn string) {
 		drivertest.Replicated(t, s, "select count(*) from anywriter_verify.markers", "0")
 	}
 
+	for _, s := range servers {
+		runScript(t, s, "create role other login")
+	}
+	_, stdout, _ = command(t, "verify", strings.Replace(dsn, "user=app", "user=other", 1))
+	assert.Contains(t, stdout, "grant usage on schema anywriter_verify to other;")
+	assert.NotContains(t, stdout, "drop schema")
+
 	// The rows of another run, which may still be going on, would make this one's verdict wrong.
 	runScript(t, servers[1], "insert into anywriter_verify.markers values (7)")
 	expectOf(t, verify, dsn, 2, "another run.*delete from anywriter_verify.markers")
@@ -169,12 +180,16 @@ func TestFrozenSynchronousStandby(t *testing.T) {
 	expectOf(t, statusAndDoctor, listed, exitOK, "")
 	expectOf(t, statusAndDoctor, app, exitOK, "(?s)couldn't be checked.*pg_read_all_stats")
 
+	runScript(t, primary, "grant usage on schema anywriter to app; grant select, insert on anywriter.fence to app; grant create on database postgres to app")
+	expectOf(t, []string{"fence status", "verify --duration=1s --timeout=1m"}, app, exitOK, "couldn't be checked")
+
 	// No commit waits yet, but the next one would.
 	require.NoError(t, standby.Freeze())
 	const waits = "Commits (probably )?wait for a synchronous standby"
 	expectOf(t, append([]string{"fence status", "fence install --timeout=30s", "fence purge --timeout=30s"}, statusAndDoctor...), primary.DSN(), exitFailed, waits)
 	expectOf(t, []string{"verify --timeout=10s"}, primary.DSN(), 2, waits)
 	expectOf(t, []string{"status", "doctor"}, listed+"&user=app", exitFailed, waits+".*"+standby.Addr())
+	expectOf(t, []string{"fence purge --timeout=30s"}, listed+"&user=app", exitFailed, "(?s)Warning: .*Commits probably wait.*permission denied")
 	expectOf(t, statusAndDoctor, primary.DSN()+"&synchronous_commit=local", exitOK, "")
 
 	// An ordinary role sees the waits of its own sessions.

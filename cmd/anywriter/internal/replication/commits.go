@@ -67,14 +67,27 @@ func (s sample) needed() int {
 	return 1
 }
 
+// standbyName matches an entry of the list, with or without quotes.
+var standbyName = regexp.MustCompile(`"(?:[^"]|"")*"|[^\s,()"]+`)
+
+// lists reports whether synchronous_standby_names has a name. The server ignores case, even in quotes.
+func (s sample) lists(name string) bool {
+	return slices.ContainsFunc(standbyName.FindAllString(standbyCount.ReplaceAllString(s.Names, ""), -1), func(entry string) bool {
+		if entry[0] == '"' {
+			entry = strings.ReplaceAll(entry[1:len(entry)-1], `""`, `"`)
+		}
+		return entry == "*" || strings.EqualFold(entry, name)
+	})
+}
+
 // synchronous returns the standbys whose confirmations count. If the role can't see that, it returns
-// those whose names may be in the list.
+// those whose names are in the list.
 func (s sample) synchronous() []standby {
 	return slices.DeleteFunc(slices.Clone(s.Standbys), func(b standby) bool {
 		if s.SeesStandbys {
 			return b.State != "sync" && b.State != "quorum"
 		}
-		return !strings.Contains(s.Names, "*") && !strings.Contains(strings.ToLower(s.Names), strings.ToLower(b.Name))
+		return !s.lists(b.Name)
 	})
 }
 
@@ -208,8 +221,8 @@ func (w *CommitWatcher) takeRound(ctx context.Context, query Query, addr string,
 func judgeUnseen(s sample, c Cluster, addr string, f *Findings) {
 	answering := len(slices.DeleteFunc(slices.Clone(c.Servers), func(s Server) bool { return !s.IsReadOnly }))
 	if spare := len(s.synchronous()) - s.needed(); len(c.Silent) > spare && answering < s.needed() {
-		f.problem(addr, fmt.Sprintf("Commits probably wait for a synchronous standby: the server needs %d, and %s doesn't answer.",
-			s.needed(), strings.Join(c.Silent, ", ")), standbyRemedy)
+		what := fmt.Sprintf("Commits probably wait for a synchronous standby: the server needs %d, and %s doesn't answer.", s.needed(), strings.Join(c.Silent, ", "))
+		f.Problems = append(f.Problems, Finding{Node: addr, What: what, Remedy: standbyRemedy, isGuess: true})
 		return
 	}
 	f.warn(addr, commitsSubject+" couldn't be checked: this role sees only its own sessions, and none of them waits now.",

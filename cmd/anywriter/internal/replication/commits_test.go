@@ -17,6 +17,14 @@ func TestNeededStandbys(t *testing.T) {
 	}
 }
 
+func TestListedStandbys(t *testing.T) {
+	s := sample{Names: `FIRST 2 (node10, "A ""b", 7)`}
+	for name, want := range map[string]bool{"NODE10": true, `a "b`: true, "7": true, "node1": false, "": false, "first": false, "2": false} {
+		assert.Equal(t, want, s.lists(name), name)
+	}
+	assert.True(t, sample{Names: "any 1 (*)"}.lists(""))
+}
+
 // primary answers with a sample for the time since the first query. Its mark is 100.
 func primary(at func(elapsed time.Duration) sample) Query {
 	began := time.Now()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -37,6 +38,8 @@ type Finding struct {
 	Remedy string `json:"remedy"`
 	// LacksRows is set if the node misses changes that its lag doesn't show.
 	LacksRows bool `json:"-"`
+	// isGuess is set for a problem that the role can only infer.
+	isGuess bool
 }
 
 // String returns the finding in one line.
@@ -44,6 +47,20 @@ func (f Finding) String() string { return f.Node + ": " + f.What + " " + f.Remed
 
 // Findings is the result of a check. A warning may be intended, or says what couldn't be checked.
 type Findings struct{ Problems, Warnings []Finding }
+
+// Certain returns the findings with each inferred problem as a warning. It is for a command that
+// refuses to work after a problem.
+func (f Findings) Certain() Findings {
+	out := Findings{Warnings: slices.Clone(f.Warnings)}
+	for _, p := range f.Problems {
+		if p.isGuess {
+			out.Warnings = append(out.Warnings, p)
+		} else {
+			out.Problems = append(out.Problems, p)
+		}
+	}
+	return out
+}
 
 func (f *Findings) problem(node, what, remedy string) {
 	f.Problems = append(f.Problems, Finding{Node: node, What: what, Remedy: remedy})

@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// VerifySchema is the schema that an administrator creates for anywriter verify.
+const VerifySchema = "anywriter_verify"
+
 const tablesSubject = "Whether all tables replicate"
 
 const (
@@ -28,13 +31,16 @@ const (
 		join ` + tablesWithSchemas + ` on c.oid = t.relid where ` + isUserTable + `)
 	select pg_catalog.json_build_object(
 	'published', array(select pg_catalog.json_build_object('table', name, 'by', set_name) from p where set_name is not null),
-	'unpublished', array(select name from p where set_name is null))`
+	'unpublished', array(select name from p where set_name is null),
+	'subscribedSets', array(select pg_catalog.unnest(sub_replication_sets) from @.subscription))`
 )
 
 // publishing says which tables a provider offers.
 type publishing struct {
 	Published   []publishedTable
 	Unpublished []string
+	// SubscribedSets has the replication sets that the same server reads from others.
+	SubscribedSets []string
 }
 
 // publishedTable is a table, and a publication or replication set that has it.
@@ -51,6 +57,26 @@ func (p publishing) tablesOf(publications []string) map[string]bool {
 	return tables
 }
 
+// localTables returns the tables that are in none of the publications, and whether any table is in one.
+// The tables of anywriter verify count for neither.
+func (p publishing) localTables(publications []string) (local []string, sendsAny bool) {
+	sent, names := p.tablesOf(publications), slices.Clone(p.Unpublished)
+	for _, entry := range p.Published {
+		names = append(names, entry.Table)
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		switch {
+		case strings.HasPrefix(name, VerifySchema+"."):
+		case sent[name]:
+			sendsAny = true
+		default:
+			local = append(local, name)
+		}
+	}
+	return local, sendsAny
+}
+
 // CheckTables finds the tables whose changes don't reach a subscriber, although its slot shows no lag. It
 // compares a subscription with its publications only if both servers are listed. It also returns what it
 // has read.
@@ -58,23 +84,23 @@ func CheckTables(ctx context.Context, query Query, c Cluster) (Catalogs, Finding
 	all, f := readCatalogs(ctx, query, c)
 	offers := map[Server]publishing{}
 	for _, provider := range all {
-		addr, extension := provider.Server.Addr, provider.Server.Extension()
-		sql, remedy := publishedSQL, "Add them with ALTER PUBLICATION, and then run ALTER SUBSCRIPTION … REFRESH PUBLICATION on the other servers."
+		sql, extension := publishedSQL, provider.Server.Extension()
 		if len(all.PublicationsInUse(provider)) == 0 {
-			if extension == "" || !c.IsMesh || len(provider.Slots) == 0 {
+			if extension == "" || !c.IsMesh {
 				continue
 			}
-			sql, remedy = strings.ReplaceAll(inSetsSQL, "@", extension), "Add them to a replication set, as with pglogical's replication_set_add_table."
+			sql = strings.ReplaceAll(inSetsSQL, "@", extension)
 		}
 		var offer publishing
-		if err := query(ctx, addr, sql, &offer); err != nil {
-			f.unchecked(addr, tablesSubject, err)
+		if err := query(ctx, provider.Server.Addr, sql, &offer); err != nil {
+			f.unchecked(provider.Server.Addr, tablesSubject, err)
 			continue
 		}
 		offers[provider.Server] = offer
-		if c.IsMesh {
-			f.addUnpublished(addr, offer, remedy)
-			f.addPartial(provider, slices.Concat(all.PublicationsInUse(provider)...))
+	}
+	for _, provider := range all {
+		if _, known := offers[provider.Server]; known && c.IsMesh && len(provider.Slots) > 0 {
+			f.addUnpublished(provider, all, offers)
 		}
 	}
 	for _, subscriber := range all {
@@ -119,16 +145,28 @@ func (f *Findings) addUnsubscribed(addr string, s Subscription, lacked []string,
 	})
 }
 
-// addUnpublished only warns if other tables are published, because a mesh keeps some tables local on
-// purpose, such as a migration tool's.
-func (f *Findings) addUnpublished(addr string, offer publishing, remedy string) {
-	what := "It publishes no changes of these tables: " + listOf(offer.Unpublished) + "."
+// addUnpublished finds a provider's tables that are in no publication or replication set with a subscriber.
+// It only warns if other tables are, because a mesh keeps some tables local on purpose, such as a migration tool's.
+func (f *Findings) addUnpublished(provider Catalog, all Catalogs, offers map[Server]publishing) {
+	offer, inUse := offers[provider.Server], slices.Concat(all.PublicationsInUse(provider)...)
+	f.addPartial(provider, inUse)
+	remedy := "Add them with ALTER PUBLICATION, and then run ALTER SUBSCRIPTION … REFRESH PUBLICATION on the other servers."
+	if len(inUse) == 0 {
+		remedy = "Add them to a replication set that the other servers subscribe to, as with pglogical's replication_set_add_table."
+		for server, other := range offers {
+			if server != provider.Server {
+				inUse = append(inUse, other.SubscribedSets...)
+			}
+		}
+	}
+	local, sendsAny := offer.localTables(inUse)
+	what := "It publishes no changes of these tables: " + listOf(local) + "."
 	switch {
-	case len(offer.Unpublished) == 0:
-	case len(offer.Published) == 0:
-		f.problem(addr, what, remedy)
+	case len(local) == 0, len(inUse) == 0: // no subscriber has told its sets
+	case sendsAny:
+		f.warn(provider.Server.Addr, what, "Ignore this if they should stay on their server. "+remedy)
 	default:
-		f.warn(addr, what, "Ignore this if they should stay on their server. "+remedy)
+		f.problem(provider.Server.Addr, what, remedy)
 	}
 }
 

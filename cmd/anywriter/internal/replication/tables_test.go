@@ -22,3 +22,16 @@ func TestLackedTablesWithEqualSlotNames(t *testing.T) {
 	assert.ElementsMatch(t, []string{"new", "only_a"}, lackedTables(s, all[:1], offers))
 	assert.Empty(t, lackedTables(s, nil, offers), "the provider isn't listed")
 }
+
+func TestLocalTables(t *testing.T) {
+	p := publishing{
+		Published:   []publishedTable{{VerifySchema + ".markers", "p"}, {"public.a", "unread"}, {"public.a", "q"}},
+		Unpublished: []string{"public.b"},
+	}
+	local, sendsAny := p.localTables([]string{"p"})
+	assert.Equal(t, []string{"public.a", "public.b"}, local)
+	assert.False(t, sendsAny, "verify's tables aren't the user's")
+	local, sendsAny = p.localTables([]string{"p", "q"})
+	assert.Equal(t, []string{"public.b"}, local)
+	assert.True(t, sendsAny)
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -27,6 +28,7 @@ type Observer struct {
 	settings cluster.Settings
 	refused  sync.Map // questions that a node can't answer; repeating them would fill its log
 	commits  replication.CommitWatcher
+	tables   atomic.Pointer[checkedTables]
 }
 
 type question struct{ node, sql string }
@@ -175,8 +177,13 @@ func (o *Observer) awaitRound(ctx context.Context) {
 func (o *Observer) Report(ctx context.Context, limit time.Duration) Report {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	r := o.reportOf(ctx, o.cluster.Stats(), limit)
-	findings, _ := o.commits.Look(ctx, o.queryValue, r.cluster())
+	stats := o.cluster.Stats()
+	var findings replication.Findings
+	var look sync.WaitGroup
+	// It runs beside the report, in which a frozen node may use up the time. It ends with ctx at the latest.
+	look.Go(func() { findings, _ = o.commits.Look(ctx, o.queryValue, Of(stats, time.Now()).cluster()) })
+	r := o.reportOf(ctx, stats, limit)
+	look.Wait()
 	r.add(findings)
 	return r
 }
@@ -201,8 +208,8 @@ func (o *Observer) reportOf(ctx context.Context, stats cluster.Stats, limit time
 	all.Wait()
 	r.addRecords(records)
 	r.add(replication.CheckLinks(r.members(records)))
-	_, findings := replication.CheckTables(ctx, o.queryValue, r.cluster())
-	r.add(findings)
+	r.markIdleSlots(records)
+	r.add(o.recentTables(ctx, r.cluster()))
 	return r
 }
 

@@ -10,6 +10,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/meshrecord"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -40,4 +42,25 @@ func TestNoteBeforeTheFirstProbe(t *testing.T) {
 	mismatch := &cluster.IdentityError{NodeA: "a:1", NodeB: "b:1 at 127.0.0.2"}
 	require.Equal(t, mismatch.Error(), nodeOf(cluster.NodeStats{Addr: "b:1", Err: mismatch}, false).Note)
 	require.Equal(t, "no answer yet", nodeOf(cluster.NodeStats{Addr: "c:1", Err: mismatch}, false).Note)
+}
+
+func TestStoppedReplicationBesideANodeThatIsDown(t *testing.T) {
+	up := func(role cluster.Role, stopped bool) cluster.NodeStats {
+		return cluster.NodeStats{State: health.Up, Role: role, ReplicationStopped: stopped}
+	}
+	report := func(isMesh bool, nodes ...cluster.NodeStats) Report {
+		nodes = append(nodes, cluster.NodeStats{State: health.Down})
+		return Of(cluster.Stats{Nodes: nodes, Placement: cluster.Placement{Elected: isMesh}}, time.Time{})
+	}
+	require.Len(t, report(false, up(cluster.RoleWriter, false), up(cluster.RoleReadOnly, true)).Findings().Problems, 1)
+	require.Empty(t, report(false, up(cluster.RoleReadOnly, true)).Findings().Problems, "its primary is down")
+
+	mesh := report(true, up(cluster.RoleWriter, true), up(cluster.RoleWriter, true))
+	require.Empty(t, mesh.Findings().Problems, "both subscribe to the server that is down")
+	mesh.markIdleSlots([]*meshrecord.Report{
+		{Feeds: []string{"a_b", "a_c"}, Slots: map[string]meshrecord.Slot{"b_a": {}, "c_a": {}}},
+		{Feeds: []string{"b_a", "b_c"}, Slots: map[string]meshrecord.Slot{"a_b": {Active: true}, "c_b": {}}},
+		nil,
+	})
+	require.Len(t, mesh.Findings().Problems, 1)
 }

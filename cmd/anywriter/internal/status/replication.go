@@ -29,14 +29,14 @@ func (f Findings) String() string {
 }
 
 // Findings returns the report's problems and warnings, and a problem for each node whose replication has
-// stopped. That is left out while a node is down, because its subscribers can't but stop.
+// stopped. It excuses a node whose provider may be one that is down, which the report shows anyway.
 func (r Report) Findings() Findings {
 	f := Findings{Problems: slices.Clone(r.Problems), Warnings: r.Warnings}
-	if slices.ContainsFunc(r.Nodes, func(n Node) bool { return !Usable(n.Stats) }) {
-		return f
-	}
+	anyIsDown := slices.ContainsFunc(r.Nodes, func(n Node) bool { return !Usable(n.Stats) })
+	hasPrimary := slices.ContainsFunc(r.Nodes, func(n Node) bool { return Usable(n.Stats) && n.Role == cluster.RoleWriter })
+	providerMayBeDown := anyIsDown && (r.Placement.Elected || !hasPrimary)
 	for _, n := range r.Nodes {
-		if n.ReplicationStopped {
+		if n.ReplicationStopped && Usable(n.Stats) && (!providerMayBeDown || n.hasIdleSlot) {
 			f.Problems = append(f.Problems, replication.Finding{Node: n.Addr, What: "Its replication has stopped.", Remedy: "Run anywriter doctor for the cause."})
 		}
 	}
@@ -81,6 +81,42 @@ func (r Report) members(records []*meshrecord.Report) (members []replication.Mem
 		}
 	}
 	return members
+}
+
+// markIdleSlots sets hasIdleSlot. records is as for members.
+func (r *Report) markIdleSlots(records []*meshrecord.Report) {
+	for i, subscriber := range records {
+		if subscriber == nil {
+			continue
+		}
+		r.Nodes[i].hasIdleSlot = slices.ContainsFunc(records, func(provider *meshrecord.Report) bool {
+			return provider != nil && provider != subscriber && slices.ContainsFunc(subscriber.Feeds, func(feed string) bool {
+				slot, exists := provider.Slots[feed]
+				return exists && !slot.Active
+			})
+		})
+	}
+}
+
+// tablesInterval is how long a series of reports keeps the check of the tables, which lists them all.
+const tablesInterval = 15 * time.Second
+
+// checkedTables is a result of replication.CheckTables.
+type checkedTables struct {
+	at       time.Time
+	findings replication.Findings
+}
+
+// recentTables returns a recent check of the tables, or makes one.
+func (o *Observer) recentTables(ctx context.Context, c replication.Cluster) replication.Findings {
+	if last := o.tables.Load(); last != nil && time.Since(last.at) < tablesInterval {
+		return last.findings
+	}
+	_, findings := replication.CheckTables(ctx, o.queryValue, c)
+	if ctx.Err() == nil {
+		o.tables.Store(&checkedTables{time.Now(), findings})
+	}
+	return findings
 }
 
 // CheckCommits finds the commits that wait for a standby. limit is the time for the servers' answers.

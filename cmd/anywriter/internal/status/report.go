@@ -63,6 +63,8 @@ type Node struct {
 	Transactions   *int64 `json:"transactions"`
 
 	Stats cluster.NodeStats `json:"-"`
+	// hasIdleSlot is set on a mesh if a server that answers has a slot of this node, which isn't reading it.
+	hasIdleSlot bool
 }
 
 // Of returns the report of a snapshot, without the servers' own figures.

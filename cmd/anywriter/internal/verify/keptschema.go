@@ -10,14 +10,13 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/replication"
 	"github.com/anywriter/anywriter/driver"
-	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/sqltest/workload"
 )
 
 // keptSchema is for logical replication, which copies no DDL. Its tables must be added to the user's
 // publications and subscriptions, which a run never changes. So an administrator creates the schema
 // once, and each run only writes and deletes rows there.
-const keptSchema = "anywriter_verify"
+const keptSchema = replication.VerifySchema
 
 // claimID is the marker that keeps a second run out of keptSchema. Other markers are positive.
 const claimID = -1
@@ -66,7 +65,7 @@ func (v *verifier) deleteRows() (statements []string) {
 	return statements
 }
 
-// hasKeptSchema reports whether the role can use keptSchema on all nodes. A row for a missing table, or
+// hasKeptSchema reports whether keptSchema has its tables on all nodes. A row for a missing table, or
 // a key that a server has already, would stop a subscription. So it fails unless all tables are empty.
 func (v *verifier) hasKeptSchema(ctx context.Context) (bool, error) {
 	nodes := v.cluster.Stats().Nodes
@@ -76,7 +75,7 @@ func (v *verifier) hasKeptSchema(ctx context.Context) (bool, error) {
 	live, _ := v.liveNodes()
 	for _, node := range live {
 		switch rows, err := v.countRows(ctx, node); {
-		case isUndefined(err), hasCode(err, sqlstate.InsufficientPrivilege):
+		case isUndefined(err):
 			return false, nil
 		case err != nil:
 			return false, fmt.Errorf("looking for the schema %s on %s: %w", keptSchema, node, err)
@@ -141,12 +140,45 @@ func (v *verifier) emptyKeptSchema(ctx context.Context) error {
 	})
 }
 
-// askForKeptSchema writes the script that creates keptSchema, and returns the error that goes with it.
-func (v *verifier) askForKeptSchema(ctx context.Context, writer string, primaries replication.Catalogs) error {
-	var role string
-	err := v.onNode(ctx, writer, func(ctx context.Context) error {
+// roleOn returns the name of the run's role, quoted for SQL.
+func (v *verifier) roleOn(ctx context.Context, node string) (role string, err error) {
+	err = v.onNode(ctx, node, func(ctx context.Context) error {
 		return v.control.QueryRowContext(ctx, "select pg_catalog.quote_ident(current_user)").Scan(&role)
 	})
+	return role, err
+}
+
+func grantsTo(role string) []string {
+	return []string{
+		"grant usage on schema " + keptSchema + " to " + role,
+		"grant select, insert, update, delete on all tables in schema " + keptSchema + " to " + role,
+		"grant usage on all sequences in schema " + keptSchema + " to " + role,
+	}
+}
+
+// section returns the part of a script that is for one server, or "" if there are no statements.
+func section(c replication.Catalog, statements []string) string {
+	if len(statements) == 0 {
+		return ""
+	}
+	return "-- On " + c.Server.Addr + ":\n" + strings.Join(statements, ";\n") + ";\n\n"
+}
+
+// askForGrants is askForKeptSchema for a schema that exists, and that another role may be using.
+func (v *verifier) askForGrants(ctx context.Context, writer string, primaries replication.Catalogs) error {
+	role, err := v.roleOn(ctx, writer)
+	if err != nil {
+		return err
+	}
+	for _, c := range primaries {
+		v.facts.setupSQL += section(c, grantsTo(role))
+	}
+	return errors.New("the role may not use the schema " + keptSchema + "; let an administrator run these statements, and then run verify again")
+}
+
+// askForKeptSchema writes the script that creates keptSchema, and returns the error that goes with it.
+func (v *verifier) askForKeptSchema(ctx context.Context, writer string, primaries replication.Catalogs) error {
+	role, err := v.roleOn(ctx, writer)
 	if err != nil {
 		return err
 	}
@@ -157,11 +189,6 @@ func (v *verifier) askForKeptSchema(ctx context.Context, writer string, primarie
 // setupScript returns the statements for each server, in the order in which they must run.
 func setupScript(primaries replication.Catalogs, tables []workload.Table, role string) string {
 	var script strings.Builder
-	section := func(c replication.Catalog, statements []string) {
-		if len(statements) > 0 {
-			script.WriteString("-- On " + c.Server.Addr + ":\n" + strings.Join(statements, ";\n") + ";\n\n")
-		}
-	}
 	script.WriteString("-- A subscriber that isn't listed needs the tables too, or its subscription stops.\n" +
 		"-- To undo all steps, drop the schema " + keptSchema + " on every server.\n\n")
 	for i, c := range primaries {
@@ -169,13 +196,9 @@ func setupScript(primaries replication.Catalogs, tables []workload.Table, role s
 		for _, t := range tables {
 			statements = append(statements, t.Create())
 		}
-		section(c, append(append(statements,
-			// Sequences aren't replicated, and after a failover two servers mustn't give out the same key.
-			fmt.Sprintf("alter sequence %s.%s_id_seq increment by %d restart with %d", keptSchema, idsWorkload, len(primaries), i+1),
-			"grant usage on schema "+keptSchema+" to "+role,
-			"grant select, insert, update, delete on all tables in schema "+keptSchema+" to "+role,
-			"grant usage on all sequences in schema "+keptSchema+" to "+role,
-		), publish(primaries, c, tables)...))
+		// Sequences aren't replicated, and after a failover two servers mustn't give out the same key.
+		statements = append(statements, fmt.Sprintf("alter sequence %s.%s_id_seq increment by %d restart with %d", keptSchema, idsWorkload, len(primaries), i+1))
+		script.WriteString(section(c, slices.Concat(statements, grantsTo(role), publish(primaries, c, tables))))
 	}
 	for _, c := range primaries {
 		var statements []string
@@ -184,7 +207,7 @@ func setupScript(primaries replication.Catalogs, tables []workload.Table, role s
 				statements = append(statements, "alter subscription "+s.Name+" refresh publication with (copy_data = false)")
 			}
 		}
-		section(c, statements)
+		script.WriteString(section(c, statements))
 	}
 	return strings.TrimSuffix(script.String(), "\n")
 }

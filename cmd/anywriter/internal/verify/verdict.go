@@ -56,6 +56,8 @@ type facts struct {
 	emptyErr        error
 	// setupSQL is the script that creates keptSchema, if the run needs that.
 	setupSQL string
+	// warnings has what the check of the replication has found, or couldn't see.
+	warnings []string
 	// err says why the run has stopped early, unless that was for a violation.
 	err error
 	// violations holds a few examples for each broken promise.
@@ -312,7 +314,7 @@ func adviceOn(f *facts, promise string) string {
 
 // notesOf returns what a reader must know to weigh the verdict.
 func notesOf(f *facts) []string {
-	notes := []string{}
+	notes := append([]string{}, f.warnings...)
 	var workers []string
 	for _, n := range f.nodes {
 		if f.citus.leavesOut(n.Stats) {

@@ -183,8 +183,12 @@ func (v *verifier) connect(ctx context.Context) (writer string, err error) {
 // would hide that.
 func (v *verifier) checkReplication(ctx context.Context) (replication.Catalogs, error) {
 	observer := status.Attach(v.cluster, v.Cluster.Settings)
-	commits := observer.CheckCommits(ctx, v.Timeout)
+	commits := observer.CheckCommits(ctx, v.Timeout).Certain()
 	primaries, tables := observer.CheckTables(ctx, v.Timeout)
+	for _, warning := range append(commits.Warnings, tables.Warnings...) {
+		v.facts.warnings = append(v.facts.warnings, warning.String())
+		v.Progress("Warning: %s", warning)
+	}
 	var errs []error
 	for _, problem := range append(commits.Problems, tables.Problems...) {
 		errs = append(errs, errors.New(problem.String()))
@@ -198,6 +202,8 @@ func (v *verifier) provideSchema(ctx context.Context, writer string, primaries r
 		return v.createSchema(ctx, writer)
 	}
 	switch ready, err := v.hasKeptSchema(ctx); {
+	case hasCode(err, sqlstate.InsufficientPrivilege):
+		return v.askForGrants(ctx, writer, primaries)
 	case err != nil:
 		return err
 	case ready:
