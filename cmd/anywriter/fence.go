@@ -7,8 +7,11 @@ import (
 	"io"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
 // dsnVariable is where fence finds the data source name if no argument gives it: every user
@@ -126,6 +129,9 @@ func fenceStatus(ctx context.Context, c *cluster.Cluster, stdout io.Writer) erro
 		case n.Err != nil:
 			usable = false
 			printLine(stdout, "%s (%s): %s", n.Addr, n.Engine, textOf(n.Err))
+			if refusal := new(pgconn.PgError); errors.As(n.Err, &refusal) && refusal.Code == sqlstate.InsufficientPrivilege {
+				printLine(stdout, "  GRANT this role USAGE on the fence table's schema, and SELECT and INSERT on the table.")
+			}
 		case n.Standby:
 			printLine(stdout, "%s (%s): is a standby, which the driver checks after a promotion", n.Addr, n.Engine)
 		case n.Autocommit:

@@ -58,13 +58,28 @@ func TestTablesMadeAfterTheSubscriptions(t *testing.T) {
 	assert.Regexp(t, `Up +Writer .* writer\n.*Up +Reserve .*  reserve`, stdout)
 
 	runScript(t, servers[0], "alter publication p set (publish = 'insert')")
-	expectOf(t, statusAndDoctor, app, exitOK, `(?i)warning.*publication p leaves out`)
+	expectOf(t, statusAndDoctor, app, exitOK, `(?i)warning.*publication p leaves out UPDATE, DELETE`)
+	runScript(t, servers[0], "alter publication p set (publish = '')")
+	expectOf(t, statusAndDoctor, app, exitFailed, `publication p leaves out INSERT, UPDATE, DELETE`)
+	runScript(t, servers[0], `begin; drop publication p; create publication p for table accounts where (id < 0), "Ledger"; alter table "Ledger" replica identity nothing; commit`)
+	expectOf(t, statusAndDoctor, app, exitOK, `(?s)no replica identity: public."Ledger".*only some rows of these tables: public.accounts`)
 
 	// A table that a publication leaves out may be meant to stay on its server, but not all tables.
 	runScript(t, servers[0], "begin; drop publication p; create publication p for table accounts; commit")
 	expectOf(t, statusAndDoctor, app, exitOK, `(?i)warning.*publishes .*public."Ledger"`)
 	runScript(t, servers[0], "alter publication p drop table accounts")
 	expectOf(t, statusAndDoctor, app, exitFailed, `(?i)problem.*publishes .*public."Ledger", public.accounts`)
+
+	runScript(t, servers[0], "alter publication p rename to q")
+	expectOf(t, statusAndDoctor, app, exitFailed, "reads the publication p, which doesn't exist on "+servers[0].Addr())
+}
+
+func TestReserveThatHasDroppedItsOnlySubscription(t *testing.T) {
+	servers := startPublishers(t, 2)
+	subscribeAll(t, servers)
+	drivertest.InstallMesh(t, servers, "app")
+	runScript(t, servers[1], fmt.Sprintf("drop subscription s%d_%d", servers[1].Port(), servers[0].Port()))
+	expectOf(t, statusAndDoctor, drivertest.Listed(servers, "engine=mesh", "user=app"), exitFailed, "It has no subscription to "+servers[0].Addr())
 }
 
 func TestMeshThatLacksASubscription(t *testing.T) {
@@ -180,6 +195,7 @@ func TestFrozenSynchronousStandby(t *testing.T) {
 	expectOf(t, statusAndDoctor, listed, exitOK, "")
 	expectOf(t, statusAndDoctor, app, exitOK, "(?s)couldn't be checked.*pg_read_all_stats")
 
+	expectOf(t, []string{"fence status"}, app, exitFailed, "GRANT this role USAGE")
 	runScript(t, primary, "grant usage on schema anywriter to app; grant select, insert on anywriter.fence to app; grant create on database postgres to app")
 	expectOf(t, []string{"fence status", "verify --duration=1s --timeout=1m"}, app, exitOK, "couldn't be checked")
 

@@ -73,6 +73,8 @@ func parseDSNs(flags *flag.FlagSet, args []string, stderr io.Writer) (dsns []str
 var (
 	// onePair matches key=value with libpq's quotes and escapes, and captures both parts.
 	onePair = regexp.MustCompile(`(?s)^([A-Za-z_][\w.]*)=('(?:[^'\\]|\\.)*'|(?:[^'\s\\]|\\.)(?:[^\s\\]|\\.)*|)$`)
+	// pairWithSpaces matches an argument such as application_name=a b, whose quotes the shell has taken.
+	pairWithSpaces = regexp.MustCompile(`^(\w+)=([^\s='\\]+(?: +[^\s='\\]+)+)$`)
 	// severalNames matches an argument such as host=a;host=b.
 	severalNames = regexp.MustCompile(`^[^']*;.*=`)
 )
@@ -82,7 +84,7 @@ var (
 func joinPairs(args []string) (names []string) {
 	keys, joined := map[string]bool{}, -1
 	for _, arg := range args {
-		pair := onePair.FindStringSubmatch(arg)
+		pair := onePair.FindStringSubmatch(pairWithSpaces.ReplaceAllString(arg, "$1='$2'"))
 		if pair == nil || severalNames.MatchString(arg) {
 			names = append(names, arg)
 			continue

@@ -22,6 +22,7 @@ func TestArgumentsOfOnePairFormOneName(t *testing.T) {
 		{[]string{"host=a", `password='x \' y=z'`, `app.tenant=a\ b`}, []string{`host=a password='x \' y=z' app.tenant=a\ b`}},
 		{[]string{"host=a", "password=x;y"}, []string{"host=a password=x;y"}},
 		{[]string{"host=a", "postgres://b/d?user=u", "port=1"}, []string{"host=a port=1", "postgres://b/d?user=u"}},
+		{[]string{"host=a", "application_name=b c"}, []string{"host=a application_name='b c'"}},
 		{[]string{"host=a", "host=b"}, nil},
 		{[]string{"host=a", "port=1", "host=b"}, nil},
 		{[]string{"host=a port=1", "host=b port=2"}, nil},

@@ -214,6 +214,8 @@ func (e *examination) whole(r status.Report) []Finding {
 	case target != "":
 		out = append(out, problem("No usable node matches target_session_attrs="+target+".",
 			"Bring a standby back or add it to the list. To fall back on the primary, use prefer-standby."))
+	case len(r.Writes) > 0 && len(r.Problems) > 0:
+		out = append(out, Finding{Level: Note, What: "The writes go to " + strings.Join(r.Writes, ", ") + ", despite the problems above."})
 	case len(r.Writes) > 0:
 		out = append(out, Finding{Level: OK, What: fmt.Sprintf("Writes can go to %d of %d nodes, reads to %d.", writersInUse(r), len(r.Nodes), readersInUse(r))})
 	case slices.ContainsFunc(r.Nodes, func(n status.Node) bool { return errors.As(n.Stats.Err, new(*cluster.FenceError)) }):

@@ -42,7 +42,7 @@ func (e *examination) replication(ctx context.Context, n status.Node) []Finding 
 		out = e.subscriptions(ctx, n)
 	}
 	const causes = "Check its load, its link to the other servers, and long queries that hold up replay."
-	behind := fmt.Sprintf("Its replication lags by %v", n.Stats.Lag.Round(100*time.Millisecond))
+	behind := fmt.Sprintf("Its replication lags by at least %v", n.Stats.Lag.Round(100*time.Millisecond))
 	if n.Stats.Lagging && n.Stats.Lag <= e.config.Settings.MaxLag/2 {
 		behind = "It may lack changes of unknown age"
 	}

@@ -13,7 +13,8 @@ const catalogSQL = `select pg_catalog.json_build_object(
 		'publications', array(select pg_catalog.quote_ident(p) from pg_catalog.unnest(s.subpublications) p),
 		'tables', array(select ` + tableName + ` from pg_catalog.pg_subscription_rel r join ` + tablesWithSchemas + ` on c.oid = r.srrelid where r.srsubid = s.oid))
 		from pg_catalog.pg_subscription s where s.subdbid = d.oid order by s.subname),
-	'partial', array(select pg_catalog.quote_ident(pubname) from pg_catalog.pg_publication where not (pubinsert and pubupdate and pubdelete)),
+	'leftOut', (select pg_catalog.json_object_agg(pg_catalog.quote_ident(pubname), pg_catalog.array_remove(array[case when not pubinsert then 'INSERT' end,
+		case when not pubupdate then 'UPDATE' end, case when not pubdelete then 'DELETE' end], null)) from pg_catalog.pg_publication),
 	'hasEventTrigger', exists (select from pg_catalog.pg_event_trigger where evtenabled <> 'D'),
 	'forAllTables', array(select pg_catalog.quote_ident(pubname) from pg_catalog.pg_publication where puballtables))
 	from pg_catalog.pg_database d where d.datname = pg_catalog.current_database() and not pg_catalog.pg_is_in_recovery()`
@@ -32,8 +33,8 @@ type Catalog struct {
 	Subscriptions []Subscription
 	// ForAllTables has the publications that include each new table by themselves.
 	ForAllTables []string
-	// Partial has the publications that leave out INSERT, UPDATE or DELETE.
-	Partial []string
+	// LeftOut has an entry for each publication: those of INSERT, UPDATE and DELETE that it doesn't send.
+	LeftOut map[string][]string
 	// HasEventTrigger is set if the database has a trigger that might copy DDL to other servers.
 	HasEventTrigger bool
 }

@@ -19,10 +19,16 @@ const (
 
 	// publishedSQL returns a publishing. Of a partitioned table, a publication lists either the partitions
 	// or one of their ancestors.
-	publishedSQL = `with p as (select pubname, c.oid, ` + tableName + ` as name from pg_catalog.pg_publication_tables
+	publishedSQL = `with p as (select pubname, c.oid, ` + tableName + ` as name,
+		pg_catalog.to_jsonb(t) ->> 'rowfilter' is not null as filtered,
+		c.relkind = 'r' and (c.relreplident = 'n' or c.relreplident = 'd' and not exists (select from pg_catalog.pg_index where indrelid = c.oid and indisprimary))
+			and pubname in (select pubname from pg_catalog.pg_publication where pubupdate or pubdelete) as keyless
+		from pg_catalog.pg_publication_tables t
 		join ` + tablesWithSchemas + ` on n.nspname = schemaname and c.relname = tablename where ` + isUserTable + `)
 	select pg_catalog.json_build_object(
 	'published', array(select pg_catalog.json_build_object('table', name, 'by', pg_catalog.quote_ident(pubname)) from p),
+	'keyless', array(select distinct name from p where keyless),
+	'filtered', array(select name from p group by name having pg_catalog.bool_and(filtered)),
 	'unpublished', array(select ` + tableName + ` from ` + tablesWithSchemas + ` where c.relkind = 'r' and ` + isUserTable + `
 		and c.oid not in (select oid from p) and not exists (select from pg_catalog.pg_partition_ancestors(c.oid) a where a.relid in (select oid from p))))`
 
@@ -39,6 +45,8 @@ const (
 type publishing struct {
 	Published   []publishedTable
 	Unpublished []string
+	// Keyless has the published tables without a replica identity, and Filtered those that always have a row filter.
+	Keyless, Filtered []string
 	// SubscribedSets has the replication sets that the same server reads from others.
 	SubscribedSets []string
 }
@@ -97,6 +105,7 @@ func CheckTables(ctx context.Context, query Query, c Cluster) (Catalogs, Finding
 			continue
 		}
 		offers[provider.Server] = offer
+		f.addRestricted(provider.Server.Addr, offer, c.IsMesh)
 	}
 	for _, provider := range all {
 		if _, known := offers[provider.Server]; known && c.IsMesh && len(provider.Slots) > 0 {
@@ -105,7 +114,9 @@ func CheckTables(ctx context.Context, query Query, c Cluster) (Catalogs, Finding
 	}
 	for _, subscriber := range all {
 		for _, s := range subscriber.Subscriptions {
-			f.addUnsubscribed(subscriber.Server.Addr, s, lackedTables(s, all.ProvidersOf(subscriber, s), offers), c.IsMesh)
+			providers := all.ProvidersOf(subscriber, s)
+			f.addMissingPublications(subscriber.Server.Addr, s, providers)
+			f.addUnsubscribed(subscriber.Server.Addr, s, lackedTables(s, providers, offers), c.IsMesh)
 		}
 		f.addUncopied(ctx, query, subscriber)
 	}
@@ -170,12 +181,44 @@ func (f *Findings) addUnpublished(provider Catalog, all Catalogs, offers map[Ser
 	}
 }
 
-// addPartial only warns, because a table without a key can be published only for INSERT.
+// addPartial only warns of a publication that sends some changes, because a table without a key can be
+// published only for INSERT.
 func (f *Findings) addPartial(provider Catalog, inUse []string) {
-	for _, name := range provider.Partial {
-		if slices.Contains(inUse, name) {
-			f.warn(provider.Server.Addr, "Its publication "+name+" leaves out INSERT, UPDATE or DELETE.",
-				"Unless its tables never get such changes, run: ALTER PUBLICATION "+name+" SET (publish = 'insert, update, delete, truncate').")
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(inUse))) {
+		leftOut := provider.LeftOut[name]
+		what := "Its publication " + name + " leaves out " + strings.Join(leftOut, ", ") + "."
+		alter := "ALTER PUBLICATION " + name + " SET (publish = 'insert, update, delete, truncate')."
+		switch len(leftOut) {
+		case 0:
+		case 3: // all of them
+			f.problem(provider.Server.Addr, what, "Run: "+alter)
+		default:
+			f.warn(provider.Server.Addr, what, "Unless its tables never get such changes, run: "+alter)
+		}
+	}
+}
+
+// addRestricted finds the published tables of which only some changes can replicate.
+func (f *Findings) addRestricted(addr string, offer publishing, isMesh bool) {
+	if len(offer.Keyless) > 0 {
+		f.warn(addr, "UPDATE and DELETE fail on these published tables, which have no replica identity: "+listOf(offer.Keyless)+".",
+			"Unless they only get inserts, give them a primary key, or set their REPLICA IDENTITY.")
+	}
+	if len(offer.Filtered) > 0 && isMesh {
+		f.warn(addr, "It publishes only some rows of these tables: "+listOf(offer.Filtered)+".",
+			"Remove the publication's WHERE clause, unless the other rows should stay on their server.")
+	}
+}
+
+// addMissingPublications is needed because PostgreSQL 18 skips a missing publication with only a warning.
+func (f *Findings) addMissingPublications(addr string, s Subscription, providers Catalogs) {
+	for _, name := range s.Publications {
+		hasIt := func(c Catalog) bool { _, exists := c.LeftOut[name]; return exists }
+		if len(providers) > 0 && !slices.ContainsFunc(providers, hasIt) {
+			f.Problems = append(f.Problems, Finding{
+				Node: addr, What: fmt.Sprintf("Its subscription %s reads the publication %s, which doesn't exist on %s.", s.Name, name, providers[0].Server.Addr),
+				Remedy: "Correct the name with ALTER SUBSCRIPTION " + s.Name + " SET PUBLICATION, and copy the rows that were written so far.", LacksRows: true,
+			})
 		}
 	}
 }

@@ -26,6 +26,7 @@ func TestLagIsShown(t *testing.T) {
 		{Addr: "a", Reserve: true},
 		{Addr: "b", Lag: 2500 * time.Millisecond, LagKnown: true, ReplicationStopped: true},
 	}}, time.Time{})
+	require.Contains(t, Of(cluster.Stats{Nodes: []cluster.NodeStats{{Addr: "c", Lag: NotableLag}}}, time.Time{}).String(), "Warning: c: Its replication lags by at least 2.0 s.")
 	require.Regexp(t, `GETS +LAG\na .* nothing \(reserve\) +-\nb .* nothing +2.5 s \(stopped\)\n`, r.String())
 	text, err := json.Marshal(r)
 	require.NoError(t, err)

@@ -2,6 +2,7 @@ package status
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -30,14 +31,20 @@ func (f Findings) String() string {
 
 // Findings returns the report's problems and warnings, and a problem for each node whose replication has
 // stopped. It excuses a node whose provider may be one that is down, which the report shows anyway.
+// A lag is only a warning, because it may be intended or passing.
 func (r Report) Findings() Findings {
-	f := Findings{Problems: slices.Clone(r.Problems), Warnings: r.Warnings}
+	f := Findings{Problems: slices.Clone(r.Problems), Warnings: slices.Clone(r.Warnings)}
 	anyIsDown := slices.ContainsFunc(r.Nodes, func(n Node) bool { return !Usable(n.Stats) })
 	hasPrimary := slices.ContainsFunc(r.Nodes, func(n Node) bool { return Usable(n.Stats) && n.Role == cluster.RoleWriter })
 	providerMayBeDown := anyIsDown && (r.Placement.Elected || !hasPrimary)
 	for _, n := range r.Nodes {
 		if n.ReplicationStopped && Usable(n.Stats) && (!providerMayBeDown || n.hasIdleSlot) {
 			f.Problems = append(f.Problems, replication.Finding{Node: n.Addr, What: "Its replication has stopped.", Remedy: "Run anywriter doctor for the cause."})
+		} else if !n.ReplicationStopped && n.Stats.Lag >= NotableLag {
+			f.Warnings = append(f.Warnings, replication.Finding{
+				Node: n.Addr, What: fmt.Sprintf("Its replication lags by at least %.1f s.", n.Stats.Lag.Seconds()),
+				Remedy: "The command sees only the changes since its start, so use --watch to see whether the lag grows.",
+			})
 		}
 	}
 	return f
@@ -76,7 +83,8 @@ func (r Report) members(records []*meshrecord.Report) (members []replication.Mem
 	for i, record := range records {
 		if n := r.Nodes[i]; record != nil {
 			members = append(members, replication.Member{
-				Addr: n.Addr, IsWritable: n.Role == cluster.RoleWriter, Feeds: record.Feeds, Slots: slices.Collect(maps.Keys(record.Slots)),
+				Addr: n.Addr, IsWritable: n.Role == cluster.RoleWriter || record.IsWriter(),
+				Feeds: record.Feeds, Slots: slices.Collect(maps.Keys(record.Slots)),
 			})
 		}
 	}
