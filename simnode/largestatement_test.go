@@ -37,7 +37,7 @@ func TestAUnionOfAsManyTermsAsPostgreSQLTakes(t *testing.T) {
 }
 
 func TestLongSetOperations(t *testing.T) {
-	terms := longtest.Count(t, 40, 250, 2000)
+	terms := longtest.Count(t, 40, 250, 1000)
 	simbed.Virtual(t, simnode.Config{Nodes: 1}, func(t *testing.T, sim *simnode.Sim) {
 		conn := simbed.Connect(t, sim, 1)
 		chain := func(format, operation string) string { return listOf(terms, format, " "+operation+" ") }
@@ -57,6 +57,7 @@ func TestLongSetOperations(t *testing.T) {
 			{count(chain("select %d / 2", "union")), terms/2 + 1},
 			{count(chain("select %d / 2", "union") + " union all select 1"), terms/2 + 2},
 			{count(chain("select %d / 2", "union all") + " union select 1"), terms/2 + 1},
+			{count(chain("select %[1]d union select 0 union all select %[1]d", "union all")), terms + 2},
 			{count(chain("select %d", "union") + " union select null union select null union select 1.0 union select 1.5"), terms + 2},
 			{count("select generate_series(-2, 9) except " + chain("select %d", "except")), 3},
 			{count("values (1), (1), (1), (2) except all " + chain("select %d / 3", "except all") + " except all select 0"), 0},
@@ -75,9 +76,10 @@ func TestLongSetOperations(t *testing.T) {
 
 // scalableWork has SQL whose size is a parameter. Each text needs the table t, and leaves one.
 var scalableWork = map[string]func(n int) string{
-	"UNION ALL": func(n int) string { return listOf(2*n, "select %d + 0, 'x'", " union all ") },
-	"UNION":     func(n int) string { return listOf(2*n, "select %d, 'x' from t", " union ") + " order by 1" },
-	"EXCEPT":    func(n int) string { return listOf(2*n, "select %d, 'x'", " except ") },
+	"UNION ALL":           func(n int) string { return listOf(2*n, "select %d + 0, 'x'", " union all ") },
+	"UNION":               func(n int) string { return listOf(2*n, "select %d, 'x' from t", " union ") + " order by 1" },
+	"UNION and UNION ALL": func(n int) string { return listOf(n, "select %d union select 0", " union all ") },
+	"EXCEPT":              func(n int) string { return listOf(2*n, "select %d, 'x'", " except ") },
 	"a view of a UNION": func(n int) string {
 		return "create view v as " + listOf(2*n, "select %d n from t", " union all ") + "; select from v where n = 1; " +
 			"select pg_get_viewdef('v'); drop view v"

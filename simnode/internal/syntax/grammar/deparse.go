@@ -1,7 +1,8 @@
 package grammar
 
 import (
-	"crypto/rand"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -18,21 +19,27 @@ const longList = 100
 // Deparse writes a tree as text. It may change the tree.
 func Deparse(tree *pgquery.ParseResult) (string, error) {
 	var replacements [][2]string
-	for _, list := range longLists(tree) {
+	for i, list := range longLists(tree) {
 		text, err := writeList(tree.Version, list.Larg)
 		if err != nil {
 			return "", err
 		}
-		name := "list_" + strings.ToLower(rand.Text())
+		name := fmt.Sprintf("simnode_list_%d_of_terms", i)
 		column := pgquery.MakeColumnRefNode([]*pgquery.Node{pgquery.MakeStrNode(name)}, 0)
 		list.Larg = selectOf(pgquery.MakeResTargetNodeWithVal(column, 0))
 		replacements = append(replacements, [2]string{"SELECT " + name, text})
 	}
 	text, err := deparse(tree)
+	if err != nil {
+		return "", err
+	}
 	for _, r := range slices.Backward(replacements) {
+		if strings.Count(text, r[0]) != 1 {
+			return "", errors.New("the place of a long list of terms wasn't found in its statement")
+		}
 		text = strings.Replace(text, r[0], r[1], 1)
 	}
-	return text, err
+	return text, nil
 }
 
 // longLists returns the last operation of each long list, the inner lists first.

@@ -8,7 +8,8 @@ import (
 )
 
 // A list of terms with UNION between them is a tree as deep as it is long. The planner looks at all that is below
-// each level, and each row passes through all levels above its term, so such a tree has a quadratic cost.
+// each level, and each row passes through all levels above its term, so such a tree has a quadratic cost. A
+// list that keeps changing between UNION, INTERSECT and EXCEPT can't be regrouped, and still has that cost.
 
 // longChain is the number of terms from which a list is regrouped. It exceeds the depth of any regrouped tree, and
 // EXPLAIN shows shorter lists as they were written.
@@ -66,7 +67,8 @@ func continuesChain(q *tree.Query, r *tree.Rel) bool {
 		return !isColumn
 	}
 	comparesAlike := func(a, b tree.OutputColumn) bool { return a.Type == b.Type && a.Collation == b.Collation }
-	return inner.Set.Kind == r.Set.Kind && inner.Set.All == r.Set.All &&
+	absorbs := r.Set.Kind == ast.SetUnion && !r.Set.All // it removes the duplicates of a UNION ALL too
+	return inner.Set.Kind == r.Set.Kind && (inner.Set.All == r.Set.All || absorbs) &&
 		!slices.ContainsFunc(q.Targets, isCast) && slices.EqualFunc(inner.Columns, r.Columns, comparesAlike)
 }
 
