@@ -103,6 +103,10 @@ func TestASearchThatHasSkippedSomethingIsIncomplete(t *testing.T) {
 		"a missing feature": {
 			withSQL(oneProgram(debit(1)), "do $$ begin create extension postgis; exception when others then null; end $$"), "In the database, ",
 		},
+		"a worker without a poll": {
+			explore.Config{Init: load, Worker: true, Programs: []explore.Program{script("update accounts set balance = 1 where id = 1")}},
+			"No statement was recognised",
+		},
 		"a random number": {oneProgram(func(ctx context.Context, c explore.Copy) (string, error) {
 			return script("insert into accounts values (3, "+strconv.Itoa(rand.IntN(1e9))+")")(ctx, c)
 		}), "aren't compared"},

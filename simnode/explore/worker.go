@@ -46,6 +46,9 @@ func (s *searcher) noteWorker() {
 			"The verdict assumes that a timer of the queue does so later, as pg-boss and graphile-worker do by default."
 	}
 	s.notes.add("%s", note)
+	if !model.HasPoll() { // the worker may have had no job
+		markIncomplete(&s.report)
+	}
 }
 
 // suggestWorker adds a hint to a finding that running the program again repairs. A worker that leaves

@@ -146,7 +146,15 @@ func replays(t *testing.T, e simtest.Explorer, token string, kind report.Kind, f
 }
 
 // uncompared matches the notes on what a correct program may keep from being compared.
-var uncompared = regexp.MustCompile(`^(Numbers that differ|Binary bodies|The service sends statements without a request)`)
+var uncompared = regexp.MustCompile(`^(Numbers that differ|Binary bodies|No statement was recognised|The service sends statements without a request)`)
+
+// endAfterAllRuns returns the End of a search that has made all its runs.
+func endAfterAllRuns(r *report.Report) report.End {
+	if slices.ContainsFunc(r.Notes, uncompared.MatchString) {
+		return report.Incomplete
+	}
+	return report.Complete
+}
 
 // findsNothing requires a search without a finding, which makes all its runs unless e has a budget.
 // Below depth long it makes only the first runs.
@@ -160,11 +168,7 @@ func findsNothing(t *testing.T, e simtest.Explorer, fns ...simtest.Func) {
 	t.Log(r)
 	require.Nil(t, r.Finding, "a false alarm")
 	if e.Budget == untimed {
-		want := report.Complete
-		if slices.ContainsFunc(r.Notes, uncompared.MatchString) {
-			want = report.Incomplete
-		}
-		require.Equal(t, want, r.End)
+		require.Equal(t, endAfterAllRuns(r), r.End)
 	}
 	require.Positive(t, r.Faults)
 }

@@ -292,7 +292,7 @@ func (b workerBug) requireNothing(t *testing.T, cfg explore.Config) {
 	require.Positive(t, r.Faults)
 	require.Contains(t, strings.Join(r.Notes, " "), b.leftOut)
 	if b.runs == 0 {
-		require.Equal(t, report.Complete, r.End)
+		require.Equal(t, endAfterAllRuns(r), r.End)
 	}
 }
 
