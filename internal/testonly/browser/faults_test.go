@@ -18,10 +18,12 @@ import (
 type simPage struct {
 	*tab
 	sim process
+	// mayHang is set while a failing insert needn't get an error.
+	mayHang bool
 }
 
 func openSimPage(t *testing.T) simPage {
-	p := simPage{openTab(t), start(t, "sim", "--port", "0", "--http")}
+	p := simPage{tab: openTab(t), sim: start(t, "sim", "--port", "0", "--http")}
 	p.visit(p.sim.printed("page"))
 	p.shows("#summary", "^3 of 3")
 	p.exec("create table t (n int)")
@@ -49,8 +51,9 @@ func (p simPage) exec(sql string) {
 	require.NoError(p.t, p.psql(patience, 1, sql)())
 }
 
-// hangingInsert is the time after which an insert counts as failed, if it is expected to fail.
-const hangingInsert = 1500 * time.Millisecond
+// hangingInsert is the time after which an insert counts as failed, if a fault lets it hang. It exceeds the
+// time for which the page waits for a commit.
+const hangingInsert = 2500 * time.Millisecond
 
 // agreesWithInserts checks that an insert commits on just some nodes, such as "13", and that the headline says so.
 func (p simPage) agreesWithInserts(writers string, faults int) {
@@ -63,12 +66,16 @@ func (p simPage) agreesWithInserts(writers string, faults int) {
 	p.until(`$("#faults ul").children.length == %d && new RegExp(%q).test($("#summary").textContent)`, faults, headline)
 	const insert = "insert into t values (1)"
 	for node := 1; node <= 3; node++ { // the inserts run side by side
-		if strings.Contains(writers, strconv.Itoa(node)) {
+		switch {
+		case strings.Contains(writers, strconv.Itoa(node)):
 			wait := p.psql(patience, node, insert)
 			defer func() { assert.NoError(p.t, wait(), "node %d", node) }()
-		} else {
+		case p.mayHang:
 			wait := p.psql(hangingInsert, node, insert)
 			defer func() { assert.Error(p.t, wait(), "node %d", node) }()
+		default:
+			wait := p.psql(patience, node, insert)
+			defer func() { assert.ErrorContains(p.t, wait(), "exit status", "node %d", node) }()
 		}
 	}
 }
@@ -110,6 +117,7 @@ func TestHeadlineAgreesWithAnInsertUnderEachFault(t *testing.T) {
 			p := openSimPage(t)
 			require.ElementsMatch(t, tried, p.eval(`[...document.querySelectorAll('[data-key$=" 1"] button')].map((b) => b.ariaLabel)`))
 			for _, f := range group {
+				p.mayHang = f.part == "node" && (f.button == "Freeze" || f.button == "Isolate")
 				for i, writers := range f.writers {
 					label := fmt.Sprint(f.button, " ", f.part, " ", i+1)
 					t.Log(label)
@@ -160,7 +168,9 @@ func TestFaultsBySQLAreShownAndHealed(t *testing.T) {
 	p.agreesWithInserts("123", 0)
 
 	p.exec("select simnode.fail('insert into t%', '53100', times => 0)")
-	p.shows("#summary", "a fault fails")
+	p.shows("#summary", "1 fault is active")
+	require.ErrorContains(t, p.psql(patience, 1, "insert into t values (1)")(), "exit status")
+	p.shows("#summary.bad", "^A fault fails statements")
 	p.shows("#faults li", "53100")
 	p.click("#faults button")
 	p.agreesWithInserts("123", 0)

@@ -3,6 +3,6 @@
 // One goroutine takes a frame at each interval (frame.go), and every browser gets the
 // latest as a server-sent event (server.go). With a simulator the page also has switches
 // for faults and traffic (controls.go), lists the faults (faults.go), checks that writes commit
-// (writes.go), and shows what its clients do (clients.go). The files in assets are embedded as
+// (writes.go, headline.go), and shows what its clients do (clients.go). The files in assets are embedded as
 // they are and load nothing from elsewhere. guard.go decides which requests are answered.
 package page

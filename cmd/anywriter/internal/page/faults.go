@@ -11,6 +11,7 @@ type fault struct {
 	ID   int    `json:"id"`
 	Text string `json:"text"`
 	kind string
+	hits int
 	// of is the number of the node, the head or the storage node, as kind says.
 	of int
 }
@@ -19,18 +20,18 @@ func activeFaults(sim *simnode.Sim) []fault {
 	faults := []fault{}
 	for _, f := range sim.Injections() {
 		if f.Active {
-			faults = append(faults, fault{ID: f.ID, Text: f.Text, kind: f.Kind, of: max(f.Node, f.Part)})
+			faults = append(faults, fault{ID: f.ID, Text: f.Text, kind: f.Kind, hits: f.Hits, of: max(f.Node, f.Part)})
 		}
 	}
 	return faults
 }
 
-// selectsStatements reports whether the fault is one of statements or commits. No trial can show its effect
-// without using it up.
-func (f fault) selectsStatements() bool {
+// keepsFailing reports whether the fault has failed a statement or a commit, and will fail more. No trial can
+// show that without using the fault up.
+func (f fault) keepsFailing() bool {
 	switch f.kind {
-	case "fail", "fail_after_commit", "delay", "cut_before", "cut_after", "cut_within", "lose_commit_reply", "reject_commits":
-		return true
+	case "fail", "fail_after_commit", "cut_before", "cut_after", "cut_within", "lose_commit_reply", "reject_commits":
+		return f.hits > 0
 	}
 	return false
 }

@@ -42,8 +42,9 @@ type frame struct {
 	Statements []statement `json:"statements"`
 	// unsent is the result of Config.Unsent.
 	unsent int64
-	// problem says why the writes of real servers wait or don't replicate, or is "".
-	problem string
+	// problem says why writes wait, fail or don't replicate although nodes take them, or is "". warning is a
+	// lesser finding, such as a check that couldn't be made.
+	problem, warning string
 }
 
 type node struct {
@@ -55,6 +56,8 @@ type node struct {
 	Rate          *float64 `json:"rate"`
 	LatencyMillis *float64 `json:"latency_ms"`
 	getsWrites    bool
+	// HasProblem is set if Note begins with a problem of a real server.
+	HasProblem bool `json:"has_problem"`
 
 	// Process and the fields below are the simulator's.
 	Process string `json:"process"`
@@ -122,7 +125,7 @@ func (r *recorder) next(ctx context.Context) frame {
 		f.checkCommits(ctx, r.config.Sim)
 	}
 	f.Writers = count(f.Nodes, node.takesWrites)
-	f.addProblems(report)
+	f.addFindings(report)
 	f.Headline, f.Alarm = f.headline(), f.Writers == 0 || f.problem != ""
 	f.measure(&r.previous)
 	r.noteChanges(&f)

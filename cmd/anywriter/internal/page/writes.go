@@ -1,17 +1,13 @@
 package page
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
-	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -68,62 +64,6 @@ func (f *frame) storageOutage() string {
 // takesWrites reports whether the driver would send the node a write, and nothing is known to keep that from committing.
 func (n node) takesWrites() bool {
 	return n.getsWrites && n.Blocked == "" && (n.Process == "" || n.Process == running)
-}
-
-// outage says why no write commits on a simulator, or returns "".
-func (f *frame) outage() string {
-	isStarting := count(f.Nodes, func(n node) bool { return n.Stats.State == health.Unknown }) == len(f.Nodes)
-	if !f.Simulated || f.Writers > 0 || isStarting {
-		return ""
-	}
-	if cause := f.storageOutage(); cause != "" {
-		return cause
-	}
-	var causes []string
-	names := map[string][]string{}
-	for _, n := range f.Nodes {
-		cause := cmp.Or(n.Blocked, n.Note, "gets "+n.Gets)
-		if names[cause] == nil {
-			causes = append(causes, cause)
-		}
-		names[cause] = append(names[cause], n.Name)
-	}
-	for i, cause := range causes {
-		causes[i] = strings.Join(names[cause], ", ") + ": " + cause
-	}
-	return strings.Join(causes, "; ")
-}
-
-// headline says in a line whether writes commit, and what is wrong.
-func (f *frame) headline() string {
-	if outage := f.outage(); outage != "" {
-		return "No write commits: " + outage
-	}
-	parts := []string{fmt.Sprintf("%d of %d nodes take writes", f.Writers, len(f.Nodes))}
-	for _, n := range f.Nodes {
-		if n.State != "Up" {
-			parts = append(parts, n.Name+" is "+n.State)
-		} else if n.Blocked != "" {
-			parts = append(parts, n.Name+" can't commit")
-		}
-	}
-	if slices.ContainsFunc(f.Faults, fault.selectsStatements) {
-		parts = append(parts, "a fault fails or delays the statements that it selects")
-	}
-	return strings.TrimSpace(f.problem + " " + strings.Join(parts, "; "))
-}
-
-// addProblems puts each problem of real servers on its node's card, and keeps the first for the headline.
-func (f *frame) addProblems(report status.Report) {
-	if cause := report.Placement.WaitsFor; cause != "" {
-		f.problem = "Writes wait: " + cause + "."
-	}
-	for _, p := range report.Findings().Problems {
-		f.problem = cmp.Or(f.problem, "Problem at "+p.Node+": "+p.What)
-		if n := f.find(p.Node); n != nil {
-			n.Note = strings.TrimSpace(p.What + " " + p.Remedy + " " + n.Note)
-		}
-	}
 }
 
 func count[T any](list []T, matches func(T) bool) (n int) {

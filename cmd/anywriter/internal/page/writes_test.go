@@ -23,9 +23,15 @@ func TestHeadlineNamesAProblemOfRealServers(t *testing.T) {
 	report.Problems = []replication.Finding{{Node: "a:1", What: "Commits wait.", Remedy: "Start the standby."}}
 	f := r.next(t.Context())
 	require.True(t, f.Alarm)
-	require.Equal(t, "Problem at a:1: Commits wait. 1 of 1 nodes take writes", f.Headline)
+	require.Equal(t, "Problem at a:1: Commits wait.", f.Headline)
+	require.True(t, f.Nodes[0].HasProblem)
 	require.Equal(t, "Commits wait. Start the standby.", f.Nodes[0].Note)
 	require.Contains(t, f.Events[len(f.Events)-1].Text, "Commits wait.")
+
+	report.Problems, report.Warnings = nil, []replication.Finding{{Node: "a:1", What: "Commits couldn't be checked.", Remedy: "Grant a role."}}
+	f = r.next(t.Context())
+	require.Equal(t, "1 of 1 nodes take writes; warning at a:1: Commits couldn't be checked.", f.Headline)
+	require.Equal(t, "Commits couldn't be checked. Grant a role.", f.Nodes[0].Note)
 }
 
 func TestTrialsOfCommitsLeaveOtherFaultsAlone(t *testing.T) {
@@ -44,7 +50,7 @@ func TestTrialsOfCommitsLeaveOtherFaultsAlone(t *testing.T) {
 
 			_, err = sim.RejectCommits(1)
 			require.NoError(t, err)
-			require.Equal(t, healthy.Headline+"; a fault fails or delays the statements that it selects", r.next(t.Context()).Headline, name)
+			require.Equal(t, healthy.Headline+"; 1 fault is active", r.next(t.Context()).Headline, name)
 			require.Zero(t, sim.Injections()[0].Hits, name)
 
 			for storage := 1; storage <= 3; storage++ {

@@ -135,7 +135,7 @@ function showFaults({ faults }) {
 
 function showNodes(frame) {
   showList($("#nodes"), "#node", frame.nodes, "name", (card, n, index) => {
-    const state = n.blocked && n.state === "Up" ? "Can't commit" : n.state;
+    const state = n.state !== "Up" ? n.state : n.blocked ? "Can't commit" : n.has_problem ? "Problem" : "Up";
     card.dataset.state = state;
     styleLine($("path", card), index);
     const about = frame.simulated ? [n.addr, n.role, n.process] : [n.server, n.role, n.zone && `zone ${n.zone}`];
@@ -192,10 +192,12 @@ function showChart(section, chart) {
   drawChart($("svg", section), samples, chart);
 }
 
-function showCharts({ statements, simulated, failed_rate }) {
+function showCharts({ statements, simulated }) {
+  const recent = samples.slice(-6); // statements that wait for a commit fail in bursts
+  const failedRate = recent.reduce((sum, s) => sum + (s.failed ?? 0), 0) / recent.length;
   const unit = statements ? "statements per second" : simulated ? "this driver's statements per second" : "each server's transactions per second";
   showChart($("#traffic"), { field: "rate", scale: linear, unit, withFailures: true });
-  fill($("#traffic"), { failed: samples.some((s) => s.failed) ? `failed: ${figure(failed_rate, "/s")}` : "" });
+  fill($("#traffic"), { failed: samples.some((s) => s.failed) ? `failed: ${figure(failedRate, "/s")}` : "" });
   showChart($("#latency"), { field: "latency_ms", scale: logarithmic, unit: simulated ? "mean of a statement in ms" : "round trip in ms" });
 }
 
