@@ -186,6 +186,7 @@ func TestStorageFaultsGoUnnoticed(t *testing.T) {
 
 func TestZoneAndOneMoreLost(t *testing.T) {
 	for _, cfg := range []simnode.Config{{}, withLatency(), {Nodes: 1}} {
+		cfg.ServerVersion = 15 // the table needs more OIDs on 18 than the node has left
 		simbed.Virtual(t, cfg, func(t *testing.T, sim *simnode.Sim) {
 			conn, other := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, len(sim.Nodes()))
 			_, err := sim.StopAZ(1)
@@ -193,7 +194,7 @@ func TestZoneAndOneMoreLost(t *testing.T) {
 			_, err = sim.StopStorage(2)
 			require.NoError(t, err)
 			for _, write := range []string{
-				"update t set n = 1", "update t set n = 2", "create schema u",
+				"update t set n = 1", "update t set n = 2", "create table u(id serial)",
 				"insert into t select g, g from generate_series(2, 2000) g",
 			} {
 				e := simbed.Fails(t, conn, "53000", write)
@@ -210,6 +211,18 @@ func TestZoneAndOneMoreLost(t *testing.T) {
 			require.Equal(t, "10", simbed.Value(t, other, "select sum(n) from t"))
 		})
 	}
+}
+
+func TestNoNewOIDsWithoutAWriteQuorum(t *testing.T) {
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 1)
+		_, err := sim.StopAZ(1)
+		require.NoError(t, err)
+		_, err = sim.StopStorage(2)
+		require.NoError(t, err)
+		e := simbed.Fails(t, conn, "57P03", "do $$ begin for i in 1..1000 loop execute format('create table u%s ()', i); end loop; end $$")
+		require.Contains(t, e.Detail, "no write quorum")
+	})
 }
 
 func TestDriverWithoutAWriteQuorum(t *testing.T) {

@@ -53,8 +53,10 @@ func TestABaselineChoosesTheServerVersion(t *testing.T) {
 	}
 	of18, _ := run(func(*explore.Config) {})
 	of16, _ := run(func(c *explore.Config) { c.ServerVersion = 16 })
-	unrecorded := *of18
-	unrecorded.ServerVersion = 0
+	ofRealServer := *of18
+	ofRealServer.ServerVersion = 0
+	unrecorded := ofRealServer
+	unrecorded.RulesVersion = 9
 	for name, c := range map[string]struct {
 		want    int
 		ids     []string
@@ -64,6 +66,7 @@ func TestABaselineChoosesTheServerVersion(t *testing.T) {
 		"a report of 16":            {want: 16, reports: []*report.Report{of16}},
 		"its IDs":                   {want: 16, ids: of16.IDs()},
 		"a report without":          {want: 15, reports: []*report.Report{&unrecorded}},
+		"a report of a real server": {want: 18, reports: []*report.Report{&ofRealServer}},
 		"a copied ID":               {want: 18, ids: []string{"v10 race: POST /a; damages a.x"}},
 		"an ID of the last release": {want: 15, ids: []string{"v9 race: POST /a; damages a.x"}},
 	} {

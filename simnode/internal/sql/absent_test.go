@@ -98,3 +98,9 @@ func TestTheListNamesTheMissingSystemViews(t *testing.T) {
 		assert.ElementsMatch(t, missing[schema], named, schema)
 	}
 }
+
+func TestAnOwnFunctionBehindABuiltinOneIsNamed(t *testing.T) {
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true}), 1)
+	simbed.Exec(t, conn, "create function uuidv7() returns uuid return gen_random_uuid()")
+	assert.Contains(t, simbed.Fails(t, conn, "0A000", "comment on function uuidv7() is 'own'").Message, "write public.uuidv7")
+}

@@ -63,6 +63,7 @@ func TestCatalogSearchesFindAllRows(t *testing.T) {
 // which hides the condition from the planner.
 func TestCatalogSearchesByNames(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
+		// Only before version 18 does a NOT NULL have a computed name.
 		conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true, ServerVersion: 15}), 1)
 		simbed.Exec(t, conn, "create extension citext; create table b (id int primary key); create table a (id int primary key)")
 		for search := range strings.Lines(`pg_class c where relname in ('a', 'b', 'a', 'absent')

@@ -324,6 +324,7 @@ func TestRolesChangeBesidePolicies(t *testing.T) {
 
 // A prepared statement follows the roles of its user, and those of the owner of a view.
 func TestPreparedStatementsFollowMemberships(t *testing.T) {
+	// Only in version 15 does a membership follow a later ALTER ROLE … NOINHERIT.
 	simbed.Virtual(t, simnode.Config{ServerVersion: 15}, func(t *testing.T, sim *simnode.Sim) {
 		admin, conn := withTemplate(t, sim, 3), into(t, sim, 2, "migrated")
 		simbed.Exec(t, conn, `create role app; create role reader; create role viewer; alter table t enable row level security;

@@ -41,7 +41,8 @@ func TestNoHandlerCatchesAMissingFeature(t *testing.T) {
 func TestCommandsThatWouldDifferAreRefused(t *testing.T) {
 	const (
 		attached = `create table parent (a int, b int) partition by list (a); create table swapped (b int, a int);
-			alter table parent attach partition swapped default; insert into swapped (b, a) values (1, 2); insert into swapped default values`
+			alter table parent attach partition swapped default; insert into swapped (b, a) values (1, 2); insert into swapped default values;
+			select exists (select * from swapped), null::swapped; delete from parent where false returning *`
 		replaced = `create function f(n int) returns int immutable return n; create table t (n int); create unique index by_f on t (f(n));
 			insert into t values (1), (-1); create or replace function f(n int) returns int immutable return abs(n)`
 		counted = `create table p (k int, old int) partition by list (k); create table p1 partition of p for values in (1);
@@ -57,21 +58,30 @@ func TestCommandsThatWouldDifferAreRefused(t *testing.T) {
 	for sql, test := range map[string]struct{ schema, feature string }{
 		"insert into swapped values (1, 2)":                           {attached, "INSERT without a list of columns"},
 		"copy swapped to stdout":                                      {attached, "COPY without a list of columns"},
-		"table swapped":                                               {attached, "a query without a list of columns"},
-		"select s.* from parent p join swapped s using (a)":           {attached, "a query without a list of columns"},
+		"table swapped":                                               {attached, "a star"},
+		"select s.* from parent p join swapped s using (a)":           {attached, "a star"},
 		"alter table p add n int generated always as (seen()) stored": {counted, "reads p while ALTER TABLE"},
 		"alter table p drop old, add n int default seen() + random()": {counted, "reads p while ALTER TABLE"},
 		"select json_array(1 returning size)":                         {cast, "a cast of your own"},
 		"alter table base add c int default rows_of_base()":           {inherited, "reads base while ALTER TABLE"},
 		"create materialized view m as select 'base'::regclass::text": {inherited, "a regclass constant"},
-		"vacuum full t":                             {replaced, "duplicates from a replaced function"},
-		"cluster t using by_f":                      {replaced, "duplicates from a replaced function"},
-		"reindex table t":                           {watched, "REINDEX while an event trigger"},
-		"select age(timestamp 'infinity', 'epoch')": {"select", "infinite interval"},
+		"delete from swapped returning *":                             {attached, "a star"},
+		"insert into swapped (a) values (1) returning swapped":        {attached, "a whole row"},
+		"select (swapped).* from swapped":                             {attached, "a whole row"},
+		"select row_to_json(s.*) from swapped s":                      {attached, "a whole row"},
+		"select x from swapped s (x, y)":                              {attached, "a list of aliases"},
+		"select row(1, 2)::swapped":                                   {attached, "a cast to the row type"},
+		"create table copied (like swapped)":                          {attached, "LIKE"},
+		"vacuum full t":                                               {replaced, "duplicates from a replaced function"},
+		"cluster t using by_f":                                        {replaced, "duplicates from a replaced function"},
+		"reindex table t":                                             {watched, "REINDEX while an event trigger"},
+		"select age(timestamp 'infinity', 'epoch')":                   {"select", "infinite interval"},
 	} {
 		conn := simbed.Connect(t, simbed.Start(t, simnode.Config{InMemory: true, Nodes: 1, ServerVersion: 17}), 1)
 		simbed.Exec(t, conn, test.schema)
-		assert.Contains(t, simbed.Fails(t, conn, "0A000", sql).Message, test.feature)
+		_, err := conn.Exec(t.Context(), sql)
+		assert.ErrorContains(t, err, test.feature, sql)
+		assert.Equal(t, "0A000", simbed.CodeOf(err), sql)
 	}
 }
 

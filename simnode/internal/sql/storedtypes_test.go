@@ -34,10 +34,10 @@ func TestStoredSQLBesideAChangedType(t *testing.T) {
 	} {
 		for _, order := range [][]string{{c.change, c.use}, {c.use, c.change}} {
 			t.Run(order[0], func(t *testing.T) {
-				simbed.Virtual(t, simnode.Config{ServerVersion: 15}, func(t *testing.T, sim *simnode.Sim) {
+				simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 					first, second := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
 					simbed.Exec(t, first, `create type m as enum ('a'); create type pair as (v m);
-					create function f() returns m immutable language sql as 'select enum_first(null::m)'`)
+					create function f() returns m immutable language sql as 'select enum_first(null::public.m)'`)
 					simbed.Exec(t, first, "begin; "+order[0])
 					simbed.Exec(t, second, "begin; "+order[1])
 					simbed.Exec(t, first, "commit")

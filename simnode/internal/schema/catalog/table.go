@@ -88,12 +88,12 @@ func (t *Table) Heirs(r Reader) []*Table {
 	return out
 }
 
-// RequireOwnOrder refuses a command that takes or gives values by the order of a Reordered table's columns.
-func (t *Table) RequireOwnOrder(command string) error {
+// RequireOwnOrder refuses a use that takes or gives values by the order of a Reordered table's columns.
+func (t *Table) RequireOwnOrder(use string) error {
 	if !t.Reordered {
 		return nil
 	}
-	return sqlerr.Unsupported(command + " without a list of columns, on a table that was attached with another order of columns than its parent's,")
+	return sqlerr.Unsupported(use + ", on a table that was attached with another order of columns than its parent's,")
 }
 
 // HasColumn reports whether the table has a column of that name.

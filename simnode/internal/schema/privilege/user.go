@@ -39,7 +39,7 @@ func On(r catalog.Reader, rel *catalog.Relation) Object {
 	case rel.Namespace != nil:
 		if o.Kind, o.ACL = 'n', rel.Namespace.ACL; catalog.IsTemporary(rel.Name) {
 			o.ACL = catalog.ACL{{Role: catalog.Public, Rights: "UC"}}
-		} else if _, stored := r.RelationByOID(rel.OID); !stored {
+		} else if _, stored := r.RelationByOID(rel.OID); !stored && rel.Name != "pg_toast" {
 			o.ACL = catalog.ACL{{Role: catalog.Public, Rights: "U"}}
 		}
 	case rel.Type != nil:

@@ -46,6 +46,7 @@ func (t *translator) sqlJSON(n *pgquery.Node) ast.Expr {
 		if t.release >= pgdata.V16 {
 			return t.isJSON(e.JsonIsPredicate)
 		}
+		t.requireSyntax(pgdata.V16, "IS JSON", "json")
 	}
 	t.refuse(n)
 	return &ast.Const{Kind: ast.ConstNull}

@@ -145,7 +145,7 @@ func (t *translator) deleteStmt(s *pgquery.DeleteStmt) *ast.Delete {
 
 func (t *translator) merge(s *pgquery.MergeStmt) *ast.Merge {
 	if len(s.ReturningList) > 0 {
-		t.fail(sqlerr.Unsupported("MERGE … RETURNING").Since(17, "MERGE … RETURNING"))
+		t.fail(sqlerr.New("42601", "syntax error at or near \"RETURNING\"").RefuseUnsimulated(int(t.release), 17, "MERGE … RETURNING"))
 	}
 	t.carry(s, "relation", "source_relation", "join_condition", "merge_when_clauses", "with_clause")
 	out := &ast.Merge{

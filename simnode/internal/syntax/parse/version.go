@@ -17,8 +17,6 @@ import (
 // withVersionHint names the version in the refusal of a node that PostgreSQL 15 lacks.
 func withVersionHint(err *sqlerr.Error, n *pgquery.Node) *sqlerr.Error {
 	switch {
-	case n.GetJsonIsPredicate() != nil:
-		return err.SimulatedSince(16, "IS JSON")
 	case n.GetXmlSerialize().GetIndent():
 		return err.Since(16, "XMLSERIALIZE … INDENT")
 	case n.GetJsonParseExpr() != nil:

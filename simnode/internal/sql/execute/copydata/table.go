@@ -108,7 +108,7 @@ func copyColumns(t *catalog.Table, names []string) ([]int, error) {
 				out = append(out, i)
 			}
 		}
-		return out, t.RequireOwnOrder("COPY")
+		return out, t.RequireOwnOrder("COPY without a list of columns")
 	}
 	used := map[int]bool{}
 	for _, name := range names {

@@ -148,6 +148,10 @@ func (c *command) ownRoutine(kind string, n ast.RoutineName) (*catalog.Function,
 		return nil, err
 	case f == nil:
 		return nil, sqlerr.New("42883", "%s", c.missingRoutine(kind, n))
+	case f.IsBuiltin() && catalog.FindFunctions(c.Tx, c.Env.Path, "", n.Name) != nil:
+		own := catalog.FindFunctions(c.Tx, c.Env.Path, "", n.Name)[0]
+		return nil, sqlerr.New("0A000", "this command means the built-in function %s, which the simulated cluster can't change; "+
+			"for your own function write %s.%s, or choose a version of PostgreSQL without the built-in one", c.routineText(f), own.Schema, own.Name)
 	case f.IsBuiltin():
 		return nil, sqlerr.Unsupported("this command for the built-in function " + c.routineText(f))
 	}

@@ -99,6 +99,9 @@ func objectsAsked(s *pgcatalog.Source, of string, args []types.Datum) (_ []privi
 	if p := pgdata.ProcByOID(oid); p != nil && of == "function" && oid < catalog.FirstUserOID {
 		return []privilege.Object{privilege.OnBuiltin(s.Reader, p)}, nil
 	}
+	if toast, ok := catalog.FindSchema(s.Reader, "pg_toast"); ok && of == "schema" && oid == toast.OID {
+		return []privilege.Object{privilege.On(s.Reader, toast.Relation())}, nil
+	}
 	if rel, ok := s.Reader.RelationByOID(oid); ok && rel.Kind != catalog.KindArrayType {
 		return []privilege.Object{privilege.On(s.Reader, rel)}, nil
 	} else if ok || oid < catalog.FirstUserOID { // all may use what PostgreSQL brings along

@@ -103,6 +103,8 @@ func Analyze(c Context, stmt ast.Statement, params []types.OID) (*tree.Statement
 
 // analyzer holds what belongs to the statement as a whole.
 type analyzer struct {
+	// unreadStar is the star of EXISTS (SELECT * …), whose columns nothing reads.
+	unreadStar *ast.Star
 	Context
 	convert.Converter
 	tables []*catalog.Table

@@ -340,6 +340,9 @@ func (s *scope) cast(e *ast.Cast) (tree.Expr, error) {
 	if arg.Type() == types.RecordOID && catalog.SystemFields(s.Catalog, to) != nil {
 		return nil, sqlerr.Unsupported("a cast to the row type of a system catalog")
 	}
+	if err := s.requireOrderedCast(arg, to); err != nil {
+		return nil, sqlerr.Placed(err, e.Position())
+	}
 	if !s.CanCoerce(arg.Type(), to, types.Explicit) {
 		return nil, sqlerr.New("42846", "cannot cast type %s to %s", s.NameOf(arg.Type()), s.NameOf(to)).
 			At(ast.Locate(&ast.Cast{At: e.At, Arg: &ast.Const{}, Type: ast.TypeName{}}))

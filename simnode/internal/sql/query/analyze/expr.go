@@ -116,7 +116,7 @@ func (s *scope) compound(e ast.Expr) (tree.Expr, error) {
 	case *ast.Star:
 		if e.Table != "" {
 			if x := s.wholeRow(e.Schema, e.Table, e.Position()); x != nil {
-				return x, nil
+				return x, s.requireOrderedRow(e.Schema, e.Table)
 			}
 		}
 		es, columns, err := s.star(e)

@@ -37,7 +37,7 @@ func (s *scope) insert(n *ast.Insert) (*tree.Insert, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := t.RequireOwnOrder("INSERT"); err != nil && n.Columns == nil && n.Source != nil {
+	if err := t.RequireOwnOrder("INSERT without a list of columns"); err != nil && n.Columns == nil && n.Source != nil {
 		return nil, err
 	}
 	s.written = t

@@ -56,6 +56,8 @@ type item struct {
 	// of an heir it is the parent. A whole row has its type.
 	opened *catalog.Table
 	read   *privilege.Need // SELECT on the table; nil if the user needs none
+	// reordered is the table, if its columns have another order in PostgreSQL.
+	reordered *catalog.Table
 	// version is set for OLD and NEW in RETURNING.
 	version tree.RowVersion
 	// shadowed reports whether a variable hides the name; it may be nil. It is asked only for a name
@@ -85,6 +87,9 @@ func (s *scope) addAs(r *tree.Rel, named *catalog.Table) *item {
 	it := &item{name: r.Name, rel: len(s.query.Rels) - 1, named: true, open: true, virtual: s.virtualColumns(r.Table, named)}
 	if t := cmp.Or(r.Table, r.View); t != nil {
 		it.schema, it.oid = t.Schema, t.OID
+		if t.Reordered && !s.readsStoredSQL() {
+			it.reordered = t
+		}
 	}
 	it.scalar = len(r.Calls) == 1 && !r.Calls[0].Spread && !r.Ordinality
 	for i, c := range r.Columns {
@@ -108,6 +113,9 @@ func (it *item) rename(a ast.Alias, position int32) error {
 	if len(a.Columns) > len(it.columns) {
 		return sqlerr.New("42P10", "table \"%s\" has %d columns available but %d columns specified",
 			it.name, len(it.columns), len(a.Columns)).At(position)
+	}
+	if it.reordered != nil && a.Columns != nil {
+		return sqlerr.Placed(it.reordered.RequireOwnOrder("a list of aliases"), position)
 	}
 	for i, n := range a.Columns {
 		it.columns[i].Name = n
@@ -140,7 +148,7 @@ func (s *scope) onlyColumn(c *ast.ColumnRef) (tree.Expr, error) {
 	}
 	if c.Table == "" {
 		if x := s.wholeRow("", c.Name, c.Position()); x != nil {
-			return x, nil
+			return x, s.requireOrderedRow("", c.Name)
 		}
 	} else if x := s.computedField(c); x != nil {
 		return x, nil
@@ -353,7 +361,7 @@ func (s *scope) star(e *ast.Star) ([]tree.Expr, []tree.OutputColumn, error) {
 			continue
 		}
 		matched = true
-		if err := s.requireOwnOrder(it); err != nil {
+		if err := s.requireOwnOrder(it, "a star"); err != nil && e != s.unreadStar {
 			return nil, nil, sqlerr.Placed(err, e.Position())
 		}
 		for i := range it.columns {
@@ -369,17 +377,6 @@ func (s *scope) star(e *ast.Star) ([]tree.Expr, []tree.OutputColumn, error) {
 		return nil, nil, sqlerr.New("42601", "SELECT * with no tables specified is not valid").At(e.Position())
 	}
 	return exprs, columns, nil
-}
-
-// requireOwnOrder refuses a star over a table whose columns have another order in PostgreSQL.
-func (s *scope) requireOwnOrder(it *item) error {
-	if isStoredSQL := !s.FollowsPath && s.Found == nil; isStoredSQL || it.oid < catalog.FirstUserOID {
-		return nil
-	}
-	if rel, ok := s.Catalog.RelationByOID(it.oid); ok && rel.Table != nil {
-		return rel.Table.RequireOwnOrder("a query")
-	}
-	return nil
 }
 
 // meant adds what was perhaps meant by the name of a column that isn't there: one or two

@@ -15,6 +15,10 @@ func (s *scope) queryExpr(e *ast.Subquery) (tree.Expr, error) {
 	if s.clause == clauseDefault || slices.Contains(overRow, s.clause) {
 		return nil, sqlerr.New("0A000", "cannot use subquery in %s", strings.TrimSuffix(s.clause, "s")).At(e.Position())
 	}
+	if e.Kind == ast.SubExists && len(e.Query.Targets) == 1 {
+		defer func(outer *ast.Star) { s.unreadStar = outer }(s.unreadStar)
+		s.unreadStar, _ = e.Query.Targets[0].Expr.(*ast.Star)
+	}
 	q, err := s.subquery(e.Query)
 	if err != nil {
 		return nil, err

@@ -347,7 +347,7 @@ func (s *scope) when(t *catalog.Table, seen []*item, w ast.MergeWhen) (out tree.
 
 // mergeRow analyses the row of an INSERT in MERGE.
 func (s *scope) mergeRow(t *catalog.Table, seen []*item, w ast.MergeWhen) ([]tree.Expr, error) {
-	if err := t.RequireOwnOrder("INSERT"); err != nil && w.Columns == nil && w.Values != nil {
+	if err := t.RequireOwnOrder("INSERT without a list of columns"); err != nil && w.Columns == nil && w.Values != nil {
 		return nil, err
 	}
 	columns, err := s.insertColumns(t, w.Columns)
