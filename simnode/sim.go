@@ -95,7 +95,8 @@ type Sim struct {
 	clockOffset atomic.Int64 // the sum of all AdvanceClock calls, in nanoseconds
 	tokenDelay  atomic.Int64 // the part of clockOffset that doesn't age DSQL's tokens
 
-	over chan struct{} // closed when Close has taken everything down
+	over     chan struct{} // closed when Close has taken everything down
+	closeErr error         // is set before that
 	// endingProcesses counts the processes that have ended, but whose sessions haven't.
 	endingProcesses sync.WaitGroup
 
@@ -309,7 +310,8 @@ func (s *Sim) WaitReady(ctx context.Context) error {
 // Close ends every node and the storage, resets every connection and joins every
 // goroutine; channels of Watch are closed. With Config.Postgres it drops the databases and
 // roles that clients have created. It is idempotent. Inside a hook it returns once the nodes have
-// stopped, and a later call waits for the rest.
+// stopped, and a later call waits for the rest and returns its error. A hook must not wait for a Close in another
+// goroutine, which waits for the hook.
 func (s *Sim) Close() error {
 	s.mu.Lock()
 	closed, watchers := s.closed, s.watchers
@@ -317,10 +319,11 @@ func (s *Sim) Close() error {
 	s.mu.Unlock()
 	inHook := seam.InHook()
 	if closed {
-		if !inHook {
-			<-s.over
+		if inHook {
+			return nil
 		}
-		return nil
+		<-s.over
+		return s.closeErr
 	}
 	waitForController := s.controller.Stop()
 	s.Heal()
@@ -348,9 +351,9 @@ func (s *Sim) finishClose(waitForController func(), watchers []func()) error {
 		stop()
 	}
 	if err != nil {
-		return fmt.Errorf("simnode: Postgres: %w", err)
+		s.closeErr = fmt.Errorf("simnode: Postgres: %w", err)
 	}
-	return nil
+	return s.closeErr
 }
 
 func (s *Sim) isClosed() bool {
