@@ -1,6 +1,7 @@
 package arrays
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"strconv"
@@ -29,9 +30,15 @@ func searches() map[string]core.Code {
 			}
 			return types.NewArray(types.Int4, found), nil
 		}),
-		"width_bucket_array": fn(func(_ *core.Context, args []types.Datum) (types.Datum, error) {
-			return bucket(args[0], arrayOf(args[1]))
-		}),
+		"width_bucket_array": {Bind: func(call core.Call) core.Code {
+			var order types.OID
+			if call.Collation.Bytes {
+				order = types.ByteOrdered(call.Args[0])
+			}
+			return fn(func(_ *core.Context, args []types.Datum) (types.Datum, error) {
+				return bucket(args[0], arrayOf(args[1]), order)
+			})
+		}},
 	}
 }
 
@@ -73,7 +80,8 @@ func first(array, search, start types.Datum, hasStart bool) (types.Datum, error)
 }
 
 // bucket says between which thresholds, in ascending order, a value lies.
-func bucket(d types.Datum, a *types.Array) (types.Datum, error) {
+// bucket compares by the type order, or by the elements' type if that is 0.
+func bucket(d types.Datum, a *types.Array, order types.OID) (types.Datum, error) {
 	if len(a.Dims) > 1 {
 		return nil, sqlerr.New("2202E", "thresholds must be one-dimensional array")
 	}
@@ -85,7 +93,7 @@ func bucket(d types.Datum, a *types.Array) (types.Datum, error) {
 	}
 	low, high := 0, len(a.Items)
 	for low < high {
-		if middle := (low + high) / 2; types.Compare(d, a.Items[middle], a.Elem) < 0 {
+		if middle := (low + high) / 2; types.Compare(d, a.Items[middle], cmp.Or(order, a.Elem)) < 0 {
 			high = middle
 		} else {
 			low = middle + 1

@@ -37,3 +37,5 @@ select less(c, 'Z'), less_sql(c, 'Z'), inlined(c, 'Z') from t order by id
 select first(array_agg(c)), first('{a,B}'), raised('é' collate "C"), raised('é') from t
 
 do $$ declare v t.c%type := 'B'; r whole; begin r.c := 'B'; assert v < 'a'; assert r.c < 'a'; end $$
+
+select width_bucket('a' collate "C", array['B', 'c']), width_bucket('a'::text, array['B', 'c']), width_bucket(5, array[1, 4, 9])
