@@ -106,15 +106,18 @@ func TestMemoryIsFlatOverUpdates(t *testing.T) {
 
 func TestRestartCostsTheSameAfterMoreCommits(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		simbed.Exec(t, simbed.Connect(t, sim, 1), "insert into t select i, 0 from generate_series(2, 100) i")
-		update(t, sim, 2, 1000, "")
-		early := restartBytes(t, sim)
-		update(t, sim, 2, 3000**historyFactor, "")
-		late := restartBytes(t, sim)
-		t.Logf("a restart allocates %d KB after 1000 commits, %d KB after %d more", early>>10, late>>10, 3000**historyFactor)
-		require.Less(t, late, early*3/2)
-	})
+	// A cluster that begins with an image, as the later versions do, has the lower cost only after about 4,000 commits.
+	for version, first := range map[int]int{15: 1000, 18: 5000} {
+		simbed.Virtual(t, simnode.Config{ServerVersion: version}, func(t *testing.T, sim *simnode.Sim) {
+			simbed.Exec(t, simbed.Connect(t, sim, 1), "insert into t select i, 0 from generate_series(2, 100) i")
+			update(t, sim, 2, first, "")
+			early := restartBytes(t, sim)
+			update(t, sim, 2, 3000**historyFactor, "")
+			late := restartBytes(t, sim)
+			t.Logf("a restart allocates %d KB after %d commits, %d KB after %d more", early>>10, first, late>>10, 3000**historyFactor)
+			require.Less(t, late, early*3/2)
+		})
+	}
 }
 
 func TestMemoryIsFlatOverDatabases(t *testing.T) {

@@ -51,7 +51,7 @@ func TestPostgresInspection(t *testing.T) {
 		require.ErrorContains(t, err, "holds table orders exclusively")
 	})
 	t.Run("Dump is that of the simulated storage", func(t *testing.T) {
-		simulated := simbed.Start(t, simnode.Config{})
+		simulated := simbed.Start(t, simnode.Config{ServerVersion: 15}) // as the real server
 		simbed.Exec(t, simbed.Connect(t, simulated, 1), inspectedSchema)
 		simbed.Exec(t, truth, "create temporary table scratch (id int primary key)")
 		require.Equal(t, dump(t, simulated), dump(t, sim))

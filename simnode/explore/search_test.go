@@ -78,7 +78,7 @@ func TestEachEndingOfACutIsTried(t *testing.T) {
 		r := run(t, explore.Config{}, program)
 		require.NotNil(t, r.Finding, "%s: %v", token, r)
 		require.Equal(t, report.WrittenTwice, r.Finding.Kind)
-		require.Equal(t, "v6"+token[2:], r.Finding.Token)
+		require.Equal(t, "v6"+token[2:]+".pg18", r.Finding.Token)
 		require.NotNil(t, run(t, explore.Config{Replay: token}, program).Finding)
 	}
 }
