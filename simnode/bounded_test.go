@@ -106,8 +106,8 @@ func TestMemoryIsFlatOverUpdates(t *testing.T) {
 
 func TestRestartCostsTheSameAfterMoreCommits(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	// A cluster that begins with an image, as the later versions do, has the lower cost only after about 4,000 commits.
-	for version, first := range map[int]int{15: 1000, 18: 5000} {
+	const first = 1000
+	for _, version := range []int{15, 18} { // a cluster of the later version begins with an image
 		simbed.Virtual(t, simnode.Config{ServerVersion: version}, func(t *testing.T, sim *simnode.Sim) {
 			simbed.Exec(t, simbed.Connect(t, sim, 1), "insert into t select i, 0 from generate_series(2, 100) i")
 			update(t, sim, 2, first, "")

@@ -253,7 +253,8 @@ func (h *Head) mark(now time.Duration, node txlog.NodeID, m message.Follow) {
 
 // fetch answers at once: up to the VDL nothing can change any more.
 func (h *Head) fetch(now time.Duration, from Party, m message.Fetch) {
-	if m.From < h.log.cut || m.From == 0 && h.log.checkpoint != nil {
+	hasOnlyBase := m.From == h.log.cfg.Base.LSN() // as after a restart, for which the checkpoint costs less than the records
+	if m.From < h.log.cut || hasOnlyBase && h.log.checkpoint.LSN() > m.From {
 		h.log.sendCheckpoint(&h.outbox, now, from)
 		return
 	}
