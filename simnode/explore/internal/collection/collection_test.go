@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -145,15 +144,25 @@ func replays(t *testing.T, e simtest.Explorer, token string, kind report.Kind, f
 	return r.Finding
 }
 
-// uncompared matches the notes on what a correct program may keep from being compared.
-var uncompared = regexp.MustCompile(`^(Numbers that differ|Binary bodies|No statement was recognised|The service sends statements without a request)`)
+// gaps has the correct programs of which a search can't compare everything, by the names of their tests. Each
+// value is the beginning of the note that says so.
+var gaps = map[string]string{
+	"TestWorkerWithoutAJobTableGetsANote/no_job":                     "No statement was recognised",
+	"TestCorrectPrograms/whole_seconds_and_a_sleep_before_the_retry": "Numbers that differ",
+	"TestCorrectPrograms/durations":                                  "Numbers that differ",
+	"TestCorrectEffects/multipart,_gzip_and_binary_bodies":           "Binary bodies",
+}
 
-// endAfterAllRuns returns the End of a search that has made all its runs.
-func endAfterAllRuns(r *report.Report) report.End {
-	if slices.ContainsFunc(r.Notes, uncompared.MatchString) {
-		return report.Incomplete
+// requireEndAfterAllRuns checks the End of a search that has made all its runs.
+func requireEndAfterAllRuns(t *testing.T, r *report.Report) {
+	t.Helper()
+	gap, hasGap := gaps[t.Name()]
+	if !hasGap {
+		require.Equal(t, report.Complete, r.End, "%q", r.Notes)
+		return
 	}
-	return report.Complete
+	require.Equal(t, report.Incomplete, r.End)
+	require.True(t, slices.ContainsFunc(r.Notes, func(note string) bool { return strings.HasPrefix(note, gap) }), "%q", r.Notes)
 }
 
 // findsNothing requires a search without a finding, which makes all its runs unless e has a budget.
@@ -168,7 +177,7 @@ func findsNothing(t *testing.T, e simtest.Explorer, fns ...simtest.Func) {
 	t.Log(r)
 	require.Nil(t, r.Finding, "a false alarm")
 	if e.Budget == untimed {
-		require.Equal(t, endAfterAllRuns(r), r.End)
+		requireEndAfterAllRuns(t, r)
 	}
 	require.Positive(t, r.Faults)
 }

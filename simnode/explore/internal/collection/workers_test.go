@@ -292,7 +292,7 @@ func (b workerBug) requireNothing(t *testing.T, cfg explore.Config) {
 	require.Positive(t, r.Faults)
 	require.Contains(t, strings.Join(r.Notes, " "), b.leftOut)
 	if b.runs == 0 {
-		require.Equal(t, endAfterAllRuns(r), r.End)
+		requireEndAfterAllRuns(t, r)
 	}
 }
 
@@ -582,12 +582,11 @@ func TestWorkerWithoutAJobTableGetsANote(t *testing.T) {
 			return err
 		})
 	}
-	for seed, note := range map[string]string{
-		"insert into stream values (1, 10)": "The worker doesn't change the table that it polls",
-		"":                                  "check that a job is waiting",
+	for name, b := range map[string]workerBug{
+		"one job": {seed: "insert into stream values (1, 10)", leftOut: "The worker doesn't change the table that it polls"},
+		"no job":  {leftOut: "check that a job is waiting"},
 	} {
-		b := workerBug{seed: seed, leftOut: note}
-		b.requireNothing(t, b.config(consumer))
+		t.Run(name, func(t *testing.T) { b.requireNothing(t, b.config(consumer)) })
 	}
 }
 
