@@ -80,7 +80,7 @@ func first(array, search, start types.Datum, hasStart bool) (types.Datum, error)
 }
 
 // bucket says between which thresholds, in ascending order, a value lies.
-// bucket compares by the type order, or by the elements' type if that is 0.
+// It compares by the type order, or by the elements' type if that is 0.
 func bucket(d types.Datum, a *types.Array, order types.OID) (types.Datum, error) {
 	if len(a.Dims) > 1 {
 		return nil, sqlerr.New("2202E", "thresholds must be one-dimensional array")
