@@ -18,7 +18,10 @@ const (
 	enoughDeviations = 4
 	// recentLeases is the number of leases that dominate a leaseEstimate.
 	recentLeases = 16
-	// generationKinds is more than most programs have statements. Twice as many estimates take about 70 kB.
+	// starvingLeases is how many leases of other work show that a kind is left out. A time wouldn't do: during a stall no
+	// work gets a lease, and afterwards the estimates must keep the waiters that are late from costing connections.
+	starvingLeases = 4 * recentLeases
+	// generationKinds is more than most programs have statements. Twice as many estimates take about 100 kB.
 	generationKinds = 1024
 )
 
@@ -59,11 +62,20 @@ func (e leaseEstimate) enough() int64 {
 // into the text has a new kind for each call. So when newer is full it replaces older, and the kinds that
 // haven't recurred meanwhile are forgotten. Ping is rare, and is never forgotten.
 type leasesByKind struct {
-	newer, older map[Kind]leaseEstimate
-	ping         leaseEstimate
+	newer, older map[Kind]kindEstimate
+	ping         kindEstimate
+	// count is the number of leases so far.
+	count int64
 }
 
-func (l *leasesByKind) of(kind Kind) leaseEstimate {
+// kindEstimate is a kind's estimate, with the count of all leases when that last changed. The zero value is that of an
+// unknown kind.
+type kindEstimate struct {
+	leaseEstimate
+	count int64
+}
+
+func (l *leasesByKind) of(kind Kind) kindEstimate {
 	if kind == PingKind {
 		return l.ping
 	}
@@ -74,13 +86,25 @@ func (l *leasesByKind) of(kind Kind) leaseEstimate {
 }
 
 func (l *leasesByKind) record(kind Kind, nanos int64) {
-	e := l.of(kind).with(nanos)
+	l.count++
+	l.set(kind, kindEstimate{l.of(kind).with(nanos), l.count})
+}
+
+// restartIfStarved lets a kind that has had none of the last starvingLeases count as quick, until its next lease
+// begins a new estimate. Work that passes all its turns would otherwise never show that it has become quicker.
+func (l *leasesByKind) restartIfStarved(kind Kind) {
+	if kind != 0 && l.count-l.of(kind).count >= starvingLeases {
+		l.set(kind, kindEstimate{count: l.count})
+	}
+}
+
+func (l *leasesByKind) set(kind Kind, e kindEstimate) {
 	if kind == PingKind {
 		l.ping = e
 		return
 	}
 	if l.newer == nil || len(l.newer) >= generationKinds {
-		l.newer, l.older = map[Kind]leaseEstimate{}, l.newer
+		l.newer, l.older = map[Kind]kindEstimate{}, l.newer
 	}
 	l.newer[kind] = e
 }

@@ -288,3 +288,24 @@ func TestFullPoolKeepsQuickCallsBesideSlowOnes(t *testing.T) {
 		quick.Wait()
 	})
 }
+
+// A kind of work that passes all its turns gets no lease, which could correct its estimate.
+func TestFullPoolForgetsThatQuickCallsWereSlow(t *testing.T) {
+	t.Parallel()
+	const quickGap, slowSpell = 20 * time.Millisecond, 80 * time.Millisecond
+	virtualtime.Test(t, func(t *testing.T) {
+		p := openFullPool(t, simnode.Config{Nodes: 1})
+		read := func(d time.Duration) func(context.Context, time.Duration) error {
+			return func(ctx context.Context, _ time.Duration) error {
+				return p.QueryRow(ctx, "select 1 from pg_sleep($1)", d.Seconds()).Scan(new(int))
+			}
+		}
+		var slow sync.WaitGroup
+		slow.Go(func() { p.offer(fullPoolGap/2, 8*time.Second, p.sleep) }) // ends with its calls
+		p.offer(quickGap, time.Second, read(0))
+		p.offer(quickGap, time.Second, read(slowSpell))
+		p.offer(quickGap, time.Second, read(0))
+		assert.GreaterOrEqual(t, p.offer(quickGap, 4*time.Second, read(0)), minShareOfQuickCalls)
+		slow.Wait()
+	})
+}
