@@ -78,6 +78,7 @@ func TestMeshFaults(t *testing.T) {
 		{name: "instance is delayed during a return", play: instanceIsDelayed},
 		{name: "instance is paused", play: instanceIsPaused},
 		{name: "one subscription stops", play: oneSubscriptionStops},
+		{name: "reserve is down while the writes move", play: reserveMissesTheMove, only: withTable, isQuick: true},
 		{name: "all subscriptions stop", play: allSubscriptionsStop, isQuick: true},
 		{name: "migration stops the subscriptions", play: migrationStopsSubscriptions},
 		{name: "start during a catch-up", play: startDuringCatchUp},
@@ -94,6 +95,7 @@ func TestMeshFaults(t *testing.T) {
 		{name: "equal slot names and a shorter list", play: listIsShorter, on: subscriptions{equalSlotNames: true}},
 		{name: "two servers and a kill", play: writerIsKilled, size: 2},
 		{name: "two servers and a cut-off instance", play: instanceIsCutOff, size: 2},
+		{name: "subscription is created again", play: subscriptionIsRecreated, only: withTable},
 		{name: "two servers and a subscription that is created again", play: subscriptionIsRecreated, size: 2, only: withTable},
 		{name: "backend crashes", play: backendCrashes, only: withTable},
 		{name: "no key", play: noKeyIsSet, on: subscriptions{}},
@@ -259,10 +261,37 @@ func oneSubscriptionStops(t testing.TB, f *fleet) {
 	f.startAll(t)
 	f.awaitWriter(t, f.first)
 	f.failOver(t, f.third)
-	// The second server now gets the first's older rows after the third's newer ones, which is a limit that the
-	// guide states. The counter doesn't show it, because the next update repairs it.
+	// The second server now gets the first's older rows after the third's newer ones. The next update repairs the counter.
 	f.alter(t, f.second, f.first, "enable")
 	f.awaitReturn(t)
+	if f.hasTable {
+		f.second.await(t, isOvertakenSQL)
+		f.mayBeOvertaken = []*server{f.second}
+	}
+}
+
+const isOvertakenSQL = "select exists (select from anywriter.writer where record::jsonb ? 'overtaken')"
+
+// The third server gets the first's last updates after those of the second. No instance sees it return.
+func reserveMissesTheMove(t testing.TB, f *fleet) {
+	f.begin(t)
+	require.NoError(t, f.third.Stop())
+	f.awaitWriter(t, f.first)
+	f.kill(t, f.first, f.second)
+	f.awaitWriter(t, f.second)
+	f.stopAll()
+	require.NoError(t, f.third.Restart())
+	f.third.await(t, "select n = $1 from counters where run = $2", f.counterOn(t, f.second), f.job.Run)
+	f.revive(t, f.first)
+	f.incomplete, f.mayBeOvertaken = []*server{f.third}, []*server{f.third}
+
+	setReadOnly(t, f.first)
+	setReadOnly(t, f.second)
+	f.startAll(t)
+	f.awaitFailedWrites(t, f.third.Addr()+" was down or behind", "anywriter mesh accept")
+	f.third.await(t, isOvertakenSQL)
+	setWritable(t, f.first)
+	f.awaitWriter(t, f.first)
 }
 
 // restartWhileBehind restarts the writer and all instances while both reserves lack its commits.
@@ -330,23 +359,31 @@ func writableWithBacklog(t testing.TB, f *fleet) {
 
 func subscriptionIsMissing(t testing.TB, f *fleet) {
 	f.unsubscribe(t, f.second, f.first)
-	f.incomplete = []*server{f.second}
+	f.incomplete, f.mayBeOvertaken = []*server{f.second}, []*server{f.second}
 	f.begin(t)
 	holdFor(t, noticeSeconds)
 	f.failOver(t, f.third)
 	f.awaitReturn(t)
 }
 
-// The reserve misses the commits in between, and the live writer must keep the writes.
+// The reserve misses the commits in between. So the live writer must keep the writes, even if it is made read-only.
 func subscriptionIsRecreated(t testing.TB, f *fleet) {
 	f.begin(t)
-	f.incomplete = []*server{f.second}
+	f.incomplete, f.mayBeOvertaken = []*server{f.second}, []*server{f.second}
 	f.unsubscribe(t, f.second, f.first)
 	holdFor(t, noticeSeconds)
 	f.start(t, 0, f.job.DSN)
 	holdFor(t, noticeSeconds)
 	f.subscribe(t, f.second, f.first, false)
 	f.awaitReturn(t)
+	if len(f.servers) > 2 {
+		setReadOnly(t, f.third)
+		holdFor(t, noticeSeconds)
+	}
+	setReadOnly(t, f.first)
+	f.awaitFailedWrites(t, "has lost its subscription to the writer", "anywriter mesh accept")
+	setWritable(t, f.first)
+	f.awaitWriter(t, f.first)
 }
 
 // The writer recovers from a crashed backend while no instance runs. It keeps its start time, and its record
@@ -383,6 +420,7 @@ func subscriptionLacksTable(t testing.TB, f *fleet) {
 	}
 	f.addTable(t, []*server{f.first, f.third}, "public.notes")
 	f.first.exec(t, "insert into notes values (1); analyze notes")
+	f.mayBeOvertaken = []*server{f.second}
 	f.begin(t)
 	holdFor(t, noticeSeconds)
 	f.failOver(t, f.third)

@@ -36,6 +36,8 @@ type fleet struct {
 	phases [][]int
 	// incomplete has the servers that the test has kept from getting all commits.
 	incomplete []*server
+	// mayBeOvertaken has the servers that were down or behind at a move of the writes.
+	mayBeOvertaken []*server
 
 	mu    sync.Mutex
 	calls []call
@@ -239,6 +241,9 @@ func (f *fleet) judge(t testing.TB) {
 
 	f.awaitReplication(t)
 	for _, s := range f.servers {
+		if f.hasTable && !slices.Contains(f.mayBeOvertaken, s) {
+			assert.False(t, value[bool](t, s, isOvertakenSQL), "%s is overtaken", s.Addr())
+		}
 		if !slices.Contains(f.incomplete, s) {
 			lost, _ := counter{f.job.Run}.damage(t, s, len(confirmed))
 			assert.Zero(t, lost, "updates that are missing on %s", s.Addr())

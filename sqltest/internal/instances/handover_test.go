@@ -85,9 +85,15 @@ func TestMeshHandoverBesideOpenTransactions(t *testing.T) {
 		p := startBusyProgram(t, f.job.DSN)
 		setReadOnlyAtOnce(t, f.first)
 		errs := p.awaitHandover(t, f.first)
-		// On a busy machine, a deadline may also pass after the call has got its connection.
+		// On a busy machine, the deadline may also pass on the last call that the former writer takes, and on
+		// the first that the new one takes.
+		const maxLateCalls = 2
 		waited := slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return !errors.Is(err, driver.ErrNoNode) })
 		require.NotEmpty(t, waited, "no call has waited for the open transactions: %v", errs)
+		assert.LessOrEqual(t, len(errs)-len(waited), maxLateCalls, "errors without a cause: %v", errs)
+		for _, err := range errs {
+			assert.ErrorIs(t, err, context.DeadlineExceeded)
+		}
 		for _, err := range waited {
 			assert.ErrorContains(t, err, "the one writer: ")
 		}
