@@ -32,7 +32,8 @@ commands:
   explore run a program with database faults and in different orders of its
           statements, and report what goes wrong
   fence   install, inspect or purge the table of the commit fence
-  mesh    install the table in which the servers of a mesh record their writer
+  mesh    install the table in which the servers of a mesh record their writer,
+          or accept an overtaken reserve
   version print the version
 
 Run "anywriter help <command>" for the flags of a command.

@@ -71,8 +71,13 @@ func (r *Report) addRecords(records []*meshrecord.Report) {
 		"Ignore this if the role only reads. "+install)
 	warn(where(func(s *meshrecord.Report) bool { return s.Record.IsLater() }),
 		"A later version of the driver has written the table %s on %s, so this version can't elect a writer.", "Upgrade the driver and the command.")
+	warn(where(func(s *meshrecord.Report) bool { return s.Record.Overtaken }),
+		"The table %s says that the writes moved while %s was down or behind, or that it has lost its subscription to the writer. It may keep older rows, and gets no writes.",
+		"Rebuild each such server, or compare its rows with the writer's and run anywriter mesh accept on it.")
 	if where(isCurrentReserve) == "" {
-		warn(where(func(s *meshrecord.Report) bool { return s.Record.Lacks != meshrecord.LacksNothing }),
+		warn(where(func(s *meshrecord.Report) bool {
+			return s.Record.Lacks != meshrecord.LacksNothing && !s.Record.Overtaken
+		}),
 			"The table %s says that %s may lack commits, and no other reserve answers, so the writes can't fail over.",
 			"Let the subscriptions catch up, and check that all servers have the same schema.")
 	}
@@ -83,7 +88,7 @@ func (r *Report) addRecords(records []*meshrecord.Report) {
 }
 
 func isCurrentReserve(r *meshrecord.Report) bool {
-	return !r.IsWriter() && r.Record.Term > 0 && r.Record.Lacks == meshrecord.LacksNothing
+	return !r.IsWriter() && r.Record.Term > 0 && r.Record.Lacks == meshrecord.LacksNothing && !r.Record.Overtaken
 }
 
 func describeRecord(r *meshrecord.Report) string {
