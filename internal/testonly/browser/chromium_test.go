@@ -202,6 +202,7 @@ func (b *tab) picture(name string) {
 	case <-time.After(6 * time.Second):
 	case <-b.t.Context().Done():
 	}
+	b.eval("scrollTo(0, 0)") // a click may have scrolled
 	var shot struct{ Data []byte }
 	b.call("Page.captureScreenshot", object{}, &shot)
 	require.NoError(b.t, os.WriteFile(filepath.Join(*screenshots, name+".png"), shot.Data, 0o644))
