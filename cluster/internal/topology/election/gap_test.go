@@ -169,8 +169,8 @@ func TestSubscribersRoleDeposesNoWriter(t *testing.T) {
 	a, b := &Server{Addr: "a", Facts: Facts{ReadOnly: true, IsSubscriber: true}}, &Server{Addr: "b", Facts: Facts{TakesWrites: true}}
 	e, now := Election{Servers: []*Server{a, b}, WantsWrites: true}, time.Unix(1000, 0)
 	for range 10 {
-		e.Record(a, Report{meshrecord.Report{Access: meshrecord.Writable, Stored: "x", Record: meshrecord.Record{Term: 2, State: meshrecord.Writer}}, now}, now)
-		e.Record(b, Report{meshrecord.Report{Access: meshrecord.Writable, Stored: "x", Record: meshrecord.Record{Term: 2}}, now}, now)
+		e.Record(a, reportOf(meshrecord.Record{Term: 2, State: meshrecord.Writer}, now), now)
+		e.Record(b, reportOf(meshrecord.Record{Term: 2}, now), now)
 		require.False(t, e.Decide(now).Ready)
 		require.False(t, a.Swap != nil && a.Swap.Next.State != meshrecord.Writer)
 		now = now.Add(overdueAfter)
