@@ -77,8 +77,8 @@ func newFailure(e exit, stdout, stderr string) *Failure {
 var (
 	// goPanic matches the start of the Go runtime's message, which may follow an unfinished line.
 	goPanic = regexp.MustCompile(`(?m)(?:\bpanic|\bfatal error|^SIG[A-Z]+): `)
-	// goStack matches one goroutine's stack with the empty line before it.
-	goStack = regexp.MustCompile(`\n\ngoroutine \d+ [^\n]*\]:\n(?:[^\n]+\n?)*`)
+	// goStack matches one goroutine's stack with the empty line before it. Its labels, if any, stand in braces.
+	goStack = regexp.MustCompile(`\n\ngoroutine \d+ [^\n]*[\]}]:\n(?:[^\n]+\n?)*`)
 )
 
 // goCrash returns the output from the message of a Go panic or fatal error on, or "".

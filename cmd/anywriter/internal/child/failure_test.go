@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"runtime"
 	"runtime/debug"
+	"runtime/pprof"
 	"sync"
 	"testing"
 
@@ -35,6 +36,9 @@ func endAs(ending string) {
 	case "panic":
 		fmt.Fprint(os.Stderr, "panic: only a log line\nworking...")
 		panic(errors.New("lost\nconnection"))
+	case "labels":
+		pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("route", "/pay")))
+		panic("labeled")
 	case "nil":
 		var p *int
 		*p = 1
@@ -102,6 +106,7 @@ func TestCrashesOfGoAndSignals(t *testing.T) {
 		{`GO_ENDING=panic "$SELF"`, true, `^exit status 2: panic: lost$`},
 		{`GO_ENDING=panic "$SELF" 2>&1`, true, `^exit status 2: panic: lost$`},
 		{`GO_ENDING=panic "$SELF" || { echo exit status 2 >&2; exit 1; }`, true, `^exit status 1: panic: lost$`}, // as go run does
+		{`GO_ENDING=labels "$SELF"`, true, `panic: labeled$`},
 		{`GO_ENDING=nil "$SELF"`, true, `panic: runtime error: invalid memory address`},
 		{`GO_ENDING=nested "$SELF"`, true, `panic: first$`},
 		{`GO_ENDING=fatal "$SELF"`, true, `fatal error: sync: unlock of unlocked mutex$`},
