@@ -45,7 +45,7 @@ func TestPgxSuiteOfPool(t *testing.T) {
 	pgxsuite.SkipUnlessRequired(t)
 	program := pgxsuite.Suite{
 		Folder:     "pgxpool",
-		Exceptions: []string{"testdata/pgxsuite/pgxpool.txt"},
+		Exceptions: "testdata/pgxsuite/pgxpool.txt",
 		Helpers:    []string{"internal/pgmock"},
 		StandIns:   map[string]string{"pgxpool": "testdata/pgxsuite/pgxpool/pool.go"},
 		Replaced:   plantFaults(t),
@@ -67,7 +67,7 @@ func TestPgxSuiteOfPool(t *testing.T) {
 func connSuite(t *testing.T, folder, exceptions string, helpers ...string) pgxsuite.Suite {
 	return pgxsuite.Suite{
 		Folder:     folder,
-		Exceptions: []string{"testdata/pgxsuite/" + exceptions},
+		Exceptions: "testdata/pgxsuite/" + exceptions,
 		Helpers:    append(helpers, "pgxtest"),
 		StandIns:   map[string]string{"adapter": "testdata/pgxsuite/adapter/conn.go"},
 		Rewrite:    useAdapter,

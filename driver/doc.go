@@ -41,5 +41,5 @@ package driver
 //
 //   - wrapper.go: how the end of a checkout is noticed behind a wrapper, and why an error matches ErrBadConn
 //   - setup.go: how a wrapper's SET follows its handle
-//   - scancolumn.go: how a column is scanned with Go 1.27
+//   - scancolumn.go: how a column is scanned
 //   - cost_test.go: what an operation costs

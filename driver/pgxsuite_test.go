@@ -1,9 +1,7 @@
 package driver_test
 
 import (
-	"go/build"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -11,20 +9,16 @@ import (
 )
 
 // TestPgxSuite runs pgx's own tests of its database/sql package through this driver, with
-// session_reset=off, on PostgreSQL. Go 1.27 adds the tests of scanning.
+// session_reset=off, on PostgreSQL.
 func TestPgxSuite(t *testing.T) {
 	pgxsuite.SkipUnlessRequired(t)
 	suite := pgxsuite.Suite{
 		Folder:     "stdlib",
-		Files:      []string{"sql_test.go"},
-		Exceptions: []string{"testdata/pgxsuite/exceptions.txt"},
+		Files:      []string{"sql_test.go", "sql_go1.27_test.go"},
+		Exceptions: "testdata/pgxsuite/exceptions.txt",
 		Helpers:    []string{"internal/pgmock"},
 		StandIns:   map[string]string{"stdlib": "testdata/pgxsuite/stdlib.go"},
 		Rewrite:    openThisDriver,
-	}
-	if slices.Contains(build.Default.ReleaseTags, "go1.27") {
-		suite.Files = append(suite.Files, "sql_go1.27_test.go")
-		suite.Exceptions = append(suite.Exceptions, "testdata/pgxsuite/exceptions_go1.27.txt")
 	}
 	server := pgxsuite.StartServer(t)
 	// Some tests make a temporary table in one checkout and use it in the next. Only with

@@ -1,5 +1,3 @@
-//go:build go1.27
-
 package driver
 
 import (
@@ -8,13 +6,14 @@ import (
 	"errors"
 	"reflect"
 	"time"
+	"uuid"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/anywriter/anywriter/cluster"
 )
 
-// Since Go 1.27, database/sql calls NextRow and ScanColumn instead of Next, unless a wrapper hides them.
+// database/sql calls NextRow and ScanColumn instead of Next, unless a wrapper hides them.
 var _ driver.RowsColumnScanner = (*rows)(nil)
 
 var (
@@ -54,8 +53,8 @@ func (r *rows) ScanColumn(ctx driver.ScanContext, index int, dest any) (err erro
 const maxPointerDepth = 8
 
 // scannedByPgx reports whether dest is for pgx's codecs, as a slice, a map or a range is. The
-// destinations that database/sql knows get its conversions, as in earlier versions of Go. The type
-// alone decides, because a second try after an error would call the application's code twice.
+// destinations that database/sql knows get its conversions. The type alone decides,
+// because a second try after an error would call the application's code twice.
 func scannedByPgx(dest any) bool {
 	for range maxPointerDepth {
 		switch dest.(type) {
@@ -84,7 +83,7 @@ func convertedBySQL(t reflect.Type) bool {
 	case reflect.Struct:
 		return t.ConvertibleTo(reflect.TypeFor[time.Time]())
 	case reflect.Array:
-		return t.PkgPath() == "uuid" // an import would fail go mod tidy with an older Go
+		return t == reflect.TypeFor[uuid.UUID]()
 	case reflect.Map, reflect.Func:
 		return false
 	default:

@@ -1,5 +1,3 @@
-//go:build go1.27
-
 package driver_test
 
 import (
@@ -10,6 +8,7 @@ import (
 	"reflect"
 	"testing"
 	"time"
+	"uuid"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -42,7 +41,7 @@ func TestScanColumnAgreesWithPgx(t *testing.T) {
 		new(time.Time), new(moment), new(time.Duration), new(sql.NullString), new(*sql.NullInt64), new(sql.Null[int]), new(pgtype.Numeric),
 		new([]int32), new(*[]int32), new([]*int64), new([][]int16), new([]string), new([2]int), new([16]byte), new(pgtype.FlatArray[byte]),
 		new(pgtype.Array[int64]), new(pgtype.Range[int32]), new(netip.Prefix), new(netip.Addr), new(map[string]any), new(object), new(*object),
-		new(chan int),
+		new(chan int), new(uuid.UUID), new(*uuid.UUID),
 	}
 	scan := func(db *sql.DB, value string, like any) any {
 		dest := reflect.New(reflect.TypeOf(like).Elem())

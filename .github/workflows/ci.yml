@@ -32,7 +32,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: ${{ matrix.stage == 'all' && 90 || 360 }}
     container:
-      image: golang:1.26-bookworm # Debian 12 has PostgreSQL 15, and the script installs it as root
+      image: golang:1.27-bookworm # Debian 12 has PostgreSQL 15, and the script installs it as root
       options: --init --shm-size=2g # init reaps the children of killed servers
     steps:
       - uses: actions/checkout@v5
@@ -42,7 +42,7 @@ jobs:
       - run: git config --global --add safe.directory '*'
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none

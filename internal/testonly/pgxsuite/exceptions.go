@@ -29,7 +29,7 @@ func (r results) hasSubtest(test string, o outcome) bool {
 	return false
 }
 
-// exceptions are the names in the files of [Suite.Exceptions].
+// exceptions are the names in the file of [Suite.Exceptions].
 type exceptions struct {
 	// failing are the tests and subtests that must fail.
 	failing []string

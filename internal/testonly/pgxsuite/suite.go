@@ -32,9 +32,9 @@ type Suite struct {
 	Folder string
 	// Files are the names of the test files. Nil means all that aren't left out.
 	Files []string
-	// Exceptions are the files that list the exceptions. A line "Name: reason" names a test that must
+	// Exceptions is the file that lists the exceptions. A line "Name: reason" names a test that must
 	// fail, in all its subtests. A line "omit Name: reason" names a test or a file that is left out.
-	Exceptions []string
+	Exceptions string
 	// Helpers are the folders of pgx's packages that are compiled with the tests, because they are
 	// internal or need Rewrite too.
 	Helpers []string
@@ -59,9 +59,7 @@ func SkipUnlessRequired(t *testing.T) {
 func (s Suite) Build(t *testing.T) *Program {
 	t.Helper()
 	p := &Program{path: filepath.Join(t.TempDir(), "pgxsuite.test")}
-	for _, file := range s.Exceptions {
-		require.NoError(t, p.exceptions.parse(readFile(t, file)), file)
-	}
+	require.NoError(t, p.exceptions.parse(readFile(t, s.Exceptions)), s.Exceptions)
 	pgxRoot, root := moduleRoot(t, Module), moduleRoot(t, ourModule)
 	sources := map[string]string{}
 	add := func(folder, file, source string) {

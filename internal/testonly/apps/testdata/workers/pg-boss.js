@@ -1,6 +1,6 @@
 // usage: node pg-boss.js setup|transaction|key|outside
 const { Pool } = require('pg')
-const PgBoss = require('pg-boss')
+const { PgBoss } = require('pg-boss')
 const { credit, creditOnce } = require('./credit')
 
 const pool = new Pool({ connectionString: process.env.DATABASE_URL })
