@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
@@ -13,7 +14,6 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestTransactionSteps(t *testing.T) {
@@ -190,7 +190,7 @@ func TestRetryError(t *testing.T) {
 // examination: that says nothing about the fence, so it mustn't turn away
 // operations as a wrong fence table does.
 func TestFenceCheckCutShort(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := openVirtual(t, "postgres://u@a:1/db?sslmode=disable&commit_fence=table&fence_table=a.b&engine=postgres", refuse)
 		defer c.Close()
 		config, err := pgconn.ParseConfig("postgres://u@a:1/db?sslmode=disable")

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -25,11 +26,10 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestBadDSN(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for _, dsn := range []string{
 			"postgres://u:topsecret@h:1/db?blancer=p2c",
 			"postgres://u:topsecret@h:notaport/db",
@@ -52,7 +52,7 @@ func TestBadDSN(t *testing.T) {
 // TestOddNamesAreWarnedOf checks that warnings about a data source name are logged,
 // however it is opened.
 func TestOddNamesAreWarnedOf(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const name = "host=127.0.0.1 port=1 user=u password='p\n'"
 		parsed, err := driver.ParseConfig(name)
 		require.NoError(t, err)
@@ -70,7 +70,7 @@ func TestOddNamesAreWarnedOf(t *testing.T) {
 
 // TestNothingPrintsAPassword prints whatever holds a configuration, in every way.
 func TestNothingPrintsAPassword(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg, err := driver.ParseConfig("postgres://u:hunter2@" + pgtest.ReserveAddr(t) + "/db?sslmode=disable")
 		require.NoError(t, err)
 		c, err := cluster.Open(t.Context(), cfg)
@@ -132,7 +132,7 @@ func TestNoSecretInLaterErrors(t *testing.T) {
 			continue
 		}
 		accepted++
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
 			cfg.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 			cfg.DialFunc = func(_ context.Context, network, address string) (net.Conn, error) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -20,7 +21,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/sqltest"
@@ -73,7 +73,7 @@ func TestConformanceOnSimulator(t *testing.T) {
 			Name: "simnode", Capabilities: can,
 			Open: func(t *testing.T) *sql.DB { return drivertest.OpenSim(t, sim, true) },
 			Around: func(t *testing.T, run func(t *testing.T)) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					sim = drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
 					for _, n := range sim.Nodes() { // no time would pass for who reads in a loop
 						_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(n.Number()), 50*time.Microsecond, 50*time.Microsecond)
@@ -93,7 +93,7 @@ func TestBankInVirtualTime(t *testing.T) {
 	t.Parallel()
 	for _, seed := range drivertest.BankSeeds(t) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: seed, Latency: 200 * time.Microsecond, Jitter: 100 * time.Microsecond})
 				bank(t, sim, true, seed, 20*time.Second, fmt.Sprintf("go test ./driver -run TestBankInVirtualTime -bank.seed %d", seed))
 			})
@@ -212,7 +212,7 @@ func TestBouncerInFrontOfNode(t *testing.T) {
 	pooler := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{
 		Backend: sim.Node(1).Addr(), Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "3"},
 	})
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := drivertest.OpenDSN(t, drivertest.Patient(pooler.DSN()))
 		var running sync.WaitGroup
 		for i := range 12 {
@@ -298,7 +298,7 @@ func TestConformanceOnDSQL(t *testing.T) {
 				Capabilities: sqltest.Capabilities{FullSQL: true, JSON: true, SessionReset: true, MultipleResults: true},
 				Open:         func(t *testing.T) *sql.DB { return c.open(t, fenced) },
 				Around: func(t *testing.T, run func(t *testing.T)) {
-					virtualtime.Test(t, func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
 						c = startDSQL(t, 0)
 						run(t)
 					})
@@ -331,7 +331,7 @@ func TestWorkloadsOnDSQL(t *testing.T) {
 	for name, build := range workloads {
 		for _, seed := range drivertest.BankSeeds(t) {
 			t.Run(fmt.Sprintf("%s/seed=%d", name, seed), func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) { runOnDSQL(t, seed, build) })
+				synctest.Test(t, func(t *testing.T) { runOnDSQL(t, seed, build) })
 			})
 		}
 	}
@@ -381,7 +381,7 @@ func runOnDSQL(t *testing.T, seed uint64, build func(workload.Config) (anyWorklo
 }
 
 func TestWritingOverloadOnDSQLIsNotRepeated(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := startDSQL(t, 1)
 		db := c.open(t, false)
 		defer func() { require.NoError(t, db.Close()) }()

@@ -10,6 +10,7 @@ import (
 	"runtime/debug"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
@@ -18,7 +19,6 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -427,7 +427,7 @@ func TestPanicsOfTheApplication(t *testing.T) {
 // TestSequenceStateAfterYield has a handle that must yield its server connection after each write.
 // Only a statement that calls currval or lastval may fail for that.
 func TestSequenceStateAfterYield(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 		cfg := drivertest.Config(t, drivertest.WithParams(sim.DSN(), "max_conns_per_node=1"))
 		cfg.DialFunc = sim.Dial

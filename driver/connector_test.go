@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 	"weak"
 
@@ -20,7 +21,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -54,7 +54,7 @@ func init() { sql.Register("anywriter-by-name", byName{driver.Driver{}}) }
 // OpenConnector.
 func TestHandlesByNameShareACluster(t *testing.T) {
 	sim := drivertest.StartSim(t, simnode.Config{Nodes: 1})
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db, err := sql.Open("anywriter-by-name", drivertest.Patient(sim.DSN()))
 		require.NoError(t, err)
 		c := drivertest.ClusterOf(t, db)
@@ -84,7 +84,7 @@ func TestHandlesByNameShareACluster(t *testing.T) {
 // driver has heard of the end of any: a wrapped handle gives way, any other doesn't.
 func TestUnwrappedHandleKeepsItsConnection(t *testing.T) {
 	sim := drivertest.StartSim(t, simnode.Config{Nodes: 1})
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg, err := driver.ParseConfig(drivertest.Patient(drivertest.WithParams(sim.DSN(), "max_conns_per_node=1")))
 		require.NoError(t, err)
 		for want, connector := range []sqldriver.Connector{wrap(driver.NewConnector(cfg), forwardsAll), driver.NewConnector(cfg)} {

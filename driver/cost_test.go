@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -22,7 +23,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // costGoroutines is how many goroutines work at the same time where it isn't
@@ -461,7 +461,7 @@ func BenchmarkPool(b *testing.B) {
 // pgconn.Batch: a transaction, whose BEGIN shares a flush with the first statement, and a batch.
 // pgxpool sends a batch through a pipeline, which reuses its memory.
 func TestPoolAllocations(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		if longtest.Race {
 			t.Skip("the race detector allocates")
 		}

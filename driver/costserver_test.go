@@ -9,6 +9,7 @@ import (
 	"os"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -20,7 +21,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // instant is a server for measuring what a client costs. A connection to it is
@@ -324,7 +324,7 @@ func openInstant(t testing.TB) (ours, theirs *sql.DB) {
 
 func TestInstantServer(t *testing.T) {
 	drivertest.CheckGoroutines(t)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := openInstant(t)
 		ctx := context.Background()
 		for _, db := range []*sql.DB{ours, theirs} {
@@ -366,7 +366,7 @@ func openCanned(t testing.TB) (ours, theirs *sql.DB) {
 
 func TestCannedServer(t *testing.T) {
 	drivertest.CheckGoroutines(t)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := openCanned(t)
 		for _, db := range []*sql.DB{ours, theirs} {
 			var v int

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,7 +18,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -578,7 +578,7 @@ func openDefaults(t *testing.T, sim *simnode.Sim, keys string) *sql.DB {
 func TestLongLinksAreNoFault(t *testing.T) {
 	for _, latency := range []time.Duration{70 * time.Millisecond, 500 * time.Millisecond} {
 		t.Run(fmt.Sprint(latency), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db := openDefaults(t, drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: latency}), "")
 				defer func() { require.NoError(t, db.Close()) }()
 				ctx := context.Background()

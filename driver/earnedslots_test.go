@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -17,7 +18,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -104,7 +104,7 @@ func TestSlotsGrowWhileTheyHelp(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%s, %v, %d callers", c.kind, c.roundTrip, c.callers), func(t *testing.T) {
 			longtest.SkipBelow(t, c.depth)
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db := openAtDistance(t, c.roundTrip, 500)
 				db.SetMaxOpenConns(c.callers)
 				var fastest atomic.Int64
@@ -128,7 +128,7 @@ func TestSlotsGrowWhileTheyHelp(t *testing.T) {
 // Each connection is pinged after the pause, as with pgx. More slots mean more pings, but no slower leases.
 func TestBurstsEarnSlots(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const callers, roundTrip = 60, 20 * time.Millisecond
 		db := openAtDistance(t, roundTrip, 500)
 		db.SetMaxIdleConns(callers)
@@ -162,7 +162,7 @@ func onTwoCores(db *sql.DB, micros func() int64) func(context.Context) error {
 func TestSaturatedServerGetsFewConnections(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	period := time.Duration(longtest.Count(t, 0, 10, 600)) * time.Second
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openAtDistance(t, 0, 1000)
 		var micros atomic.Int64
 		micros.Store(5000)
@@ -176,7 +176,7 @@ func TestSaturatedServerGetsFewConnections(t *testing.T) {
 
 func TestVeryShortStatementsEarnNoSlot(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openAtDistance(t, 800*time.Microsecond, 1000)
 		startLoad(t, 500, statementOn(db.DB, "select 1")).perSecond(time.Second)
 		require.EqualValues(t, 16, db.sockets.total.Load())
@@ -203,7 +203,7 @@ func TestMixedStatementsCauseNoSteadyLogins(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db := openAtDistance(t, 0, 1000)
 				startLoad(t, 80, call(db.DB))
 				time.Sleep(10 * time.Second)
@@ -216,7 +216,7 @@ func TestMixedStatementsCauseNoSteadyLogins(t *testing.T) {
 }
 
 func TestEarnedSlotsStopAtHalfOfTheServer(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openAtDistance(t, 30*time.Millisecond, 80)
 		startLoad(t, 200, statementOn(db.DB, "select 1")).perSecond(3 * time.Second)
 		require.EqualValues(t, 39, db.sockets.peak.Load(), "just below half")
@@ -225,7 +225,7 @@ func TestEarnedSlotsStopAtHalfOfTheServer(t *testing.T) {
 
 func TestEarnedSlotsGoAfterARefusal(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openAtDistance(t, 40*time.Millisecond, 1000)
 		undo, err := db.sim.Node(1).SetMaxConnections(40)
 		require.NoError(t, err)
@@ -240,7 +240,7 @@ func TestEarnedSlotsGoAfterARefusal(t *testing.T) {
 // Each instance stays below half of the server.
 func TestTwoInstancesLeaveRoomForAThird(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		first := openAtDistance(t, 45*time.Millisecond, 60)
 		second := openCountedOn(t, first.sim, func(cfg *driver.Config) { cfg.Nodes[0].Conn.Password = "secret" })
 		startLoad(t, 60, statementOn(first.DB, "select 1"))
@@ -258,7 +258,7 @@ func TestTwoInstancesLeaveRoomForAThird(t *testing.T) {
 
 func TestEarnedSlotsGoWithTheirConnections(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openAtDistance(t, 40*time.Millisecond, 1000)
 		db.SetMaxIdleConns(100)
 		load := func(callers int, d time.Duration) { repeat(t, callers, d, func() { execOK(t, db.DB, "select 1") }) }
@@ -272,12 +272,12 @@ func TestEarnedSlotsGoWithTheirConnections(t *testing.T) {
 }
 
 func TestHardLimitsEarnNoSlot(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openAtDistance(t, 30*time.Millisecond, 1000, "max_conns_per_node=16")
 		startLoad(t, 50, statementOn(db.DB, "select 1")).perSecond(2 * time.Second)
 		require.EqualValues(t, 16, db.sockets.peak.Load())
 	})
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openAtDistance(t, 30*time.Millisecond, 1000)
 		cfg := drivertest.Config(t, db.sim.DSN())
 		cfg.Nodes[0].Conn.Password = "secret"
@@ -308,7 +308,7 @@ func TestSlowWriterEarnsNoSlot(t *testing.T) {
 // The transactions conflict often enough to share a limiter, but not so often that it lowers its limit to 16.
 func TestWorkThatOftenConflictsEarnsSlots(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const rows, roundTrip = 500, 20 * time.Millisecond
 		db := openAtDistance(t, roundTrip, 1000)
 		execOK(t, db.DB, fmt.Sprintf("create table t (id int primary key, n int); insert into t select generate_series(0, %d), 0", rows))

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -26,7 +27,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -667,7 +667,7 @@ func (p *provoking) conflict(ctx context.Context, tx *sql.Tx) error {
 // an error, GORM for example. A log still shows the text.
 func TestCodeInJSON(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := newProvoking(t)
 		defer func() { require.NoError(t, p.db.Close()) }()
 		err := p.exec(t.Context(), "insert into t values (1, 1)")
@@ -695,7 +695,7 @@ var varying = regexp.MustCompile(`\d+(\.\d+)?(µs|ms|s)\b`)
 func TestErrorTexts(t *testing.T) {
 	var got strings.Builder
 	for _, c := range provoked {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			p := newProvoking(t)
 			defer func() { require.NoError(t, p.db.Close()) }()
 			err := c.make(t.Context(), p)

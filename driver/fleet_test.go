@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -15,7 +16,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -26,7 +26,7 @@ func TestFleetFitsTheServer(t *testing.T) {
 	for _, size := range []struct{ instances, conns int }{{18, 5}, {40, 2}} {
 		t.Run(fmt.Sprintf("%dx%d", size.instances, size.conns), func(t *testing.T) {
 			servers := startFleetServers(t)
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				f := openFleet(t, "anywriter", servers.dsn(), size.instances, size.conns)
 				use := measureOccupancy(t, servers.withControls(t), f)
 				assert.Zero(t, f.failed.Load(), "failed calls")

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -20,7 +21,7 @@ import (
 // withPoolAndDB runs a test in virtual time, with a pool on one simulated node and a DB on that pool.
 func withPoolAndDB(t *testing.T, params []string, test func(t *testing.T, pool *cluster.Cluster, db *sql.DB)) {
 	t.Helper()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: 100 * time.Microsecond})
 		pool, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{drivertest.WithParams(sim.DSN(), params...)}, DialFunc: sim.Dial})
 		require.NoError(t, err)
@@ -102,7 +103,7 @@ func TestDBFromPoolLeavesIdleConnectionsAlone(t *testing.T) {
 // The comment of FromDB describes this.
 func TestPoolOfDBWithoutHandlesNeedsMinIdle(t *testing.T) {
 	for param, logins := range map[string]int64{"application_name=x": 10, "min_idle=1": 0} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 			db := drivertest.OpenSim(t, sim, true, param)
 			defer db.Close()

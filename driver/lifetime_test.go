@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -24,7 +25,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -114,7 +114,7 @@ var handleUses = map[string]struct {
 func TestConnMaxLifetimeRetiresConnections(t *testing.T) {
 	for name, use := range handleUses {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				cfg, ages := agedConfig(t)
 				db := closeLater(t, sql.OpenDB(driver.NewConnector(cfg)))
 				use.set(db)
@@ -142,7 +142,7 @@ type poolProgram struct {
 // run runs the program for a time. It returns when connections were opened, and the greatest age
 // at which one has run a statement.
 func (p poolProgram) run(t *testing.T, d time.Duration, peer bool) (logins []time.Time, oldest time.Duration) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg, ages := agedConfig(t)
 		var connector sqldriver.Connector = driver.NewConnector(cfg)
 		if peer {
@@ -245,7 +245,7 @@ func TestConnMaxLifetimeBehindWrappers(t *testing.T) {
 		forwardsStmt | forwardsClose: 2 * lifetime, // a handle keeps its connection until it expires itself
 	} {
 		t.Run(f.String(), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				cfg, ages := agedConfig(t)
 				db := closeLater(t, sql.OpenDB(wrap(driver.NewConnector(cfg), f)))
 				db.SetConnMaxLifetime(lifetime)
@@ -257,7 +257,7 @@ func TestConnMaxLifetimeBehindWrappers(t *testing.T) {
 }
 
 func TestConnMaxLifetimeCanBeChanged(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg, ages := agedConfig(t)
 		db := closeLater(t, sql.OpenDB(driver.NewConnector(cfg)))
 		oldestWith := func(d time.Duration) time.Duration {
@@ -274,14 +274,14 @@ func TestConnMaxLifetimeCanBeChanged(t *testing.T) {
 }
 
 func TestShortestLifetimeApplies(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg, ages := agedConfig(t, "pool_max_conn_lifetime=1s")
 		db := closeLater(t, sql.OpenDB(driver.NewConnector(cfg)))
 		db.SetConnMaxLifetime(time.Hour)
 		keepBusy(t, db, 1, lifetime)
 		require.LessOrEqual(t, ages.takeOldest(), 1200*time.Millisecond, "the key's lifetime and its jitter")
 	})
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg, ages := agedConfig(t)
 		shared := driver.NewConnector(cfg)
 		first, second := closeLater(t, sql.OpenDB(shared)), closeLater(t, sql.OpenDB(shared))
@@ -294,7 +294,7 @@ func TestShortestLifetimeApplies(t *testing.T) {
 
 // The pool's first connection is the prober's, which may have been open for a while.
 func TestConnMaxLifetimeCountsFromTheLogin(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg, ages := agedConfig(t, "probe_interval=1m", "min_idle=0", "pool_max_conn_idle_time=1h")
 		db := closeLater(t, sql.OpenDB(driver.NewConnector(cfg)))
 		db.SetConnMaxLifetime(lifetime)
@@ -306,7 +306,7 @@ func TestConnMaxLifetimeCountsFromTheLogin(t *testing.T) {
 }
 
 func TestTinyLifetimeStarvesNoStatement(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := agedConfig(t, "acquire_timeout=5s")
 		cfg.AfterConnect = func(context.Context, *pgx.Conn) error {
 			time.Sleep(700 * time.Millisecond) // longer than an operation waits for one dial
@@ -319,7 +319,7 @@ func TestTinyLifetimeStarvesNoStatement(t *testing.T) {
 }
 
 func TestConnMaxLifetimeSparesSessionsInUse(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := agedConfig(t)
 		db := closeLater(t, sql.OpenDB(driver.NewConnector(cfg)))
 		db.SetConnMaxLifetime(lifetime)
@@ -335,7 +335,7 @@ func TestConnMaxLifetimeSparesSessionsInUse(t *testing.T) {
 
 // The old server stays up and takes writes, so only the age of its connections ends their use.
 func TestConnMaxLifetimeFollowsMovedAddress(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var target atomic.Pointer[simnode.Sim]
 		blue, green := startOneNode(t), startOneNode(t)
 		target.Store(blue)
@@ -366,7 +366,7 @@ func TestConnectionsWithoutProofOutlastFailingLogins(t *testing.T) {
 		"hanging": func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var failing atomic.Bool
 				db := openCounted(t, func(cfg *driver.Config) {
 					working := cfg.DialFunc

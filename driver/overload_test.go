@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -61,7 +62,7 @@ func TestOverloadAfterASlowFirstLogin(t *testing.T) {
 	t.Parallel()
 	const minShare = 0.8 // runs differ by a few percent
 	succeeded := func(firstCall, firstDial, pause time.Duration) (n int64) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true})
 			m := &slowMachine{sim: sim, costs: usualCosts}
 			defer m.connections.Wait()
@@ -119,7 +120,7 @@ func TestDistantOverloadBesidePgx(t *testing.T) {
 	const ms, roundTrip, conns, minShare = time.Millisecond, 70 * time.Millisecond, 10, 0.7
 	costs := processorCosts{handshake: 33 * ms, session: 66 * ms, computation: 100 * ms, roundTrip: usualCosts.roundTrip}
 	succeeded := func(driverName string) (n int64) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1})
 			_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), roundTrip/2, 0)
 			require.NoError(t, err)
@@ -180,7 +181,7 @@ type refill struct {
 // run returns how long the calls after the pause take. All of them must succeed.
 func (r refill) run(t *testing.T, driverName string) (took time.Duration) {
 	const cancelled = 50
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1, MaxConnections: 4 * r.conns})
 		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), refillRoundTrip/2, 0)
 		require.NoError(t, err)
@@ -298,7 +299,7 @@ func (s steadyRequests) open(t *testing.T, sim *simnode.Sim, dsn string) *fleet 
 
 // run counts the failed requests, and those among the last third.
 func (s steadyRequests) run(t *testing.T) (failed, failedLate int64) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1, MaxConnections: steadyCalls})
 		dsn := sim.DSN()
 		if s.fixedPool {
@@ -340,7 +341,7 @@ type standInResult struct {
 }
 
 func overloadStandIn(t *testing.T, driverName string, costs processorCosts, maxOpenConns int) (r standInResult) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true})
 		m := &slowMachine{sim: sim, costs: costs}
 		defer m.connections.Wait()

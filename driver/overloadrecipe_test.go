@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -34,7 +35,7 @@ type program func(t *testing.T, f *fleet, dsn string) fleetCall
 
 // successesUnderOverload runs a fleet of a program on the stand-in of TestOverloadBesidePgx.
 func successesUnderOverload(t *testing.T, addInstance program) (n float64) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true})
 		m := &slowMachine{sim: sim, costs: usualCosts}
 		t.Cleanup(m.connections.Wait)
@@ -167,7 +168,7 @@ func TestPriceOfTheOverloadRecipe(t *testing.T) {
 		},
 	} {
 		failures := func(keys string) (n int64) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true, PromoteAfter: 2 * recipeWait})
 				f := openFleet(t, "anywriter", drivertest.WithParams(sim.DSN(), keys), 1, 0)
 				defer f.close()

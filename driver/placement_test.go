@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -51,7 +52,7 @@ type writers struct {
 
 func onWriters(t *testing.T, params []string, test func(t *testing.T, w writers)) {
 	t.Helper()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		// With a seed, a sequential program takes the nodes in turn.
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond, Seed: 1})
 		db := drivertest.OpenSim(t, sim, true, params...)
@@ -659,7 +660,7 @@ func TestOneOfTwoCopiesGetsAllWork(t *testing.T) {
 	t.Parallel()
 	a, b := pgtest.Start(t, pgtest.Options{}), pgtest.Start(t, pgtest.Options{})
 	// In real time a late probe would keep the work from one copy.
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		open := func(addrs string, params ...string) (ports []string, warnings []string) {
 			db, log := drivertest.OpenRoles(t, drivertest.WithParams("postgres://postgres@"+addrs+"/postgres?sslmode=disable", params...))
 			drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter)
@@ -688,7 +689,7 @@ func TestOneOfTwoCopiesGetsAllWork(t *testing.T) {
 // and no transaction fails, although the application retries nothing.
 func TestDriverFollowsTheMembers(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: time.Millisecond, Jitter: time.Millisecond})
 		db := openDefaults(t, sim, "&discover=sql&balancer=p2c")
 		defer func() { require.NoError(t, db.Close()) }()

@@ -21,7 +21,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -146,7 +145,7 @@ func TestNestedCallsComplete(t *testing.T) {
 	for kind := range holders {
 		for name, maxOpen := range map[string]int{"no limit": 0, "50 handles": 50} {
 			t.Run(kind+", "+name, func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					db := openCounted(t, nil)
 					db.SetMaxOpenConns(maxOpen)
 					holdConns(t, db.DB, 16, kind)
@@ -161,7 +160,7 @@ func TestNestedCallsComplete(t *testing.T) {
 }
 
 func TestPingWorksWhileAllConnectionsAreHeld(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openCounted(t, nil)
 		holdConns(t, db.DB, 16, "transaction")
 		require.NoError(t, db.PingContext(within(t, time.Second)))
@@ -171,7 +170,7 @@ func TestPingWorksWhileAllConnectionsAreHeld(t *testing.T) {
 func TestCallsWorkWhileWritesWaitForALock(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	for _, writes := range []int{20, 100} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			db := openCounted(t, nil)
 			_, err := db.sim.Node(1).SetMaxConnections(200)
 			require.NoError(t, err)
@@ -195,7 +194,7 @@ func TestCallsWorkWhileWritesWaitForALock(t *testing.T) {
 }
 
 func TestCallsWorkWhileRunningCallsGetNoResponse(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openCounted(t, nil)
 		ctx, cancel := context.WithCancel(t.Context())
 		var stuck sync.WaitGroup
@@ -226,7 +225,7 @@ func TestLimitThatIsSetStaysHard(t *testing.T) {
 		}, limit: 16},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db := openCounted(t, c.change, c.params...)
 				holdConns(t, db.DB, c.limit, "transaction")
 				_, err := db.ExecContext(within(t, 10*time.Second), "select 1")
@@ -239,7 +238,7 @@ func TestLimitThatIsSetStaysHard(t *testing.T) {
 }
 
 func TestLimitOfPgxInterfaceStaysHard(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := startOneNode(t)
 		cfg := drivertest.Config(t, sim.DSN())
 		cfg.DialFunc = sim.Dial
@@ -272,7 +271,7 @@ func nestedCall(t *testing.T, db *sql.DB) time.Duration {
 
 func TestLimitStaysLargerWhileItIsNeeded(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openCounted(t, nil)
 		db.SetMaxIdleConns(100)
 		repeat(t, 24, 5*time.Second, func() { nestedCall(t, db.DB) })
@@ -287,7 +286,7 @@ func TestLimitStaysLargerWhileItIsNeeded(t *testing.T) {
 }
 
 func TestFullServerMakesWorkWaitWhileTheLimitGrows(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openCounted(t, nil)
 		_, err := db.sim.Node(1).SetMaxConnections(20)
 		require.NoError(t, err)
@@ -309,7 +308,7 @@ func TestPoolShrinksAfterABurst(t *testing.T) {
 		"an idle time is given": {maxIdle: 2, params: []string{"pool_max_conn_idle_time=1h"}, want: 16},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db := openCounted(t, nil, c.params...)
 				db.SetMaxIdleConns(c.maxIdle)
 				lightUse := func(d time.Duration) {
@@ -347,7 +346,7 @@ var callsWithoutDeadline = map[string]func(*sql.DB) error{
 
 // callDuring makes a call some time after a fault has begun, and returns how long it took.
 func callDuring(t *testing.T, fault func(*simnode.Node) simnode.Undo, lasts, after time.Duration, call func(*sql.DB) error) (took time.Duration, err error) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openCounted(t, nil)
 		execOK(t, db.DB, "create table t (n int)")
 		time.Sleep(2 * time.Second)
@@ -384,7 +383,7 @@ func TestCallWithoutDeadlineGivesUp(t *testing.T) {
 
 // No probe can run on the only session, so none times out there.
 func TestCallWithoutDeadlineGivesUpBesideABusySession(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openCounted(t, nil)
 		execOK(t, db.DB, "select 1")
 		time.Sleep(time.Second)
@@ -403,7 +402,7 @@ func TestCallWithoutDeadlineGivesUpBesideABusySession(t *testing.T) {
 // Each connection belongs to a transaction that needs another one. With pgx some of them fail at once.
 func TestNestedCallsOnAFullServerGiveUp(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openCounted(t, nil)
 		_, err := db.sim.Node(1).SetMaxConnections(20)
 		require.NoError(t, err)
@@ -428,7 +427,7 @@ func TestNestedCallsOnAFullServerGiveUp(t *testing.T) {
 
 // A handle that goes straight to a waiting caller needs no idle place.
 func TestNoHandleIsTurnedAwayWhileCallersWait(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openCounted(t, nil)
 		var connects atomic.Int64
 		cfg := drivertest.Config(t, db.sim.DSN())
@@ -450,7 +449,7 @@ func TestNoHandleIsTurnedAwayWhileCallersWait(t *testing.T) {
 
 func TestCallsOfPgxInterfaceKeepTheirConnections(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openCounted(t, nil)
 		execOK(t, db.DB, "select 1")
 		pool := drivertest.ClusterOf(t, db.DB)
@@ -471,7 +470,7 @@ func TestCallsOfPgxInterfaceKeepTheirConnections(t *testing.T) {
 func TestSlowLoginIsNotBegunTwice(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	for _, login := range []time.Duration{150 * time.Millisecond, 400 * time.Millisecond, 1200 * time.Millisecond} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var logins atomic.Int64
 			db := openCounted(t, func(cfg *driver.Config) {
 				cfg.BeforeConnect = func(context.Context, *pgx.ConnConfig) error {
@@ -496,7 +495,7 @@ func TestSlowLoginIsNotBegunTwice(t *testing.T) {
 
 // Such a handle keeps its connection between checkouts, unless others need it.
 func TestIdleHandlesBehindAWrapperLeaveAFullServerToOthers(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := startOneNode(t)
 		_, err := sim.Node(1).SetMaxConnections(5)
 		require.NoError(t, err)
@@ -553,7 +552,7 @@ func forEachWrapper(t *testing.T, test func(*testing.T, *countedDB), params ...s
 		"both": 0, "no IsValid": forwardsValid, "no ResetSession": forwardsReset, "neither": forwardsValid | forwardsReset,
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db := &countedDB{sim: startOneNode(t)}
 				cfg := drivertest.Config(t, drivertest.WithParams(db.sim.DSN(), params...))
 				db.sockets.install(&cfg, db.sim)
@@ -566,7 +565,7 @@ func forEachWrapper(t *testing.T, test func(*testing.T, *countedDB), params ...s
 
 func TestSteadyStreamOfLongTransactions(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openCounted(t, nil)
 		db.SetMaxOpenConns(50)
 		var calls callCount
@@ -646,7 +645,7 @@ func TestNestedCallsMeetAShortDeadline(t *testing.T) {
 func TestSlowStatementsGetAConnectionForEachHandle(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	for _, maxOpen := range []int{64, 24} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			db := openCounted(t, nil)
 			db.SetMaxOpenConns(maxOpen)
 			db.SetMaxIdleConns(maxOpen) // else database/sql closes handles if three calls end before the next begins
@@ -671,7 +670,7 @@ func openWithoutEarnedSlots(t *testing.T, change func(*driver.Config)) *countedD
 func TestShortStatementsShareTheSlots(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	for _, login := range []time.Duration{0, 80 * time.Millisecond, 400 * time.Millisecond} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			db := openWithoutEarnedSlots(t, func(cfg *driver.Config) { delayDials(cfg, func() time.Duration { return login }) })
 			repeat(t, 1000, 2*time.Second, func() { execOK(t, db.DB, "select pg_sleep(0.04)") })
 			require.EqualValues(t, 16, drivertest.ClusterOf(t, db.DB).Stat().MaxConns(), "with logins of %v", login)
@@ -694,7 +693,7 @@ func delayDials(cfg *driver.Config, delay func() time.Duration) {
 
 func TestConnectionsBeyondTheSlotsCloseUnderLoad(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openWithoutEarnedSlots(t, nil)
 		db.SetMaxIdleConns(100)
 		inParallel(60, func() { execOK(t, db.DB, "select pg_sleep(1)") })
@@ -769,7 +768,7 @@ func TestFullWriterDoesNotKeepTheOthersFromGrowing(t *testing.T) {
 // A slot may be free, or a call may have just got one, at the moment at which the call ends.
 func TestCallThatEndsInTheQueueNamesTheKey(t *testing.T) {
 	for _, statement := range []string{"select pg_sleep(0.04)", "select pg_sleep(0.2)"} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			db := openCounted(t, nil)
 			execOK(t, db.DB, "select 1")
 			var unsent atomic.Int64
@@ -821,7 +820,7 @@ func TestEndOfBeginTxContextEndsTheWaitForAConnection(t *testing.T) {
 		for _, want := range []error{context.Canceled, context.DeadlineExceeded} {
 			for _, ownDeadline := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s, %v, statement with deadline: %v", name, want, ownDeadline), func(t *testing.T) {
-					virtualtime.Test(t, func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
 						var dialDelay atomic.Int64
 						db := openCounted(t, func(cfg *driver.Config) {
 							delayDials(cfg, func() time.Duration { return time.Duration(dialDelay.Load()) })

@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -16,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -107,7 +107,7 @@ func TestSeedRepeatsARunOverTCP(t *testing.T) {
 func TestSeedRepeatsARunOnABusyMachine(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	run := func(seed uint64, wrap func(net.Conn) net.Conn) (seen []string) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: seed})
 			seen = sequentialRun(t, sim, openSeeded(t, sim, wrap))
 		})
@@ -132,7 +132,7 @@ func nodesOf(t *testing.T, db *sql.DB, statements int) (nodes string) {
 func TestSeedsDifferAndSpreadTheLoad(t *testing.T) {
 	runs := map[string]bool{}
 	for seed := range uint64(8) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: seed + 1})
 			nodes := nodesOf(t, openSeeded(t, sim, nil), 30)
 			for _, node := range []string{"1", "2", "3"} {
@@ -165,7 +165,7 @@ func TestSeedRepeatsTheNodesInFrontOfPostgres(t *testing.T) {
 // A lost COMMIT makes the driver ask other nodes, as often as it takes.
 func TestSeedRepeatsARunWithLostCommits(t *testing.T) {
 	run := func(wrap func(net.Conn) net.Conn) (nodes string) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: 3})
 			cfg, err := driver.ParseConfig(drivertest.WithParams(sim.DSN(), "commit_fence=table"))
 			require.NoError(t, err)
@@ -194,7 +194,7 @@ func TestSeedRepeatsARunWithLostCommits(t *testing.T) {
 func TestSeedRepeatsSharesWhateverThePauses(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	run := func(pause time.Duration) (failed []bool) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: 2})
 			db := openSeeded(t, sim, nil)
 			_, err := sim.Fail(simnode.Statements("%").Share(0.3), "22012", 0)
@@ -213,7 +213,7 @@ func TestSeedRepeatsSharesWhateverThePauses(t *testing.T) {
 }
 
 func TestSeedLeavesANamedBalancerAlone(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: 1})
 		require.Contains(t, strings.Repeat("123", 5), nodesOf(t, openSeeded(t, sim, nil, "balancer=round_robin"), 12))
 	})
@@ -229,7 +229,7 @@ func TestSeededDriverAvoidsASlowNode(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: 1})
 				db := openSeeded(t, sim, nil)
 				nodesOf(t, db, 30)

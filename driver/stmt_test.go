@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -15,7 +16,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // Prepare reports a wrong text, in every mode that can find out.
@@ -86,7 +86,7 @@ func TestPrepareSeesItsSession(t *testing.T) {
 
 // Where no node can be asked, that is the error, as is a context that is over.
 func TestPrepareWithoutNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		config, err := driver.ParseConfig("postgres://u@one:1/db?sslmode=disable&acquire_timeout=100ms")
 		require.NoError(t, err)
 		config.DialFunc = func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("out of order") }

@@ -4,11 +4,10 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // logIn records a successful login of the given duration.
@@ -21,7 +20,7 @@ func logIn(p *Pulse, takes time.Duration) {
 // A login that waited for a cold start, a password or the end of an outage does not
 // delay the cut when the node freezes later.
 func TestFrozenAfterSlowLogin(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r, checkers := newRigWithChecks(t, 3)
 		defer r.monitor.Close()
 		logIn(r.pulses[1], 5*time.Second)
@@ -35,7 +34,7 @@ func TestFrozenAfterSlowLogin(t *testing.T) {
 
 // A slow login causes no check while its node is unused. A slow check is repeated only after a pause.
 func TestChecksAfterSlowLogin(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var checks atomic.Int64
 		var used atomic.Bool
 		pulse := NewPulse()
@@ -64,7 +63,7 @@ func TestChecksAfterSlowLogin(t *testing.T) {
 // Liveness checks do not delay the cut, even if round-trip times vary widely.
 func TestFrozenAfterUnevenRoundTrips(t *testing.T) {
 	cutAfter := func(checked bool) (took time.Duration) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var d fakeCheck
 			r := newRigWith(t, 3, func(p *Pulse) {
 				if checked {
@@ -90,7 +89,7 @@ func TestFrozenAfterUnevenRoundTrips(t *testing.T) {
 
 // The node sends its last byte during a liveness check that never ends.
 func TestFrozenDuringCheck(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r, checkers := newRigWithChecks(t, 3)
 		defer r.monitor.Close()
 		checkers[1].hangs.Store(true)
@@ -105,7 +104,7 @@ func TestFrozenDuringCheck(t *testing.T) {
 // A busy node is not cut off, even if every connection to it is slow.
 func TestBusyBehindSlowConnections(t *testing.T) {
 	for _, calm := range []time.Duration{0, time.Second, time.Minute} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var checks atomic.Int64
 			r := newRigWith(t, 3, func(p *Pulse) {
 				p.CheckBy(func(ctx context.Context) error {
@@ -131,7 +130,7 @@ func TestBusyBehindSlowConnections(t *testing.T) {
 
 // A login that waited for the end of an outage does not change LoginTook.
 func TestLoginAcrossOutage(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := NewPulse()
 		logIn(p, 5*ms)
 		logIn(p, 8*time.Second)
@@ -141,7 +140,7 @@ func TestLoginAcrossOutage(t *testing.T) {
 
 // The time that the client itself delayed a login is not part of the connect time.
 func TestConnectTimeExcludesClientDelay(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		until := time.Now().Add(time.Second)
 		n := newMonitoredNode(t.Context(), 0, Node{Held: func() time.Time { return until }})
 		logIn(n.Pulse, time.Second+5*ms)

@@ -11,8 +11,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // TestJudgeLiveness combines silences with the results of liveness checks.
@@ -100,7 +98,7 @@ func newRigWithChecks(t *testing.T, n int) (*rig, []*fakeCheck) {
 // Once it freezes, it is cut off within a second.
 func TestQueuedProbes(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			r, checkers := newRigWithChecks(t, nodes)
 			defer r.monitor.Close()
 			require.Zero(t, checkers[0].checks.Load(), "nothing is checked that answers")
@@ -129,7 +127,7 @@ func TestQueuedProbes(t *testing.T) {
 // A frozen node is cut off as fast with a liveness check as without one.
 func TestFrozenNodeWithACheck(t *testing.T) {
 	for phase := range 10 {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			r, checkers := newRigWithChecks(t, 3)
 			defer r.monitor.Close()
 			time.Sleep(time.Duration(phase) * 25 * ms)
@@ -145,7 +143,7 @@ func TestFrozenNodeWithACheck(t *testing.T) {
 
 // A liveness check that fails at once is repeated and proves nothing.
 func TestFailingChecks(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int64
 		r := newRigWith(t, 2, func(p *Pulse) {
 			p.CheckBy(func(context.Context) error {
@@ -162,7 +160,7 @@ func TestFailingChecks(t *testing.T) {
 
 // During a slow login the node is Down but not cut off. Its first response makes it Up.
 func TestSlowLogin(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := NewPulse()
 		var cuts atomic.Int64
 		logged := false

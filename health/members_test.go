@@ -9,12 +9,10 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestAddedNodeIsMonitored(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2)
 		defer r.monitor.Close()
 		late := newFakeNode()
@@ -36,7 +34,7 @@ func TestAddedNodeIsMonitored(t *testing.T) {
 }
 
 func TestRemovedNodeIsNotProbed(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.nodes[1].set(frozen, 0)
@@ -62,7 +60,7 @@ func TestRemovedNodeIsNotProbed(t *testing.T) {
 
 // The majority that a cut requires is one of the remaining nodes.
 func TestRemovedNodesDontCount(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 5)
 		defer r.monitor.Close()
 		r.monitor.Remove(3)
@@ -79,7 +77,7 @@ func TestRemovedNodesDontCount(t *testing.T) {
 }
 
 func TestAddNeedsARunningMonitor(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := NewMonitor(Config{})
 		require.ErrorIs(t, m.Add(0, newFakeNode().watch("early", nil)), ErrNotRunning)
 		m.Remove(0)
@@ -98,7 +96,7 @@ func TestAddNeedsARunningMonitor(t *testing.T) {
 
 // Remove waits for the probe in flight, even if Close has canceled it.
 func TestRemoveWaitsDuringClose(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		var probing atomic.Bool
 		m := NewMonitor(Config{Nodes: []Node{{Name: "a", Probe: func(context.Context) error {

@@ -15,8 +15,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -187,7 +185,7 @@ func TestFrozenNodeIsCutWithin700ms(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 50 {
 		phase := time.Duration(rng.Int64N(int64(300 * time.Millisecond)))
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, 3)
 			defer r.monitor.Close()
 			time.Sleep(phase)
@@ -210,7 +208,7 @@ func TestFrozenNodeIsCutWithin700ms(t *testing.T) {
 
 func TestKilledNodeIsDownAtOnce(t *testing.T) {
 	t.Run("two refused dials", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, 3)
 			defer r.monitor.Close()
 			r.nodes[0].set(killed, 0)
@@ -220,7 +218,7 @@ func TestKilledNodeIsDownAtOnce(t *testing.T) {
 		})
 	})
 	t.Run("one refused dial, confirmed by the prober", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, 3)
 			defer r.monitor.Close()
 			r.nodes[0].set(killed, 0)
@@ -231,7 +229,7 @@ func TestKilledNodeIsDownAtOnce(t *testing.T) {
 		})
 	})
 	t.Run("a broken connection, then refused", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, 3)
 			defer r.monitor.Close()
 			r.pulses[0].Touch() // it was alive until now
@@ -243,7 +241,7 @@ func TestKilledNodeIsDownAtOnce(t *testing.T) {
 		})
 	})
 	t.Run("unseen by the data path", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, 3)
 			defer r.monitor.Close()
 			r.nodes[0].set(killed, 0)
@@ -253,7 +251,7 @@ func TestKilledNodeIsDownAtOnce(t *testing.T) {
 }
 
 func TestSlowNodeIsNeverDown(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.nodes[2].set(healthy, 200*time.Millisecond)
@@ -275,7 +273,7 @@ func TestSlowNodeIsNeverDown(t *testing.T) {
 }
 
 func TestBusyNodeIsAliveThoughItsProbeHangs(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.nodes[1].set(frozen, 0)
@@ -290,7 +288,7 @@ func TestBusyNodeIsAliveThoughItsProbeHangs(t *testing.T) {
 }
 
 func TestSecondFrozenNodeWaitsForTheCeiling(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.nodes[0].set(frozen, 0)
@@ -305,7 +303,7 @@ func TestSecondFrozenNodeWaitsForTheCeiling(t *testing.T) {
 
 // OnLate reports a late probe before the node is cut off, so that pickers can avoid it.
 func TestLateProbeCountsBeforeItIsAnswered(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.nodes[0].set(frozen, 0)
@@ -321,7 +319,7 @@ func TestLateProbeCountsBeforeItIsAnswered(t *testing.T) {
 }
 
 func TestOneNodeClusterUsesTheCeiling(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 1)
 		defer r.monitor.Close()
 		r.nodes[0].set(frozen, 0)
@@ -332,7 +330,7 @@ func TestOneNodeClusterUsesTheCeiling(t *testing.T) {
 }
 
 func TestTwoNodeClusterCutsOne(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2)
 		defer r.monitor.Close()
 		r.nodes[0].set(frozen, 0)
@@ -341,7 +339,7 @@ func TestTwoNodeClusterCutsOne(t *testing.T) {
 }
 
 func TestNoCutBeforeTheCeilingWhenAllNodesAreSilent(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		for _, n := range r.nodes {
@@ -362,7 +360,7 @@ func TestNoCutBeforeTheCeilingWhenAllNodesAreSilent(t *testing.T) {
 }
 
 func TestAllDownAndBackWithinASecond(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		for range 3 { // Repeated ejections do not delay the only node that responds.
@@ -380,7 +378,7 @@ func TestAllDownAndBackWithinASecond(t *testing.T) {
 }
 
 func TestFlappingNodeSettlesAtDown(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		served := make([]time.Duration, 0, 40)
@@ -407,7 +405,7 @@ func TestFlappingNodeSettlesAtDown(t *testing.T) {
 }
 
 func TestNotReadyNodeIsDownWithoutACut(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.nodes[1].set(notReady, 0)
@@ -432,7 +430,7 @@ func TestDownNodeIsCutOnceSilent(t *testing.T) {
 		"killed": {killed, 1200 * time.Millisecond, ReasonRefused},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, 3)
 				defer r.monitor.Close()
 				r.nodes[1].set(notReady, 0)
@@ -458,7 +456,7 @@ func TestDownNodeIsCutOnceSilent(t *testing.T) {
 // The slow responses at the end of a freeze do not raise the detector's thresholds.
 func TestSecondFreezeIsDetectedAsFast(t *testing.T) {
 	for _, gap := range []time.Duration{0, 100 * time.Millisecond, time.Second, 4 * time.Second} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, 3)
 			defer r.monitor.Close()
 			for range 3 {
@@ -476,7 +474,7 @@ func TestSecondFreezeIsDetectedAsFast(t *testing.T) {
 // When another node goes silent, an ejected node that responds returns at once. Without it
 // the silent node could not be cut off before Ceiling.
 func TestEjectionEndsEarlyWhenFewNodesServe(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		for range 4 {
@@ -496,7 +494,7 @@ func TestEjectionEndsEarlyWhenFewNodesServe(t *testing.T) {
 }
 
 func TestOneTerminatedSessionDoesNotDrain(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.monitor.Observe(1, EventDrain, time.Now())
@@ -510,7 +508,7 @@ func TestOneTerminatedSessionDoesNotDrain(t *testing.T) {
 
 // After two sessions are terminated, the node drains for half a second and is then Up again.
 func TestDrainingNodeReturnsIfProbesSucceed(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.monitor.Observe(1, EventDrain, time.Now())
@@ -522,7 +520,7 @@ func TestDrainingNodeReturnsIfProbesSucceed(t *testing.T) {
 }
 
 func TestDrainingNodeIsDownOnceItRefuses(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.monitor.Observe(1, EventDrain, time.Now())
@@ -534,7 +532,7 @@ func TestDrainingNodeIsDownOnceItRefuses(t *testing.T) {
 }
 
 func TestOpenBreakerSuspectsAndRecovers(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f, b := newFakeNode(), NewBreaker("a")
 		m := NewMonitor(Config{Nodes: []Node{{Name: "a", Probe: f.probe, Breaker: b}}})
 		m.Start()
@@ -557,7 +555,7 @@ func TestOpenBreakerSuspectsAndRecovers(t *testing.T) {
 }
 
 func TestCloseEndsAHangingProbe(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		r.nodes[0].set(frozen, 0)
 		time.Sleep(300 * time.Millisecond)
@@ -651,7 +649,7 @@ func TestKindOf(t *testing.T) {
 }
 
 func TestObserveIgnoresProbeEvents(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		for range 10 {
@@ -688,7 +686,7 @@ func (f *fakeNode) probes() int {
 
 // A probe that calls runtime.Goexit, as t.FailNow in a hook does, has failed. Probing continues.
 func TestProbeCallsGoexit(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var quits atomic.Bool
 		m := NewMonitor(Config{Seed: 1, Nodes: []Node{{Name: "a", Probe: func(context.Context) error {
 			if quits.Load() {
@@ -715,7 +713,7 @@ func TestProbeCallsGoexit(t *testing.T) {
 
 // A caller may answer OnChange with further events. They must not cause further calls.
 func TestRecoveringNodeIsReportedOncePerTick(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.nodes[0].set(killed, 0)

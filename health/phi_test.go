@@ -9,8 +9,6 @@ import (
 	"github.com/sony/gobreaker/v2"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func detectorWith(samples ...time.Duration) phiDetector {
@@ -112,7 +110,7 @@ func TestWeight(t *testing.T) {
 }
 
 func TestPulse(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := NewPulse()
 		assert.True(t, p.Last().IsZero())
 		p.Touch() // also at the very moment of its creation
@@ -176,7 +174,7 @@ func TestBreaker(t *testing.T) {
 		assert.Equal(t, BreakerOpen, b.State())
 	})
 	t.Run("half-open is bounded", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			b := NewBreaker("n")
 			report(t, b, BreakerFailure, breakerConsecutive)
 			time.Sleep(breakerOpenTimeout + ms)
@@ -200,7 +198,7 @@ func TestBreaker(t *testing.T) {
 		})
 	})
 	t.Run("slow trials are no failures", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			b := NewBreaker("n")
 			report(t, b, BreakerFailure, breakerConsecutive)
 			time.Sleep(breakerOpenTimeout + ms)

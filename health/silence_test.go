@@ -10,14 +10,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // The client delays a probe for longer than Ceiling, and then the node freezes. Only the
 // freeze counts as silence.
 func TestClientDelayIsNotSilence(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const hold = 5 * time.Second
 		began := time.Now()
 		var frozen atomic.Bool
@@ -96,7 +94,7 @@ func TestUploadExplainsOneSilence(t *testing.T) {
 	for name, probeTimeout := range map[string]time.Duration{"the monitor aborts the probe": time.Hour, "logins time out": 4 * time.Second} {
 		for _, lastData := range []time.Duration{0, 300 * time.Millisecond, 2 * time.Second, 29 * time.Second} {
 			t.Run(fmt.Sprint(name, "/", lastData), func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					f, pulse := newFakeNode(), NewPulse()
 					node := f.watch("a", pulse)
 					node.UploadBytes = func() int64 { return 4_000_000 }
@@ -131,7 +129,7 @@ func TestUploadExplainsOneSilence(t *testing.T) {
 func TestAliveWithinMicroseconds(t *testing.T) {
 	for _, kind := range []Kind{EventRefused, EventReset} {
 		t.Run(fmt.Sprint(kind), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, 3)
 				defer r.monitor.Close()
 				socket := r.pulses[1].Beat()

@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -112,7 +111,7 @@ func TestDropCommitReplyOverTCP(t *testing.T) {
 }
 
 func TestDropCommitReplyInVirtualTime(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		dropReplies(t, simbed.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond}))
 	})
 }

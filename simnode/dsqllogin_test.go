@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -132,7 +133,7 @@ func TestDSQLTakesCancelRequestsWithAndWithoutTLS(t *testing.T) {
 
 func TestDSQLEndsAConnectionAfterAnHourButNotInATransaction(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{DSQL: true, Nodes: 1, InMemory: true})
 		idle, busy := mustLogInToDSQL(t, sim), mustLogInToDSQL(t, sim)
 		virtualtime.Sleep(time.Hour - time.Second)

@@ -14,7 +14,6 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -507,7 +506,7 @@ func atoi(t *testing.T, s string) int {
 }
 
 func TestLossLeavesLatency(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{InMemory: true})
 		conn := simbed.Connect(t, sim, 1)
 		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), time.Second, 0)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -18,7 +19,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
@@ -278,7 +278,7 @@ func TestProbesUseUpNoFault(t *testing.T) {
 	}
 	for name, cfg := range map[string]simnode.Config{"writers": {}, "single writer": {SingleWriter: true}, "Aurora": {Aurora: true}} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				cfg.InMemory = true
 				check(t, simbed.Start(t, cfg), true, 6*time.Second, "discover=sql")
 			})

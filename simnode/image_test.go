@@ -6,13 +6,13 @@ import (
 	"runtime"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -48,7 +48,7 @@ func imageOf(t *testing.T, from *simnode.Image, sql ...string) (image *simnode.I
 func onImage(t *testing.T, cfg simnode.Config, run func(t *testing.T, sim *simnode.Sim, conn *pgx.Conn)) {
 	t.Helper()
 	cfg.InMemory = true
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, cfg)
 		run(t, sim, simbed.Connect(t, sim, 1))
 	})
@@ -219,7 +219,7 @@ func TestClustersOfAnImageHaveTheirOwnFunctions(t *testing.T) {
 
 func TestAStartWaitsForNoTimer(t *testing.T) {
 	image := imageOf(t, nil, imageSchema)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		fastest := time.Hour // a message may overtake another, and then waits
 		for range 10 {
 			began := time.Now()

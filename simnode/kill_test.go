@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -64,7 +64,7 @@ func TestKillGap(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	for seed := uint64(1); seed <= 5; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) { killGap(t, seed) })
+			synctest.Test(t, func(t *testing.T) { killGap(t, seed) })
 		})
 	}
 }
@@ -99,7 +99,7 @@ func killGap(t *testing.T, seed uint64) {
 
 // Killing a frozen node works at once: its release ends the waits for its lease.
 func TestKillFrozenNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
 		conn, other := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 3)
 		_, err := conn.Exec(t.Context(), "create table t (id int primary key)")

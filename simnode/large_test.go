@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -31,7 +31,7 @@ func requireSameCaches(t *testing.T, sim *simnode.Sim, nodes int) {
 // A transaction of many thousand rows commits whole, also into a table of its own, and
 // others write meanwhile.
 func TestLargeTransaction(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
 		one, two := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
 		_, err := two.Exec(t.Context(), "create table small (id int primary key); create table old (id int primary key, n int)")
@@ -89,7 +89,7 @@ func TestLargeTransactionThatFails(t *testing.T) {
 		"kill":   func(_ *testing.T, sim *simnode.Sim, _ func()) { sim.Node(1).Kill() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := simbed.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
 				one := simbed.Connect(t, sim, 1)
 				_, err := one.Exec(t.Context(), "create table t (id int primary key, n int)")
@@ -125,7 +125,7 @@ func TestLargeTransactionThatFails(t *testing.T) {
 
 // Many locks go to the log in parts like many rows, and count like few.
 func TestManyLocks(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{InMemory: true})
 		one, two := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
 		simbed.Exec(t, one, "create table t (id int primary key); insert into t select generate_series(1, 5000)")
@@ -143,7 +143,7 @@ func TestManyLocks(t *testing.T) {
 
 // Old versions are collected a few at a time. A row that comes back meanwhile stays.
 func TestRowThatComesBackIsNotCollected(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{InMemory: true})
 		conn, reader := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 1)
 		simbed.Exec(t, conn, "create table t (id int primary key, n int); insert into t select generate_series(1, 400)")
@@ -160,7 +160,7 @@ func TestRowThatComesBackIsNotCollected(t *testing.T) {
 
 // The keys of a large transaction are free when its client hears that it has lost.
 func TestWriteAfterALargeTransactionHasLost(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
 		one, two := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
 		simbed.Exec(t, one, "create table t (id int primary key)")
@@ -174,7 +174,7 @@ func TestWriteAfterALargeTransactionHasLost(t *testing.T) {
 
 // A cancel ends a commit whose parts are on their way. statement_timeout doesn't.
 func TestCancelOfALargeCommit(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const load = "begin; insert into t select generate_series(1, 6000)"
 		sim := simbed.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
 		conn := simbed.Connect(t, sim, 1)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -14,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -57,7 +57,7 @@ func TestStartOnceItsContextIsOver(t *testing.T) {
 	sim, err := simnode.Start(ctx, simnode.Config{})
 	require.ErrorIs(t, err, context.Canceled)
 	require.Nil(t, sim)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		sim, err := simnode.Start(ctx, simnode.Config{InMemory: true, Latency: time.Minute})
@@ -134,7 +134,7 @@ func TestCloseUnderLoad(t *testing.T) {
 }
 
 func TestCloseEndsWatchers(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(context.Background(), simnode.Config{InMemory: true})
 		require.NoError(t, err)
 		read, stop := sim.Watch()

@@ -7,13 +7,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -76,7 +76,7 @@ func TestTimersFollowTheLatency(t *testing.T) {
 		{500 * time.Millisecond, 100 * time.Millisecond},
 	} {
 		t.Run(fmt.Sprint(link.latency, "+", link.jitter), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim, a, b, c := simbed.Trio(t, simnode.Config{InMemory: true, Latency: link.latency, Jitter: link.jitter})
 				simbed.Exec(t, a, "create table t (id serial primary key)")
 				for range 5 {

@@ -2,6 +2,7 @@ package simnode_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -12,7 +13,7 @@ import (
 )
 
 func TestSeedRepeatsRandomValuesButNotThoseOfAnImage(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		draw := func(seed uint64, from *simnode.Image, node int) (string, *simnode.Image) {
 			sim := simbed.Start(t, simnode.Config{InMemory: true, Seed: seed, Image: from})
 			value := simbed.Value(t, simbed.Connect(t, sim, node), "select gen_random_uuid() || ' ' || random()")

@@ -3,12 +3,12 @@ package simnode_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -35,7 +35,7 @@ func TestWriteOnOneNodeReadOnAll(t *testing.T) {
 }
 
 func TestInVirtualTime(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		writeThenRead(t, simbed.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond}))
 	})
 }

@@ -23,7 +23,6 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -45,7 +44,7 @@ func instrumented(t *testing.T, text Text, test func(*testing.T, *fixture)) {
 
 func instrumentedOn(t *testing.T, nodes simnode.Config, params string, text Text, test func(*testing.T, *fixture)) {
 	nodes.InMemory = true
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(t.Context(), nodes)
 		require.NoError(t, err)
 		defer sim.Close()

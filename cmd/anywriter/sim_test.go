@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -74,7 +75,7 @@ func TestFaultsRepeatAndFollowTheSeed(t *testing.T) {
 	play := func(args ...string) (seen []string) {
 		f, err := parseSim(args, io.Discard)
 		require.NoError(t, err)
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 			ctx, cancel := context.WithCancel(t.Context())
 			done := make(chan struct{})
@@ -105,7 +106,7 @@ func TestFaultsRepeatAndFollowTheSeed(t *testing.T) {
 }
 
 func TestSimPrintsTheMajorityAndNoIncarnations(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -8,14 +8,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cenkalti/backoff/v4"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -89,7 +88,7 @@ func TestSeedsRepeatAndDiffer(t *testing.T) {
 
 // TestWithRetryNotify runs the backoff under cenkalti's loop in virtual time.
 func TestWithRetryNotify(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		attempts, waited, begun := 0, time.Duration(0), time.Now()
 		err := backoff.RetryNotify(func() error {
 			attempts++

@@ -2,11 +2,11 @@ package simtest_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/simtest"
 )
 
@@ -22,7 +22,7 @@ func TestSeededTimesFollowTheClockOfTheTest(t *testing.T) {
 	}
 	const past = "clock expired literal now statement"
 	require.Equal(t, past, expired(t, simtest.New(t, schema)))
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := simtest.New(t, schema)
 		require.Equal(t, past, expired(t, db))
 	})

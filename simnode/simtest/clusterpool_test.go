@@ -3,13 +3,13 @@ package simtest_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster/pgxpool"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 	"github.com/anywriter/anywriter/simnode/simtest"
 )
@@ -24,7 +24,7 @@ func addItem(ctx context.Context, pool *pgxpool.Pool) (node, attempts int, err e
 }
 
 func TestClusterPoolUsesAllNodes(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db, nodes := simtest.New(t, items), map[int]bool{}
 		require.Same(t, db.ClusterPool(), db.ClusterPool())
 		for i := 0; len(nodes) < 3; i++ {
@@ -37,7 +37,7 @@ func TestClusterPoolUsesAllNodes(t *testing.T) {
 }
 
 func TestClusterPoolMeetsFaults(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, attempts, err := addItem(t.Context(), simtest.New(t, items, simtest.FailFirstAttempts(true)).ClusterPool())
 		require.NoError(t, err)
 		require.Equal(t, 2, attempts)

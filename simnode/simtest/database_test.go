@@ -8,13 +8,13 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/simtest"
 )
@@ -62,13 +62,13 @@ func TestEachTestHasADatabaseOfItsOwn(t *testing.T) {
 		})
 		t.Run(fmt.Sprint("virtual/", i), func(t *testing.T) {
 			t.Parallel()
-			virtualtime.Test(t, func(t *testing.T) { use(t, true) })
+			synctest.Test(t, func(t *testing.T) { use(t, true) })
 		})
 	}
 }
 
 func TestPlainTransactionsUseAllNodes(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db, nodes := simtest.New(t, items).SQL(), map[int]bool{}
 		for i := 0; len(nodes) < 3; i++ {
 			require.Less(t, i, 1000, "only nodes %v get transactions", nodes)
@@ -83,7 +83,7 @@ func TestPlainTransactionsUseAllNodes(t *testing.T) {
 }
 
 func TestADSNOfVirtualTimeLeadsToNoSocket(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		u, err := url.Parse(simtest.New(t, nil).DSN())
 		require.NoError(t, err)
 		require.Empty(t, u.Host)
@@ -103,7 +103,7 @@ func TestNothingOutlivesATestWithFaults(t *testing.T) {
 		db.Sim.Node(3).Kill()
 	}
 	t.Run("real", use)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		t.Cleanup(func() { require.Less(t, time.Since(began), 100*time.Millisecond) })
 		use(t)
@@ -129,7 +129,7 @@ func TestOptionsOfTheCluster(t *testing.T) {
 }
 
 func TestAConnectionThatIsNeverReleasedFailsTheTest(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var tx pgx.Tx
 		test := runInner(t, func(t testing.TB) { tx, _ = simtest.New(t, items).Pool().Begin(t.Context()) })
 		require.Contains(t, test.log.String(), "a connection of Pool was never released")
@@ -146,7 +146,7 @@ func TestAConnectionThatIsNeverReleasedFailsTheTest(t *testing.T) {
 }
 
 func TestATransactionMayEndWithTheContextOfItsTest(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		tx, err := simtest.New(t, items).SQL().BeginTx(t.Context(), nil)
 		require.NoError(t, err)
 		_, err = tx.Exec("delete from items")
@@ -155,7 +155,7 @@ func TestATransactionMayEndWithTheContextOfItsTest(t *testing.T) {
 }
 
 func TestAFailedTestLogsItsStatementsAndFaults(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		run := func(fail bool) string {
 			return runInner(t, func(t testing.TB) {
 				db := simtest.New(t, items)
@@ -187,7 +187,7 @@ func TestAFailedTestLogsItsStatementsAndFaults(t *testing.T) {
 
 func TestTheLogHasNoProbes(t *testing.T) {
 	for _, cfg := range []simnode.Config{{}, {SingleWriter: true}, {Aurora: true}} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			test := runInner(t, func(t testing.TB) {
 				t.Error(simtest.New(t, nil, simtest.Cluster(cfg)).SQL().Ping())
 				time.Sleep(time.Second)

@@ -4,10 +4,10 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
@@ -25,7 +25,7 @@ func TestAnOptionNamesTheDatabase(t *testing.T) {
 	}
 	check(t, schema, simnode.Config{})
 	check(t, nil, simnode.Config{ServerVersion: 16, Roles: map[string]string{"postgres": "secret"}})
-	virtualtime.Test(t, func(t *testing.T) { check(t, nil, simnode.Config{SingleWriter: true}) })
+	synctest.Test(t, func(t *testing.T) { check(t, nil, simnode.Config{SingleWriter: true}) })
 
 	simtest.Explorer{Schema: schema, Budget: explore.Budget{Runs: 8}, Options: []simtest.Option{simtest.Database(name)}}.Run(t,
 		func(ctx context.Context, c *simtest.Copy) (any, error) {

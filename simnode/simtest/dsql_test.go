@@ -5,12 +5,12 @@ import (
 	"database/sql"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/simtest"
 )
@@ -32,7 +32,7 @@ func TestOnDSQL(t *testing.T) {
 		require.Equal(t, "admin2", got)
 		return db
 	}
-	virtualtime.Test(t, func(t *testing.T) { check(t, simtest.OnDSQL()) })
+	synctest.Test(t, func(t *testing.T) { check(t, simtest.OnDSQL()) })
 	check(t, simtest.Cluster(simnode.Config{DSQL: true}))
 	simtest.New(t, notes, simtest.OnPostgres("")) // the same schema has a build of each kind
 	db := check(t, simtest.OnDSQL(), simtest.Cluster(simnode.Config{Nodes: 1}))

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -21,7 +22,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
@@ -196,7 +196,7 @@ func TestSomeTestsNeedTheSimulatedStorage(t *testing.T) {
 		require.Contains(t, test.log.String(), feature+" needs the simulated storage")
 	}
 	check(t, "Config.SingleWriter", simnode.Config{SingleWriter: true})
-	virtualtime.Test(t, func(t *testing.T) { check(t, "testing/synctest", simnode.Config{}) })
+	synctest.Test(t, func(t *testing.T) { check(t, "testing/synctest", simnode.Config{}) })
 }
 
 func TestAnExplorerRefusesTheOptionsOfNew(t *testing.T) {

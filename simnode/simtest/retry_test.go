@@ -18,7 +18,6 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 	"github.com/anywriter/anywriter/simnode/simtest"
@@ -58,7 +57,7 @@ func anonymous(t *testing.T, db *simtest.DB) *pgxpool.Pool {
 
 func failingFirst(t *testing.T, test func(t *testing.T, db *simtest.DB), options ...simtest.Option) {
 	t.Helper()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		test(t, simtest.New(t, items, append(options, simtest.FailFirstAttempts(true))...))
 	})
 }
@@ -206,9 +205,9 @@ func requireOnlySnapshotsFail(t *testing.T, db *simtest.DB) {
 }
 
 func TestOnlySnapshotTransactionsFail(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		requireOnlySnapshotsFail(t, simtest.New(t, items, simtest.FailFirstSnapshotAttempts()))
 	})
 	t.Setenv("ANYWRITER_FAIL_FIRST_ATTEMPTS", "snapshot")
-	virtualtime.Test(t, func(t *testing.T) { requireOnlySnapshotsFail(t, simtest.New(t, items)) })
+	synctest.Test(t, func(t *testing.T) { requireOnlySnapshotsFail(t, simtest.New(t, items)) })
 }

@@ -13,13 +13,13 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/simtest"
 )
@@ -84,7 +84,7 @@ func TestASchemaIsBuiltInRealTimeForBubbles(t *testing.T) {
 	for i := range 4 {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			t.Parallel()
-			virtualtime.Test(t, func(t *testing.T) { require.NotEmpty(t, stampOf(t, schema)) })
+			synctest.Test(t, func(t *testing.T) { require.NotEmpty(t, stampOf(t, schema)) })
 		})
 	}
 }

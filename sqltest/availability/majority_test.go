@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/availability"
 )
@@ -84,7 +84,7 @@ func TestMajorityLost(t *testing.T) {
 			if i > 1 {
 				skipUnlessThorough(t)
 			}
-			virtualtime.Test(t, l.measure)
+			synctest.Test(t, l.measure)
 		})
 	}
 }

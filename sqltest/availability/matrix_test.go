@@ -3,6 +3,7 @@ package availability_test
 import (
 	"flag"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -10,7 +11,6 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/availability"
 )
@@ -130,7 +130,7 @@ func TestMatrix(t *testing.T) {
 			if f.sim != nil && (*only == "" || *only == f.name) && (most || !f.seldom) {
 				t.Run(f.name, func(t *testing.T) {
 					beside(t)
-					virtualtime.Test(t, func(t *testing.T) { onSimulator(t, f, true) })
+					synctest.Test(t, func(t *testing.T) { onSimulator(t, f, true) })
 				})
 			}
 		}
@@ -144,7 +144,7 @@ func TestMatrix(t *testing.T) {
 				f.name, f.bounds.fenced = f.name+fenceSuffix, true
 				t.Run(f.name, func(t *testing.T) {
 					beside(t)
-					virtualtime.Test(t, func(t *testing.T) { onSimulator(t, f, true) })
+					synctest.Test(t, func(t *testing.T) { onSimulator(t, f, true) })
 				})
 			}
 		}
@@ -193,7 +193,7 @@ func TestEachFaultBriefly(t *testing.T) {
 			continue
 		}
 		t.Run(f.name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				g := simTarget(t, true, "")
 				g.empty(t)
 				who := g.ours(t)

@@ -3,6 +3,7 @@ package availability_test
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -65,7 +65,7 @@ type outage struct {
 // is over, and the first succeeds within a second of a node's return.
 func TestAllDown(t *testing.T) {
 	t.Run("virtual", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			g := simTarget(t, true, "")
 			var undo []simnode.Undo
 			allDown(t, g, outage{

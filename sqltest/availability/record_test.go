@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/sqltest/availability"
 )
 
@@ -125,7 +125,7 @@ func (conn) Close() error              { return nil }
 func (conn) Begin() (driver.Tx, error) { return nil, errors.ErrUnsupported }
 
 func TestLoadKeepsItsPaceAndCountsFromStalls(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := sql.OpenDB(connector{told(true)})
 		defer func() { require.NoError(t, db.Close()) }()
 		began := time.Now()
@@ -149,7 +149,7 @@ func TestLoadKeepsItsPaceAndCountsFromStalls(t *testing.T) {
 
 // TestTruth writes a log by hand and compares it with what was said of it.
 func TestTruth(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := simTarget(t, true, "")
 		db := g.open(t)
 		defer func() { require.NoError(t, db.Close()) }()

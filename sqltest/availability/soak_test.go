@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/availability"
 	"github.com/anywriter/anywriter/sqltest/history"
@@ -55,7 +55,7 @@ func TestSoak(t *testing.T) {
 	}
 	for seed := first; seed < first+many; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) { soak(t, seed) })
+			synctest.Test(t, func(t *testing.T) { soak(t, seed) })
 		})
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -137,7 +136,7 @@ func dialogue(t *testing.T) (streams [3]string, messages []message) {
 func TestEveryPlaceOfEveryMessage(t *testing.T) {
 	var streams [3]string
 	var messages []message
-	virtualtime.Test(t, func(t *testing.T) { streams, messages = dialogue(t) })
+	synctest.Test(t, func(t *testing.T) { streams, messages = dialogue(t) })
 	require.Len(t, messages, 16)
 	counts := map[[2]byte]int{}
 	for _, m := range messages {
@@ -151,7 +150,7 @@ func TestEveryPlaceOfEveryMessage(t *testing.T) {
 					want = m.end
 				}
 				t.Run(fmt.Sprintf("%s %d %v %d %v", faultproxy.TypeName(m.dir, m.typ), rule.Nth, m.dir, place, action), func(t *testing.T) {
-					virtualtime.Test(t, func(t *testing.T) { failAt(t, rule, streams, want) })
+					synctest.Test(t, func(t *testing.T) { failAt(t, rule, streams, want) })
 				})
 			}
 		}
@@ -191,12 +190,12 @@ func failAt(t *testing.T, rule faultproxy.Rule, streams [3]string, want int) {
 // TestEveryByteOfTheStream cuts at every byte of both directions.
 func TestEveryByteOfTheStream(t *testing.T) {
 	var streams [3]string
-	virtualtime.Test(t, func(t *testing.T) { streams, _ = dialogue(t) })
+	synctest.Test(t, func(t *testing.T) { streams, _ = dialogue(t) })
 	for _, dir := range []faultproxy.Direction{faultproxy.ToServer, faultproxy.ToClient} {
 		// The request for encryption counts, but the proxy answers it itself.
 		ahead := map[faultproxy.Direction]int{faultproxy.ToServer: 8}[dir]
 		for want := range streams[dir] {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				failAt(t, faultproxy.Rule{
 					Direction: dir, Action: faultproxy.Cut, Place: faultproxy.InStream, Offset: ahead + want, PerConnection: true,
 				}, streams, want)
@@ -206,7 +205,7 @@ func TestEveryByteOfTheStream(t *testing.T) {
 }
 
 func TestPerConnection(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		first, second := b.session(t), b.session(t)
 		overall := b.MustAdd(faultproxy.Rule{Direction: faultproxy.ToServer, Type: 'Q', Nth: 3, Action: faultproxy.Observe})
@@ -249,7 +248,7 @@ func (b *bench) session(t *testing.T) *pgproto3.Frontend {
 // TestEndAndThawOfOneRule stops two connections by two rules: each rule's calls
 // are about its own.
 func TestEndAndThawOfOneRule(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		_, doomed := b.raw(t)
 		_, lucky := b.raw(t)
@@ -283,7 +282,7 @@ func TestEndAndThawOfOneRule(t *testing.T) {
 func TestLosingTheAnswerToAnEncryptionRequest(t *testing.T) {
 	for action, cut := range map[faultproxy.Action]bool{faultproxy.Drop: false, faultproxy.DropReply: false, faultproxy.CutReply: true} {
 		t.Run(action.String(), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				k := newTalk(t)
 				armed := k.proxy.MustAdd(faultproxy.Rule{Direction: faultproxy.ToServer, Type: faultproxy.SSLRequest, Action: action})
 				k.start()
@@ -299,7 +298,7 @@ func TestLosingTheAnswerToAnEncryptionRequest(t *testing.T) {
 // TestDoneWhenTheConnectionEndsFirst: whoever waits for a rule isn't left
 // waiting by a connection that ended before the rule could act.
 func TestDoneWhenTheConnectionEndsFirst(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		b.SetLatency(faultproxy.ToServer, time.Hour)
 		armed := b.MustAdd(faultproxy.Rule{Direction: faultproxy.ToServer, Type: faultproxy.Startup, Action: faultproxy.Cut})

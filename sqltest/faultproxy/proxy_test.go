@@ -20,7 +20,6 @@ import (
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -182,7 +181,7 @@ func answers(frontend *pgproto3.Frontend) (string, error) {
 }
 
 func TestForwardsAndCounts(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		conn, frontend := b.raw(t)
 		for range 3 {
@@ -224,7 +223,7 @@ func TestCutPlaces(t *testing.T) {
 		}, "", 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				b := inMemory(t)
 				_, frontend := b.raw(t) // its ReadyForQuery comes before the rule
 				armed := b.MustAdd(c.rule)
@@ -248,7 +247,7 @@ func TestCutPlaces(t *testing.T) {
 }
 
 func TestLatencyAndDelayAreExact(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		_, frontend := b.raw(t)
 		took := func() time.Duration {
@@ -272,7 +271,7 @@ func TestLatencyAndDelayAreExact(t *testing.T) {
 }
 
 func TestDropHoldAndBlackHole(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		_, frontend := b.raw(t)
 		b.MustAdd(faultproxy.Rule{Direction: faultproxy.ToClient, Type: 'D', Action: faultproxy.Drop})
@@ -311,7 +310,7 @@ func TestDropHoldAndBlackHole(t *testing.T) {
 }
 
 func TestDropReplyLeavesTheClientWaiting(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		conn, frontend := b.raw(t)
 		b.MustAdd(faultproxy.Rule{Direction: faultproxy.ToServer, Type: 'Q', Action: faultproxy.DropReply})
@@ -325,7 +324,7 @@ func TestDropReplyLeavesTheClientWaiting(t *testing.T) {
 }
 
 func TestRefuseCutAllAndDialFailure(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		_, frontend := b.raw(t)
 		allow := b.Refuse()
@@ -359,7 +358,7 @@ func TestRefuseCutAllAndDialFailure(t *testing.T) {
 }
 
 func TestBadRulesAndMessages(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		for want, rule := range map[string]faultproxy.Rule{
 			"ToServer or ToClient": {Action: faultproxy.Cut},
@@ -459,7 +458,7 @@ func TestPostgresThroughEncryptionRequest(t *testing.T) {
 // TestOpaqueAfterEncryption has a server accept encryption: from then on the
 // proxy passes bytes whose messages it cannot see, and rules can cut those.
 func TestOpaqueAfterEncryption(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		front := newMemory()
 		var wg sync.WaitGroup
 		proxy, err := faultproxy.Start(faultproxy.Config{

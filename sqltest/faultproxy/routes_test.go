@@ -10,14 +10,13 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
 // TestRoutes puts one proxy before three servers: each listener leads to its own
 // server, and rules, numbers and faults go over all of them.
 func TestRoutes(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var fronts []*memory
 		var servers []*canned
 		var routes []faultproxy.Route

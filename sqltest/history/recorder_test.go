@@ -3,16 +3,16 @@ package history_test
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/sqltest/history"
 )
 
 func TestRecorderKeepsTimesAndOrder(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := history.NewRecorder()
 		first := r.Invoke(history.Op{Client: 1, Kind: history.Transfer, ID: "a", Key: 1, To: 2, Amount: 5})
 		time.Sleep(time.Second) // the bubble's clock is what is tested

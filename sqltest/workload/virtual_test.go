@@ -9,11 +9,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/sqltest/history"
 	"github.com/anywriter/anywriter/sqltest/workload"
 )
@@ -82,7 +82,7 @@ func (r *tinyRows) Next(dest []driver.Value) error {
 // runVirtual runs ten virtual seconds and returns the history.
 func runVirtual(t *testing.T, db *tiny, seed uint64) (ops []history.Op, stats workload.Stats, err error) {
 	t.Helper()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		pool := sql.OpenDB(db)
 		defer pool.Close()
 		w, newErr := workload.NewCounter(workload.Config{
@@ -129,7 +129,7 @@ func TestVirtualFailuresAreCounted(t *testing.T) {
 }
 
 func TestEndOfContextEndsTheRun(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		pool := sql.OpenDB(&tiny{})
 		defer pool.Close()
 		w, err := workload.NewCounter(workload.Config{DB: pool, Duration: time.Hour})

@@ -3,11 +3,10 @@ package exchange
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestLastingAtLeast(t *testing.T) {
@@ -19,7 +18,7 @@ func TestLastingAtLeast(t *testing.T) {
 		"a cancellation at once":      {20 * least, 0, least},
 		"a cancellation after a time": {20 * least, 5 * least, 5 * least},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			call, cancel := context.WithCancel(t.Context())
 			defer time.AfterFunc(c.canceledAt, cancel).Stop()
 			if c.deadline > 0 {

@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // fakeAttempt ends with err after some time.
@@ -55,7 +54,7 @@ func TestHedgerPicksTheWinner(t *testing.T) {
 		"but not behind a pooler": {first: fakeAttempt{takes: time.Hour, pooled: true}, want: Won},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var h Hedger
 				h.budget.Refund() // room for one hedge
 				got := h.Do(t.Context(), Read{

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -11,13 +12,12 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // The time of an answer is when its bytes came, however late that is asked for, unless
 // they came before the statement was sent: with the answer of an earlier one.
 func TestAnsweredAt(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := &Topology{clock: NewClock()}
 		time.Sleep(time.Second)
 		pulse := health.NewPulse()

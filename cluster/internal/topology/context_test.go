@@ -3,6 +3,7 @@ package topology
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -24,7 +25,7 @@ func TestWithinEndsWithAContextThatOutlastsItsDeadline(t *testing.T) {
 		"without its deadline": WithoutFalseDeadline,
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				timed, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 				both, release := Within(t.Context(), wrap(lateContext{timed, time.Now().Add(-time.Second)}))

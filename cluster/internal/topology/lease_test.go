@@ -2,6 +2,7 @@ package topology
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -9,13 +10,12 @@ import (
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/sqlstate"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 // onSimulator runs a test in virtual time with a topology of three nodes that are up.
 func onSimulator(t *testing.T, params string, test func(t *testing.T, top *Topology)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 3, InMemory: true})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, sim.Close()) }()

@@ -8,12 +8,12 @@ import (
 	"net"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster/internal/transport/logins"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // A server that is gone will be empty when it is back. Other failed logins say nothing about its room.
@@ -28,7 +28,7 @@ func TestServerThatIsGoneIsNotFull(t *testing.T) {
 		"DialFunc's error": {errors.New("no tunnel"), true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				top := open(t, "postgres://u@127.0.0.1/db?sslmode=disable&min_idle=0", func(ctx context.Context, _, _ string) (net.Conn, error) {
 					if ctx.Value(poolDial{}) == nil { // the prober would declare the node down first
 						<-ctx.Done()
@@ -59,7 +59,7 @@ func TestServerThatIsGoneIsNotFull(t *testing.T) {
 
 // The error of a search has a pooler's refusal if the wait for that session began after the search.
 func TestUnavailableNamesPoolerRefusal(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		top := open(t, "postgres://u@127.0.0.1:1,127.0.0.1:2/db?sslmode=disable", func(ctx context.Context, _, _ string) (net.Conn, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()

@@ -2,13 +2,13 @@ package topology
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestConnectionLimitIsTheLowestOfThree(t *testing.T) {
@@ -40,7 +40,7 @@ func TestConnectionLimitWithoutPgDatabase(t *testing.T) {
 	defer conn.Close(t.Context())
 	require.NoError(t, conn.Exec(t.Context(), "create role app login; revoke select on pg_database from public").Close())
 
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		top := open(t, server.DSN()+"&user=app", nil)
 		defer top.Close()
 		visit(t, top, Request{})

@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -16,7 +17,7 @@ import (
 // The prober and the commit fence ask for trials while no operation waits. Only a login can show them
 // that a refusal has ended.
 func TestRequestedTrialsDialAfterARefusal(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 1, InMemory: true, Roles: map[string]string{"app": "right"}})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, sim.Close()) }()

@@ -12,7 +12,6 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -30,7 +29,7 @@ func (c pingHookConn) Write(p []byte) (int, error) {
 }
 
 func TestResetDuringPing(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 1, InMemory: true})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, sim.Close()) }()
@@ -58,7 +57,7 @@ func TestResetDuringPing(t *testing.T) {
 
 // A connection that doesn't lead to the node's server is replaced if its login began before the reset.
 func TestResetDuringLogin(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 2, InMemory: true})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, sim.Close()) }()

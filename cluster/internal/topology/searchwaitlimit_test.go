@@ -19,7 +19,7 @@ import (
 // A server has two addresses. The one in use refuses a login during a round of a search, so the
 // other one takes its place. The search must go on, because that one is still connected.
 func TestSearchOutlastsRefusalIfAliasTakesOver(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 1, InMemory: true})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, sim.Close()) }()
@@ -47,7 +47,7 @@ func TestSearchOutlastsRefusalIfAliasTakesOver(t *testing.T) {
 
 // Which of a server's addresses is in use depends on which has answered first, so a request may name either.
 func TestRequestMayNameAnAlias(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 2, InMemory: true})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, sim.Close()) }()

@@ -4,12 +4,12 @@ import (
 	"context"
 	"database/sql"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -28,7 +28,7 @@ type app struct {
 // It migrates twice, the second time without one of the nodes, and writes while another
 // is killed and started again.
 func onCluster(t *testing.T, build func(t *testing.T, db *sql.DB) app) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		sim, err := simnode.Start(ctx, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/cockroach-go/v2/crdb"
@@ -78,7 +79,7 @@ func TestCockroachGo(t *testing.T) {
 		"a backoff":      {8, time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim, err := simnode.Start(t.Context(), simnode.Config{InMemory: true})
 				require.NoError(t, err)
 				defer func() { require.NoError(t, sim.Close()) }()

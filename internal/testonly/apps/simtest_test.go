@@ -5,12 +5,12 @@ import (
 	"database/sql"
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/simtest"
 )
 
@@ -30,7 +30,7 @@ func ownDatabases(t *testing.T, schema *simtest.Schema) {
 	})
 	t.Run("virtual time", func(t *testing.T) {
 		t.Parallel()
-		virtualtime.Test(t, func(t *testing.T) { insert(t, simtest.New(t, schema).SQL()) })
+		synctest.Test(t, func(t *testing.T) { insert(t, simtest.New(t, schema).SQL()) })
 	})
 	t.Run("pq", func(t *testing.T) {
 		t.Parallel()

@@ -21,7 +21,7 @@ func write(t *testing.T, file, text string) {
 func TestChangesOfTheWorkingTree(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full) // needs git
 	t.Chdir(t.TempDir())
-	write(t, "internal/testonly/drivertest/a.go", "package drivertest\nfunc WithShared() { virtualtime.Test() }")
+	write(t, "internal/testonly/drivertest/a.go", "package drivertest\nfunc WithShared() { synctest.Test() }")
 	write(t, "a/a_test.go", "package a\nfunc TestMoved() {}\nfunc TestEdited() {}")
 	for _, args := range [][]string{
 		{"init", "-q"}, {"add", "."}, {"-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-q", "--no-gpg-sign", "-m", "base"},

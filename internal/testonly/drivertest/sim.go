@@ -4,13 +4,13 @@ import (
 	"context"
 	"database/sql"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -43,7 +43,7 @@ func OpenSim(t *testing.T, sim *simnode.Sim, inMemory bool, params ...string) *s
 // checks that the test leaves the DB idle.
 func InVirtualTime(t *testing.T, params []string, test func(t *testing.T, sim *simnode.Sim, db *sql.DB)) {
 	t.Helper()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
 		db := OpenSim(t, sim, true, params...)
 		defer func() { require.NoError(t, db.Close()) }()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -43,7 +44,7 @@ type wrappedSim struct {
 }
 
 func (w Wrapper) onSim(t *testing.T, check func(*testing.T, wrappedSim)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := StartSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: 100 * time.Microsecond})
 		s := wrappedSim{Wrapper: w, sim: sim, direct: OpenSim(t, sim, true)}
 		t.Cleanup(func() { require.NoError(t, s.direct.Close()) })

@@ -24,7 +24,7 @@ func CheckClock(t testing.TB) {
 	if InVirtualTime() || AtLeast(t, Full) || allowsRealTime(t.Name()) {
 		return
 	}
-	t.Fatal("at the depth quick, a DB is opened in virtual time: use virtualtime.Test or drivertest.WithShared, " +
+	t.Fatal("at the depth quick, a DB is opened in virtual time: use synctest.Test or drivertest.WithShared, " +
 		"or else call longtest.NeedsRealTime")
 }
 

@@ -14,7 +14,7 @@
 // A test that takes more than about a second calls SkipBelow with Full, and [Count] gives a search its number of
 // seeds. The fixtures that open a DB call CheckClock, so that a busy machine can't change a quick test's result.
 //
-//   - A test with servers in memory, or with servers that it has started before, calls virtualtime.Test.
+//   - A test with servers in memory, or with servers that it has started before, calls synctest.Test.
 //   - A test with the package's shared PostgreSQL calls drivertest.WithShared.
 //   - A test that stops a real server, or adds a proxy's rules, calls drivertest.WithRealServers.
 //   - A test calls [NeedsRealTime] if a timer must expire while a goroutine waits for a socket, or if it uses the

@@ -21,7 +21,7 @@ const testPackage = "simnode/simtest"
 // seam has the types of the simulator's public seam, which every wing may import.
 const seam = "simnode/hook"
 
-// virtualTime is the package through which tests enter testing/synctest.
+// virtualTime is the package with which tests sleep in a bubble of testing/synctest.
 const virtualTime = "internal/testonly/virtualtime"
 
 // pgxSuite runs pgx's own tests, and is for tests only.

@@ -76,17 +76,6 @@ func undocumentedSpec(d *ast.GenDecl, spec ast.Spec, missing func(*ast.Ident, ..
 // unexported types satisfy interfaces and are documented there.
 func exportedReceiver(recv *ast.FieldList) bool { return token.IsExported(receiverName(recv)) }
 
-// Bubbles finds tests that enter virtual time past the package that guards the race detector.
-func Bubbles(files []*File) []Finding {
-	var out []Finding
-	for _, f := range files {
-		if f.Package != virtualTime {
-			out = append(out, selectorUses(f, "synctest", "Test", "bubble", "it can crash the race detector: use virtualtime.Test")...)
-		}
-	}
-	return out
-}
-
 // Goroutines finds go statements and WaitGroup.Go calls without a comment that
 // says what ends them, and init functions other than the driver's registration.
 func Goroutines(files []*File) []Finding {

@@ -1,3 +1,3 @@
-// Package virtualtime runs tests in a bubble of testing/synctest so that the race detector
-// survives it. Only tests may import it.
+// Package virtualtime lets tests advance the clock of a bubble of testing/synctest, and never wait for
+// the real one by mistake. Only tests may import it.
 package virtualtime

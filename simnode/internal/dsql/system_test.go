@@ -3,12 +3,12 @@ package dsql_test
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -16,7 +16,7 @@ import (
 // onTwoNodes runs a test in virtual time, with connections of admin to nodes 1 and 2.
 func onTwoNodes(t *testing.T, run func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn)) {
 	t.Helper()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{DSQL: true, InMemory: true})
 		run(t, sim, simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2))
 	})

@@ -245,7 +245,7 @@ func TestBuildOfALargeTable(t *testing.T) {
 }
 
 func TestJobIDsFollowTheSeed(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		first := func(seed uint64) string {
 			conn := simbed.Connect(t, simbed.Start(t, simnode.Config{DSQL: true, InMemory: true, Nodes: 1, Seed: seed}), 1)
 			execAll(t, conn, people)

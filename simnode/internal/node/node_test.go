@@ -3,11 +3,11 @@ package node_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/node"
@@ -20,7 +20,7 @@ import (
 func addr(id uint16) fabric.Addr { return fabric.Addr{Kind: fabric.KindNode, ID: id} }
 
 func TestWriteOnOneReadOnAnother(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		for i := range int32(10) {
@@ -38,7 +38,7 @@ func TestWriteOnOneReadOnAnother(t *testing.T) {
 }
 
 func TestConflictIs40001(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		_, err := set(b.nodes[0], 7, 100)
@@ -71,7 +71,7 @@ func TestConflictIs40001(t *testing.T) {
 // Two commits of one row set out at the same time: at most one wins, and a loser
 // hears who holds the row.
 func TestConcurrentCommits(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		_, err := set(b.nodes[0], 7, 0)
@@ -101,7 +101,7 @@ func TestConcurrentCommits(t *testing.T) {
 }
 
 func TestLocalWritersTakeTurns(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		n := b.nodes[0]
@@ -122,7 +122,7 @@ func TestLocalWritersTakeTurns(t *testing.T) {
 }
 
 func TestKilledNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		_, err := set(b.nodes[0], 7, 1)
@@ -150,7 +150,7 @@ func TestKilledNode(t *testing.T) {
 }
 
 func TestFrozenNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		_, err := set(b.nodes[0], 7, 1)
@@ -181,7 +181,7 @@ func TestFrozenNode(t *testing.T) {
 
 // A statement that arrives at a frozen node waits for the thaw.
 func TestSessionsOfAFrozenNodeWait(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{})
 		defer b.close()
 		n := b.nodes[0]
@@ -198,7 +198,7 @@ func TestSessionsOfAFrozenNodeWait(t *testing.T) {
 }
 
 func TestPartitionedMinority(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		_, err := set(b.nodes[0], 7, 1)
@@ -233,7 +233,7 @@ func TestPartitionedMinority(t *testing.T) {
 }
 
 func TestIsolatedNodeStopsReading(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		_, err := set(b.nodes[0], 7, 1)
@@ -258,7 +258,7 @@ func TestIsolatedNodeStopsReading(t *testing.T) {
 // waits long: not the client of that transaction, not the one behind its row lock,
 // not a new commit or a new statement.
 func TestCutOffNodeAnswersInTime(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		n := b.nodes[2]
@@ -308,7 +308,7 @@ func TestCutOffNodeAnswersInTime(t *testing.T) {
 // waits for the vote of the dead one, and one of them soon gets through.
 func TestConflictsWithoutTheThirdNode(t *testing.T) {
 	for _, reported := range []bool{true, false} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 			defer b.close()
 			_, err := set(b.nodes[0], 7, 0)
@@ -341,7 +341,7 @@ func TestConflictsWithoutTheThirdNode(t *testing.T) {
 
 // Statements that find no lease wait for one, and all go on when it comes.
 func TestStatementsWaitForALease(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		n := b.nodes[2]
@@ -375,7 +375,7 @@ func TestStatementsWaitForALease(t *testing.T) {
 // The storage hears the append and its answers are lost: the client is told that
 // the outcome is unknown, and the node finds it out once it can.
 func TestUnknownOutcome(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		_, err := set(b.nodes[0], 7, 1)
@@ -397,7 +397,7 @@ func TestUnknownOutcome(t *testing.T) {
 }
 
 func TestCancelBeforeAppend(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: 20 * time.Millisecond})
 		defer b.close()
 		tx, table, err := begin(b.nodes[0])
@@ -413,7 +413,7 @@ func TestCancelBeforeAppend(t *testing.T) {
 }
 
 func TestCloseEndsWaits(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: 20 * time.Millisecond})
 		defer b.close()
 		n := b.nodes[0]
@@ -433,7 +433,7 @@ func TestCloseEndsWaits(t *testing.T) {
 }
 
 func TestEventualMode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Eventual, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		thaw := b.fabric.Freeze(addr(3))
@@ -448,7 +448,7 @@ func TestEventualMode(t *testing.T) {
 }
 
 func TestLaggingCache(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		_, err := set(b.nodes[0], 7, 1)
@@ -465,7 +465,7 @@ func TestLaggingCache(t *testing.T) {
 }
 
 func TestSequences(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		seen := map[uint32]bool{}
@@ -489,7 +489,7 @@ func TestSequences(t *testing.T) {
 }
 
 func TestReadOnlyCommitNeedsNobody(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		_, err := set(b.nodes[0], 7, 1)
@@ -509,7 +509,7 @@ func TestReadOnlyCommitNeedsNobody(t *testing.T) {
 }
 
 func TestStorageNodesDown(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		require.NoError(t, b.volume.StopAZ(1))
@@ -532,7 +532,7 @@ func TestStorageNodesDown(t *testing.T) {
 // Somebody raises a living node's incarnation: its votes and leases are void, so it
 // takes a new life when it sees that in the log.
 func TestDeposedNodeStartsAnew(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		n := b.nodes[0]
@@ -555,7 +555,7 @@ func TestDeposedNodeStartsAnew(t *testing.T) {
 
 // With no peer to tell it, a deposed node learns of that from the log.
 func TestDeposedSingleNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 1, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		n := b.nodes[0]
@@ -571,7 +571,7 @@ func TestDeposedSingleNode(t *testing.T) {
 // A node that has no incarnation yet serves nothing: it would use names of an earlier
 // life.
 func TestStartingNodeServesNothing(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, 3, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		_, err := set(b.nodes[0], 7, 1)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -12,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/friend"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -136,7 +136,7 @@ func Apart(t *testing.T, cfg simnode.Config, run func(t *testing.T, sim *simnode
 func virtual(start startFunc, t *testing.T, cfg simnode.Config, run func(t *testing.T, sim *simnode.Sim)) {
 	t.Helper()
 	cfg.InMemory = true
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := startWith(start, t, cfg)
 		conn := Connect(t, sim, 1)
 		Exec(t, conn, "create table t(id int primary key, n int)")

@@ -10,13 +10,12 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 func TestAdvisoryLocksAreTheClusters(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, a, b, c := simbed.Trio(t, simnode.Config{InMemory: true})
 		free := func(conn *pgx.Conn, want string) {
 			t.Helper()
@@ -64,7 +63,7 @@ func TestAdvisoryLocksAreTheClusters(t *testing.T) {
 }
 
 func TestAdvisoryLockWaits(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, a, b, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, "create table steps(n int)")
 		// The one who gets the lock sees what the others did under it.

@@ -2,12 +2,12 @@ package sql_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -15,7 +15,7 @@ import (
 // Each statement cancels itself, and would then end in another way.
 func TestCancelInsideAFunction(t *testing.T) {
 	const cancel = "left(pg_cancel_backend(pg_backend_pid())::text, 0)"
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		conn := simbed.Connect(t, simbed.Start(t, simnode.Config{InMemory: true}), 1)
 		for _, sql := range []string{
 			"select 1 / (" + cancel + " || repeat('a', 2000) like '%' || repeat('a', 200) || 'b')::int",
@@ -34,7 +34,7 @@ func TestCancelInsideAFunction(t *testing.T) {
 
 // The check of a parameter runs between two statements, when the context of the first has ended.
 func TestDomainParameterCallsAFunction(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		conn := simbed.Connect(t, simbed.Start(t, simnode.Config{InMemory: true}), 1)
 		simbed.Exec(t, conn, `create function f(int) returns bool language plpgsql as
 			$$ begin for i in 1..100 loop execute 'select 1'; end loop; return true; end $$;
@@ -50,7 +50,7 @@ func TestDomainParameterCallsAFunction(t *testing.T) {
 }
 
 func TestTimeoutInTheCheckOfAParameter(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		conn := simbed.Connect(t, simbed.Start(t, simnode.Config{InMemory: true}), 1)
 		simbed.Exec(t, conn, "create domain d as int check (pg_sleep(value) is not null); set statement_timeout = '1s'")
 		began := time.Now()

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -61,7 +61,7 @@ func describe(t *testing.T, conn *pgx.Conn, mode pgx.QueryExecMode, schema, tabl
 }
 
 func TestCatalogsOnEveryNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{InMemory: true, Roles: map[string]string{"bob": "", "alice": ""}})
 		alice, bob := asRole(t, sim, 1, "alice"), asRole(t, sim, 2, "bob")
 		simbed.Exec(t, alice, "create schema app")
@@ -89,7 +89,7 @@ func TestCatalogsOnEveryNode(t *testing.T) {
 
 // A catalog is read at the statement's snapshot, like any other table.
 func TestCatalogsAreTransactional(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, a, b, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		seen := func(conn *pgx.Conn) string {
 			t.Helper()

@@ -5,18 +5,18 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // The rows that a session keeps of the catalogs follow every change on another node.
 func TestKeptCatalogsFollowChanges(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, writer, reader, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, writer, "create table t as select 1 as a")
 		for change, rows := range map[string]string{
@@ -35,7 +35,7 @@ func TestKeptCatalogsFollowChanges(t *testing.T) {
 // A search by a key, which looks at only some descriptors, finds the rows that the whole catalog has.
 func TestCatalogSearchesFindAllRows(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true}), 1)
 		simbed.Exec(t, conn, strings.Join(toolLines(t, "schema.sql"), "\n"))
 		simbed.Exec(t, conn, "begin; create table uncommitted (id serial primary key)") // the session now keeps no search
@@ -62,7 +62,7 @@ func TestCatalogSearchesFindAllRows(t *testing.T) {
 // A search by a list of names, or for a computed name, finds the same rows in the same order as IS TRUE,
 // which hides the condition from the planner.
 func TestCatalogSearchesByNames(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		// Only before version 18 does a NOT NULL have a computed name.
 		conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true, ServerVersion: 15}), 1)
 		simbed.Exec(t, conn, "create extension citext; create table b (id int primary key); create table a (id int primary key)")

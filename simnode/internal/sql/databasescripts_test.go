@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/datadriven"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -12,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 	"github.com/anywriter/anywriter/sqltest/pgdiff"
@@ -58,7 +58,7 @@ func TestDatabaseScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/databases", func(t *testing.T, path string) {
 		steps, server := scriptAt(t, path), referee(t)
 		want := visits(t, steps, server.Addr(), nil)
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := simbed.Start(t, simnode.Config{InMemory: true, ServerVersion: refereeVersion})
 			for _, d := range pgdiff.Compare(steps, want, visits(t, steps, sim.Node(1).Addr(), sim.Dial), pgdiff.Options{}) {
 				t.Error(d)
@@ -85,7 +85,7 @@ select string_agg(c, e'\n') from pg_temp.contents() c`
 func TestCopiesOfTheSessionScripts(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Long)
 	datadriven.Walk(t, "testdata/sessions", func(t *testing.T, path string) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := simbed.Start(t, simnode.Config{InMemory: true, ServerVersion: refereeVersion})
 			_, err := pgdiff.Run(t.Context(), func(context.Context) (*pgconn.PgConn, error) {
 				return simbed.Connect(t, sim, 1).PgConn(), nil

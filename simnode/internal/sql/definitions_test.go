@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -304,7 +303,7 @@ func TestDefinitionsThatWait(t *testing.T) {
 }
 
 func TestAnEventTriggerFiresOnEveryNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, a, b, c := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, `create table log(line text);
 			create function note() returns event_trigger language plpgsql as
@@ -318,7 +317,7 @@ func TestAnEventTriggerFiresOnEveryNode(t *testing.T) {
 }
 
 func TestCreateTableAsRefusesAQueryThatItsEventTriggerHasOutdated(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, a, _, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, `create table source(id int);
 			create function widen() returns event_trigger language plpgsql as

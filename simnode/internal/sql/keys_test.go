@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -15,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -141,7 +141,7 @@ func TestKeysAcrossNodes(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	for seed := uint64(1); seed <= 3; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) { keysAcrossNodes(t, seed) })
+			synctest.Test(t, func(t *testing.T) { keysAcrossNodes(t, seed) })
 		})
 	}
 }
@@ -183,7 +183,7 @@ func keysAcrossNodes(t *testing.T, seed uint64) {
 }
 
 func TestAKeyOfAPartitionStaysWhileAnotherNodeRefersToIt(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, a, b, c := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, `create table p(k int, id int) partition by list (k);
 			create table one partition of p (primary key (id)) for values in (1);

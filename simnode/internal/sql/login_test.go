@@ -3,18 +3,18 @@ package sql_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // A created role has only its privileges, on every node; one of Config.Roles is a superuser.
 func TestPrivilegesOfLogins(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{InMemory: true, Roles: map[string]string{"boss": ""}})
 		admin := simbed.Connect(t, sim, 1)
 		simbed.Exec(t, admin, "create table t (n int); create user app")

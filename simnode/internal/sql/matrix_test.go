@@ -9,13 +9,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 	"github.com/anywriter/anywriter/sqltest/pgdiff"
@@ -118,7 +118,7 @@ func TestTypesInUses(t *testing.T) {
 			again := reading(steps)
 			kept := answers(t, onServer(t), again)
 			answers(t, onServer(t), []pgdiff.Step{{SQL: dropUses}})
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := simbed.Start(t, simnode.Config{InMemory: true, ServerVersion: refereeVersion})
 				answers(t, simbed.Connect(t, sim, 1).PgConn(), setup)
 				void := judge(t, s, steps, want, answers(t, simbed.Connect(t, sim, 1).PgConn(), steps), map[string]bool{})

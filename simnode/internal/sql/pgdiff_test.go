@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
@@ -16,7 +17,6 @@ import (
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
@@ -47,7 +47,7 @@ func outcomesAs(t *testing.T, version int, server *pgtest.Server, steps []pgdiff
 	}, pgdiff.Simple, slices.Concat(steps, cleanUp))
 	require.NoError(t, err)
 	today := time.Now()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(today))
 		sim := simbed.Start(t, simnode.Config{InMemory: true, ServerVersion: version})
 		got, err = pgdiff.Run(t.Context(), func(context.Context) (*pgconn.PgConn, error) {

@@ -3,11 +3,11 @@ package sql_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -23,7 +23,7 @@ func TestLocksShowWhoWaitsForWhom(t *testing.T) {
 		{"select pg_advisory_xact_lock(7)", "advisory", 1},
 		{"select pg_advisory_xact_lock(7)", "advisory", 2},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim, watcher, _, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 			holder, waiter := simbed.Connect(t, sim, c.holder), simbed.Connect(t, sim, 1)
 			pid, blocker := simbed.Value(t, waiter, "select pg_backend_pid()"), simbed.Value(t, holder, "select pg_backend_pid()")

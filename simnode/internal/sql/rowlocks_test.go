@@ -2,12 +2,12 @@ package sql_test
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 	"github.com/anywriter/anywriter/sqltest/pgdiff"
@@ -47,7 +47,7 @@ func TestKeyShareAcrossNodes(t *testing.T) {
 		"update t set n = 1": "", "update t set id = 2": "40001", "delete from t": "40001",
 		"select from t for no key update": "", "select from t for update": "40001",
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := simbed.Start(t, simnode.Config{InMemory: true, ServerVersion: refereeVersion})
 			conn := simbed.Connect(t, sim, 1)
 			simbed.Exec(t, conn, "create table t (id int primary key, n int); insert into t values (1)")

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -12,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -53,7 +53,7 @@ func TestOrderOfASequenceAcrossNodes(t *testing.T) {
 func TestNoValueComesTwice(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	for _, cfg := range []simnode.Config{{}, {SequenceBlocks: true}, {Mode: simnode.Eventual}} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			cfg.InMemory = true
 			sim := simbed.Start(t, cfg)
 			definer := simbed.Connect(t, sim, 1)
@@ -128,7 +128,7 @@ func TestNextvalWaitsForChanges(t *testing.T) {
 
 // The counters stand for the storage: they outlive all nodes, and a node needs the storage to draw.
 func TestSequencesNeedTheStorage(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{InMemory: true})
 		conn := simbed.Connect(t, sim, 1)
 		simbed.Exec(t, conn, "create sequence s; commit; begin isolation level repeatable read; select nextval('s')")

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -84,7 +84,7 @@ func TestSerializable(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				commits, anomaly := interleave(t, "serializable", seed)
 				require.Empty(t, anomaly, "replay: go test ./simnode/internal/sql -run %s", t.Name())
 				require.Greater(t, commits, 200)
@@ -98,7 +98,7 @@ func TestSerializable(t *testing.T) {
 // Of two transactions that book a day if it is free, both commit only if the days differ.
 func TestSerializableConflictsAreNarrow(t *testing.T) {
 	for day, want := range map[int]string{10: "40001", 11: ""} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			const book = `begin isolation level serializable;
 				insert into shifts select %d, %d, 0 where not exists (select from shifts where day = %[2]d)`
 			sim := simbed.Start(t, simnode.Config{InMemory: true})

@@ -4,17 +4,17 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // Sessions of one node that call setval and ANALYZE at once don't conflict.
 func TestSetvalAndAnalyzeAtOnce(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, simbed.Connect(t, sim, 1), "create table t (n serial)")
 		var wg sync.WaitGroup

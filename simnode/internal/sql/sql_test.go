@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -47,7 +47,7 @@ func TestEveryExecModeReadsWhatAnotherNodeWrote(t *testing.T) {
 }
 
 func TestOneQueryIsOneTransaction(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, a, b, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, "create table q(id int primary key); insert into q values (1), (2); insert into q select 3")
 		require.Equal(t, "3", simbed.Value(t, b, "select count(*) from q"))
@@ -60,7 +60,7 @@ func TestOneQueryIsOneTransaction(t *testing.T) {
 }
 
 func TestStatementsPreparedOnOneNodeSeeDDLOfAnother(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, a, b, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		ctx := context.Background()
 		simbed.Exec(t, a, "create table p(id int primary key, v text)")
@@ -82,7 +82,7 @@ func TestStatementsPreparedOnOneNodeSeeDDLOfAnother(t *testing.T) {
 }
 
 func TestSerialGivesEveryNodeItsOwnValues(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, a, b, c := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, "create table s(id serial primary key, v int)")
 		for range 40 {
@@ -98,7 +98,7 @@ func TestSerialGivesEveryNodeItsOwnValues(t *testing.T) {
 func TestConflictNamesTableKeyAndWinner(t *testing.T) {
 	for _, iso := range []string{"read committed", "repeatable read"} {
 		t.Run(iso, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				_, a, b, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 				simbed.Exec(t, a, "create table k(id int, part text, n int, primary key (id, part))")
 				simbed.Exec(t, a, "insert into k values (1, 'x', 0)")
@@ -135,7 +135,7 @@ func TestConflictWithDrop(t *testing.T) {
 }
 
 func TestUniqueKeyTakenOnAnotherNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, a, b, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, "create table u(id int primary key, mail text unique)")
 		simbed.Exec(t, a, "insert into u values (1, 'x')")
@@ -156,7 +156,7 @@ func TestUniqueKeyTakenOnAnotherNode(t *testing.T) {
 }
 
 func TestReadCommittedSeesNewSnapshotsRepeatableReadDoesNot(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, a, b, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, "create table r(id int primary key, n int)")
 		simbed.Exec(t, a, "insert into r values (1, 0)")
@@ -181,7 +181,7 @@ func TestReadCommittedSeesNewSnapshotsRepeatableReadDoesNot(t *testing.T) {
 }
 
 func TestForUpdateExcludesWritersOfOtherNodes(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, a, b, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, "create table m(id int primary key, n int)")
 		simbed.Exec(t, a, "create table other(id int primary key)")
@@ -198,7 +198,7 @@ func TestForUpdateExcludesWritersOfOtherNodes(t *testing.T) {
 }
 
 func TestForUpdateOnOneNodeWaits(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, a, _, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, "create table w(id int primary key, n int); insert into w values (1, 0)")
 		simbed.Exec(t, a, "begin; select * from w for update")
@@ -218,7 +218,7 @@ func TestForUpdateOnOneNodeWaits(t *testing.T) {
 }
 
 func TestDeadlockOnOneNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, a, _, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, "create table d(id int primary key, n int); insert into d values (1, 0), (2, 0)")
 		b := simbed.Connect(t, sim, 1)
@@ -246,7 +246,7 @@ func TestDeadlockOnOneNode(t *testing.T) {
 }
 
 func TestSavepointsAndFailedBlocks(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, a, b, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, "create table s(id int primary key)")
 		simbed.Exec(t, a, "begin; insert into s values (1); savepoint p; insert into s values (2)")
@@ -271,7 +271,7 @@ func TestSavepointsAndFailedBlocks(t *testing.T) {
 }
 
 func TestAFailedStatementLeavesNothing(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, a, b, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, "create table f(id int primary key, n int)")
 		simbed.Exec(t, a, "insert into f select g, g from generate_series(1, 10) g")
@@ -339,7 +339,7 @@ func TestCancelDuringSleepAndDuringLockWait(t *testing.T) {
 }
 
 func TestWhatIsNotSupportedSaysSo(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, a, _, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, "create table n(id int primary key)")
 		for _, sql := range []string{
@@ -359,7 +359,7 @@ func TestWhatIsNotSupportedSaysSo(t *testing.T) {
 }
 
 func TestManyWritersOnAllNodesLoseNothing(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, a, _, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, "create table acc(id int primary key, n int); insert into acc select g, 0 from generate_series(1, 5) g")
 		type tally struct {
@@ -419,7 +419,7 @@ func TestConflictAtAStatementNamesItsKey(t *testing.T) {
 }
 
 func TestTransactionsHaveRisingNumbers(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, a, b, c := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, "create table n(id bigint default pg_current_xact_id()::text::bigint, x xid8 default pg_current_xact_id(), who int)")
 		for i := range 9 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -11,7 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -72,7 +72,7 @@ func sessionEnd(t *testing.T, conn *pgx.Conn, queries []string, patience time.Du
 }
 
 func TestTransactionTimeoutEndsTheSession(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true, ServerVersion: 17})
 		admin := simbed.Connect(t, sim, 1)
 		simbed.Exec(t, admin, timeoutSchema)

@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
@@ -16,7 +15,7 @@ import (
 // The reader of an outbox takes rows below the snapshot's lowest number, and so misses none
 // that another node commits late.
 func TestSnapshotsAcrossNodes(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const safe = "select count(*) from outbox where tx < pg_snapshot_xmin(pg_current_snapshot())"
 		sim := simbed.Start(t, simnode.Config{InMemory: true})
 		late, early, reader := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2), simbed.Connect(t, sim, 3)
@@ -62,7 +61,7 @@ func TestSnapshotsAcrossNodes(t *testing.T) {
 
 func TestSignalsToASession(t *testing.T) {
 	for function, want := range map[string]string{"pg_cancel_backend": "57014", "pg_terminate_backend": "57P01"} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := simbed.Start(t, simnode.Config{InMemory: true})
 			sleeper, done := simbed.Connect(t, sim, 1), make(chan error, 1)
 			signal := fmt.Sprintf("select %s(%d)::int", function, sleeper.PgConn().PID())
@@ -81,7 +80,7 @@ func TestSignalsToASession(t *testing.T) {
 // Optimistic locking by xmin: each node shows the same value, and of two updates that name it
 // only one finds the row.
 func TestXminAcrossNodes(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const version = "select xmin::text::int from doc where id = 1"
 		sim := simbed.Start(t, simnode.Config{InMemory: true})
 		first, second := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 1)

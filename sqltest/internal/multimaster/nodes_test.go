@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -15,7 +16,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // draws is how often work runs to see where it goes. Round robin needs only three.
@@ -83,7 +83,7 @@ func TestOtherServersAreRefused(t *testing.T) {
 			t.Helper()
 			var err error
 			// In real time the first statement waits less than a second for the other server's login.
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				_, err = openDB(t, "anywriter", nodes{addrs: []string{n.addrs[0], other}}.dsn()).Exec("select 1")
 			})
 			require.ErrorAs(t, err, new(*cluster.IdentityError))

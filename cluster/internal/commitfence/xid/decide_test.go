@@ -3,6 +3,7 @@ package xid
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -100,7 +101,7 @@ func TestExaminationMeasuresTheRoundTripAgain(t *testing.T) {
 }
 
 func TestStale(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = time.Millisecond
 		r := &Receipt{id: 42, server: examinedServer(), lsn: 500, received: time.Now()}
 		for range 3 {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -13,7 +14,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -176,7 +176,7 @@ func (m testRegistry) runWithConflicts(runs, percent, tenants int) (contended in
 
 func TestOnlyFrequentConflictsMakeTransactionsContended(t *testing.T) {
 	for _, tenants := range []int{1, 5, 1000} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			m := newTestRegistry()
 			assert.Zero(t, m.runWithConflicts(20_000, 8, tenants), "%d tenants", tenants)
 			assert.Greater(t, m.runWithConflicts(200, 50, tenants), 100, "%d tenants", tenants)
@@ -221,7 +221,7 @@ func TestRowJoinsStatements(t *testing.T) {
 }
 
 func TestEntriesExpire(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m, op := newTestRegistry(), opOf("update")
 		m.conflict(op, "")
 		time.Sleep(entryTTL - 1)

@@ -13,8 +13,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -41,7 +39,7 @@ func idle(t *testing.T, q *Queues) {
 // Everyone works as long as they like; they get their turns in the order in which
 // they came, one at a time, each exactly when the one before leaves.
 func TestFirstComeFirstServed(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		q := New(100, nil)
 		began := time.Now()
 		var running sync.WaitGroup
@@ -74,7 +72,7 @@ func TestFirstComeFirstServed(t *testing.T) {
 
 // Sixteen goroutines ask again and again: none gets two turns more than another.
 func TestFairness(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		q := New(100, nil)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second+time.Millisecond/2)
 		defer cancel()
@@ -105,7 +103,7 @@ func TestFairness(t *testing.T) {
 }
 
 func TestKeysAreApart(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		q := New(1, nil)
 		held := make([]*Turn, 1000)
 		for i := range held {
@@ -124,7 +122,7 @@ func TestKeysAreApart(t *testing.T) {
 }
 
 func TestQueueIsBounded(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		q := New(2, nil)
 		first := enter(t, q, "k")
 		var running sync.WaitGroup
@@ -146,7 +144,7 @@ func TestQueueIsBounded(t *testing.T) {
 
 // A waiter whose context ends leaves the queue at once and doesn't delay the others.
 func TestGivingUp(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		q := New(10, nil)
 		first := enter(t, q, "k")
 		var running sync.WaitGroup
@@ -197,7 +195,7 @@ func canceled() context.Context {
 // A turn that is granted in the moment in which its owner gives up goes on to the
 // next.
 func TestGrantedAndGivenUp(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		q := New(10, nil)
 		first := enter(t, q, "k")
 		s := &q.shards[0]
@@ -224,7 +222,7 @@ func TestGrantedAndGivenUp(t *testing.T) {
 // An operation is refused if its turn would come after its deadline. Without samples for the
 // estimate, no operation is refused.
 func TestDeadline(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		q := New(100, nil)
 		try := func(d time.Duration) error {
 			ctx, cancel := context.WithTimeout(t.Context(), d)
@@ -296,7 +294,7 @@ func TestEstimateNeedsEvidence(t *testing.T) {
 
 // One slow turn on an idle key doesn't cause the refusal of the waiters behind it.
 func TestOneSlowTurn(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		q := New(100, nil)
 		slow := enter(t, q, "k")
 		var running sync.WaitGroup
@@ -321,7 +319,7 @@ func TestOneSlowTurn(t *testing.T) {
 }
 
 func TestClosing(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		closing := make(chan struct{})
 		q := New(10, closing)
 		turn := enter(t, q, "k")

@@ -8,13 +8,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // withLimiter runs a test with a limiter in virtual time, and checks that it leaves the limiter unused.
 func withLimiter(t *testing.T, test func(t *testing.T, l *Limiter)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		q := New(1, nil)
 		test(t, q.NewLimiter(LimiterConfig{MaxLimit: func() int { return 8 }, SuccessesPerConflict: 4, MaxPause: time.Second}))
 		require.Equal(t, []int{0, 0}, []int{q.Stats().Keys, q.Stats().Waiting})

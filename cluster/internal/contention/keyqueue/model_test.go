@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 var seed = flag.Uint64("seed", 0, "seed of the random test; 0 draws one")
@@ -48,7 +46,7 @@ func TestModel(t *testing.T) {
 		if s == 0 {
 			s = rand.Uint64()
 		}
-		virtualtime.Test(t, func(t *testing.T) { runModel(t, s) })
+		synctest.Test(t, func(t *testing.T) { runModel(t, s) })
 	}
 }
 

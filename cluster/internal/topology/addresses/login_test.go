@@ -4,18 +4,17 @@ import (
 	"context"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // A dial that wants no session, such as a cancel request's, says nothing about how long a
 // server's logins take.
 func TestCancelRequestIsNoLogin(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const one = "10.0.0.1:1"
 		n := new(Resolver)
 		config := &pgconn.Config{Host: "bank.example", Port: 1}

@@ -4,11 +4,10 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // TestOrder takes random steps and looks after each whether the queue is what it
@@ -17,7 +16,7 @@ import (
 func TestOrder(t *testing.T) {
 	t.Logf("replay: go test ./cluster/internal/topology/admission -run TestOrder -admission.seed %d", *seed)
 	for run := range uint64(50) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			b := &bed{T: t, gate: withSlots(bedNodes, 2+8*int(run%2)), rng: rand.New(rand.NewPCG(*seed, run))}
 			for range 400 {
 				b.step()

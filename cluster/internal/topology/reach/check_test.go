@@ -7,12 +7,11 @@ import (
 	"net"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // TestCheck: one byte from the server proves that it lives, whatever it says; a
@@ -47,7 +46,7 @@ func TestCheck(t *testing.T) {
 		"TLS where possible": {"&sslmode=prefer", reads("N"), true, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				dsn := "postgres://u@h/db?connect_timeout=1" + c.dsn
 				if c.dsn == "" {
 					dsn += "&sslmode=disable"

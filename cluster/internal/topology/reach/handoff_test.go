@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -16,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // party is a prober and a pool of the same node. Its server accepts every login.
@@ -141,7 +141,7 @@ func TestOneOwner(t *testing.T) {
 }
 
 func TestOneCallerWaitsForTheProbe(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := meet(t)
 		conn, began := p.login(), time.Now()
 		p.Offer(conn)

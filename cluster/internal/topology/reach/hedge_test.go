@@ -6,12 +6,11 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -67,7 +66,7 @@ func TestConnect(t *testing.T) {
 		{2500 * time.Millisecond, 0, 3 * time.Second, refused, 4},
 		{time.Hour, 0, 10 * time.Second, context.DeadlineExceeded, 0},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			n := &network{began: time.Now(), heals: c.heals, takes: c.takes, err: c.err}
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
@@ -84,7 +83,7 @@ func TestConnect(t *testing.T) {
 
 // TestConnectCloses: of two that succeed at the same time one is closed.
 func TestConnectCloses(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n := &network{}
 		o := n.opener()
 		o.Open = func(_ context.Context, first bool) (int, error) {
@@ -104,7 +103,7 @@ func TestConnectCloses(t *testing.T) {
 
 // TestConnectWaits: while the server speaks, one login is enough.
 func TestConnectWaits(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n := &network{began: time.Now(), takes: 20 * time.Second}
 		o := n.opener()
 		o.LastActivity = func() time.Time { return time.Now().Add(-hedgeDelay / 2) }
@@ -116,7 +115,7 @@ func TestConnectWaits(t *testing.T) {
 
 // TestNoHedgeWithinExpectedDuration: where the last login took long, this one isn't taken for lost before.
 func TestNoHedgeWithinExpectedDuration(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n := &network{began: time.Now(), takes: 7 * time.Second}
 		o := n.opener()
 		o.ExpectedDuration = func() time.Duration { return 7 * time.Second }

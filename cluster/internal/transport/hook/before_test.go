@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -133,7 +134,7 @@ func TestSlowBeforeIsCalledAgain(t *testing.T) {
 		"all hang until a timeout": {[]response{{hangs, nil}, {hangs, nil}, {hangs, nil}}, 25 * time.Second, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var calls atomic.Int64
 				connector := Connector{Hooks: Hooks{Timeout: 25 * time.Second}}
 				connector.Before = func(ctx context.Context, config *pgx.ConnConfig) error {
@@ -164,7 +165,7 @@ func TestSlowBeforeIsCalledAgain(t *testing.T) {
 // A slow service of tokens must not get twice the load.
 func TestLoginsShareOneExtraCall(t *testing.T) {
 	const logins, callTime = 8, 25 * time.Second
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var running atomic.Int64
 		connector := Connector{Hooks: Hooks{Timeout: time.Minute, Before: func(ctx context.Context, _ *pgx.ConnConfig) error {
 			running.Add(1)

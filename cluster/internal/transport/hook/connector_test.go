@@ -6,14 +6,13 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // loginServer is a server in memory that lets clients in by their user's name.
@@ -67,7 +66,7 @@ func (d *loginServer) config(t *testing.T) *pgx.ConnConfig {
 // A credential that the server refuses is asked for once more, and Before is told
 // why; a dial that succeeds makes up for it.
 func TestConnectRefreshesOnce(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		door := &loginServer{letIn: map[string]bool{"second": true}, code: "28P01"}
 		var told []error
 		names := []string{"first", "second", "third", "fourth", "fifth"}
@@ -97,7 +96,7 @@ func TestConnectRefreshesOnce(t *testing.T) {
 
 // What isn't about the credential, and a Dialer without Before, refresh nothing.
 func TestConnectRefreshesNothingElse(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		before := func(context.Context, *pgx.ConnConfig) error { return nil }
 		for code, hooks := range map[string]Hooks{"53300": {Before: before}, "28P01": {}} {
 			door := &loginServer{code: code}
@@ -117,7 +116,7 @@ func TestConnectRefreshesNothingElse(t *testing.T) {
 
 // A pool's dials go through the hooks, and what becomes of them is noted.
 func TestPoolHooks(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		door := &loginServer{letIn: map[string]bool{"second": true}, code: "28000"}
 		user := "first"
 		var told []error
@@ -160,7 +159,7 @@ func TestPoolHooks(t *testing.T) {
 // Only a server's refusal of a dial is about the credential.
 func TestIsAuthError(t *testing.T) {
 	door := func(code string) (err error) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			_, err = (&Connector{}).Connect(t.Context(), (&loginServer{code: code}).config(t), nil)
 		})
 		return err
@@ -183,7 +182,7 @@ func TestWaitTrackerIsMonotonic(t *testing.T) {
 
 // Held tells until when Before was waited for, while it is and afterwards.
 func TestWaitTracker(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var none *WaitTracker
 		none.Begin()
 		none.End()

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -60,7 +59,7 @@ func TestHooks(t *testing.T) {
 
 // A hook has ten seconds, or what its caller leaves it.
 func TestHookTimeout(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		h := Hooks{After: func(ctx context.Context, _ *pgx.Conn) error {
 			<-ctx.Done()
 			return ctx.Err()

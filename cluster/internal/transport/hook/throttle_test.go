@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -12,7 +13,6 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/internal/engine"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // at gives a server another name.
@@ -30,7 +30,7 @@ func (d *loginServer) at(t *testing.T, host string) *pgx.ConnConfig {
 // Aurora DSQL refuses an expired token with 08006 too, which elsewhere is a lost
 // connection and says nothing about the credential.
 func TestRefusedToken(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		dsql, _ := engine.ByName("dsql")
 		for _, c := range []struct {
 			host      string
@@ -62,7 +62,7 @@ func TestRefusedToken(t *testing.T) {
 // Once a login was refused for coming too soon, all dials to the node wait for the
 // same time, and then go on; a dial without patience ends with the refusal.
 func TestLoginRateLimit(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &loginServer{letIn: map[string]bool{}, code: codeLoginRateExceeded}
 		before := func(context.Context, *pgx.ConnConfig) error { return nil }
 		limiter := dials.New(dials.Config{Now: func() int64 { return time.Now().UnixNano() }})

@@ -14,8 +14,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -106,7 +104,7 @@ func acquire(t *testing.T, p *Pool[int]) *Conn[int] {
 // inBubble runs a test in virtual time with a pool that is closed in the end.
 func inBubble(t *testing.T, s *server, change func(*Config[int]), test func(t *testing.T, p *Pool[int])) {
 	t.Helper()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := start(t, s, change)
 		test(t, p)
 		p.Close()
@@ -250,7 +248,7 @@ type key struct{}
 
 // Open sees the values of the context, and its end only if the pool is closed.
 func TestContextOfOpen(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		entered := make(chan context.Context, 1)
 		p := New(Config[int]{MaxConns: 1, Now: nanos, Destructor: func(int) {}, Constructor: func(ctx context.Context) (int, error) {
 			entered <- ctx
@@ -285,7 +283,7 @@ func TestContextOfOpen(t *testing.T) {
 
 // A dial that Close cuts short ends in ErrClosed: it says nothing of the node.
 func TestCloseCutsDials(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := start(t, &server{delay: time.Hour}, nil)
 		errs := make(chan error)
 		go func() { // ends with the pool
@@ -302,7 +300,7 @@ func TestCloseCutsDials(t *testing.T) {
 
 // Close waits for what is in use.
 func TestCloseWaits(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &server{linger: time.Second}
 		p := start(t, s, nil)
 		c, began := acquire(t, p), time.Now()
@@ -488,7 +486,7 @@ func TestRandom(t *testing.T) {
 // TestOpenEndsItsGoroutine: an Open that never returns, as that of a test whose hook
 // has called FailNow, takes no place and holds up neither its caller nor Close.
 func TestOpenEndsItsGoroutine(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := New(Config[int]{
 			MaxConns: 1, Now: func() int64 { return time.Now().UnixNano() }, MaxConnLifetime: time.Hour, MaxConnIdleTime: time.Hour, Destructor: func(int) {},
 			Constructor: func(context.Context) (int, error) {

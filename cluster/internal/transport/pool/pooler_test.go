@@ -103,7 +103,7 @@ func (s *pooler) work(t *testing.T, p *Pool[int], during time.Duration) int {
 // TestPoolerRotation: of two programs that want more sessions of a pooler than there are, the one
 // that comes later soon has as many as the first. One that is alone hardly notices.
 func TestPoolerRotation(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &pooler{sessions: make(chan struct{}, 20), given: make(map[int]bool)}
 		one, two := s.open(16), s.open(16)
 		defer one.Close()
@@ -155,7 +155,7 @@ func TestFullServerShortensIdleTime(t *testing.T) {
 // TestLatePoolerSession: a connection that gets its session after its caller has given up is
 // kept for the next operation.
 func TestLatePoolerSession(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &pooler{sessions: make(chan struct{}, 1), given: make(map[int]bool)}
 		p := s.open(16)
 		defer p.Close()
@@ -179,7 +179,7 @@ func TestLatePoolerSession(t *testing.T) {
 // TestOneWaits: an operation that waits for a session for long waits with one connection.
 // Each further one would take a session from other programs.
 func TestOneWaits(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &pooler{sessions: make(chan struct{}, 1), given: make(map[int]bool)}
 		p := s.open(16)
 		defer p.Close()
@@ -210,7 +210,7 @@ func TestPoolKeepsThePoolerSessionThatHasAnsweredLast(t *testing.T) {
 		"maintenance": {inUse: time.Second, idle: time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s := &pooler{sessions: make(chan struct{}, 2), given: make(map[int]bool)}
 				p := s.open(16)
 				defer p.Close()

@@ -3,15 +3,14 @@ package pool
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestUsageSaysWhyConnectionsWereClosed(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		now := func() int64 { return time.Now().UnixNano() }
 		p := New(Config[int]{
 			Constructor: func(context.Context) (int, error) { return 0, nil }, Destructor: func(int) {},

@@ -12,7 +12,6 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/health"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // slow is a transport whose Close takes its time.
@@ -53,7 +52,7 @@ func slowPipe(t *testing.T, takes time.Duration, deaf bool) (*Set, *Conn) {
 // reads, nor who closes the connection afterwards.
 func TestAbortDoesNotWaitForClose(t *testing.T) {
 	for _, deaf := range []bool{false, true} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			set, conn := slowPipe(t, time.Minute, deaf)
 			began := time.Now()
 			read := make(chan time.Duration)
@@ -86,7 +85,7 @@ func TestAbortDoesNotWaitForClose(t *testing.T) {
 
 // A deadline that pgx sets doesn't undo a cut.
 func TestAbortKeepsItsDeadline(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		set, conn := slowPipe(t, time.Minute, false)
 		require.NoError(t, conn.SetDeadline(time.Now().Add(time.Hour)))
 		set.AbortAll()
@@ -104,7 +103,7 @@ func TestAbortKeepsItsDeadline(t *testing.T) {
 
 // Close waits for the transport's, but not for long, and only once.
 func TestCloseTimeout(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		set, conn := slowPipe(t, closeTimeout/2, false)
 		began := time.Now()
 		require.NoError(t, conn.Close())
@@ -125,7 +124,7 @@ func TestCloseTimeout(t *testing.T) {
 // A cut releases who waits in Close, too: pgx may have begun to close what it found
 // broken.
 func TestAbortReleasesClose(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		set, conn := slowPipe(t, time.Minute, false)
 		began := time.Now()
 		closed := make(chan error)

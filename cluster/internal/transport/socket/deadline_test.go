@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // ignoresDeadlines accepts deadlines and ignores them.
@@ -29,7 +27,7 @@ func TestKernelSocketsAreNotWrapped(t *testing.T) {
 
 // A read timeout loses no data and leaves the connection usable.
 func TestEmulatedReadDeadline(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
 		conn := WithDeadlines(ignoresDeadlines{here})
 		began := time.Now()
@@ -57,7 +55,7 @@ func TestEmulatedReadDeadline(t *testing.T) {
 
 // An interrupted write counts in full, unless the transport reports its length.
 func TestEmulatedWriteDeadline(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
 		conn := WithDeadlines(here)
 		require.NoError(t, conn.SetDeadline(time.Now().Add(time.Second)))

@@ -14,7 +14,6 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/health"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // pipes returns a set whose dials succeed at once, with one end of a pipe.
@@ -30,7 +29,7 @@ func pipes(t *testing.T, maxDials int) *Set {
 }
 
 func TestDialRateLimit(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		set := pipes(t, 100)
 		dial := func() {
 			_, err := set.Dial(t.Context(), "tcp", "node")
@@ -70,7 +69,7 @@ func TestDialRateLimit(t *testing.T) {
 }
 
 func TestDialRateLimitIsInterruptible(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		set := pipes(t, 2)
 		set.limiter.SetRateLimit(1, 1)
 		_, err := set.Dial(t.Context(), "tcp", "node")

@@ -3,20 +3,20 @@ package compare
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestComparison(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Long)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg := Config{Nodes: 3, PromoteAfter: 3 * time.Second, EndpointDelay: 3 * time.Second, InMemory: true}
 		r, err := Run(t.Context(), cfg)
 		require.NoError(t, err)
@@ -45,7 +45,7 @@ func TestComparison(t *testing.T) {
 }
 
 func TestInterruptedComparison(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		began := time.Now()

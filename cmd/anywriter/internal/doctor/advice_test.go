@@ -6,6 +6,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/assert"
@@ -15,7 +16,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 const patient = "&acquire_timeout=60s&dial_timeout=60s&max_conns_per_node=4"
@@ -31,7 +31,7 @@ func execOn(t *testing.T, s *pgtest.Server, sql string) {
 // diagnoseServers examines real servers in virtual time. So the wait for their lag takes no real time.
 func diagnoseServers(t *testing.T, dsns ...string) (text string) {
 	t.Helper()
-	virtualtime.Test(t, func(t *testing.T) { text = diagnose(t, nil, dsns...) })
+	synctest.Test(t, func(t *testing.T) { text = diagnose(t, nil, dsns...) })
 	return text
 }
 
@@ -101,7 +101,7 @@ func TestExposedPasswordFile(t *testing.T) {
 	require.NoError(t, os.Chmod(file, 0o644))
 	t.Setenv("PGPASSWORD", "")
 	t.Setenv("PGPASSFILE", file)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		require.Regexp(t, "warning .*other users .* password file .*0600", diagnose(t, failing(syscall.ECONNREFUSED), "host=n1"))
 	})
 }

@@ -3,16 +3,16 @@ package doctor
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 func TestStatusAndDoctorNameAFarNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(t.Context(), simnode.Config{InMemory: true})
 		require.NoError(t, err)
 		defer sim.Close()

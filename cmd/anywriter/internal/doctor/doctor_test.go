@@ -9,6 +9,7 @@ import (
 	"net"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,7 +18,6 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -77,7 +77,7 @@ func TestNetworkProblems(t *testing.T) {
 			return nil, ctx.Err()
 		},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			require.Contains(t, diagnose(t, dial, "postgres://app@n1/db?sslmode=disable"), want)
 		})
 	}
@@ -90,7 +90,7 @@ func TestWindowsSocketErrors(t *testing.T) {
 		10051: "There is no route", // WSAENETUNREACH
 		10013: "doesn't allow",     // WSAEACCES
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			require.Contains(t, diagnose(t, failing(code), "postgres://app@n1/db?sslmode=disable"), want)
 		})
 	}
@@ -116,7 +116,7 @@ func TestClusterProblems(t *testing.T) {
 		}},
 		{"(?s)no majority.*No node takes writes", "", func(s *simnode.Sim) { s.Node(2).Kill(); s.Node(3).Kill() }},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim, err := simnode.Start(t.Context(), simnode.Config{InMemory: true})
 			require.NoError(t, err)
 			defer sim.Close()
@@ -129,7 +129,7 @@ func TestClusterProblems(t *testing.T) {
 
 // diagnoseWithStall examines three nodes. From some time on, the second sends nothing to its clients for a while.
 func diagnoseWithStall(t *testing.T, from, length time.Duration) (text string) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(2), time.Millisecond, 0)
 		require.NoError(t, err)
@@ -158,7 +158,7 @@ func TestNodeThatStaysSilentIsAProblem(t *testing.T) {
 }
 
 func TestNodesOfTwoClusters(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sims := map[string]*simnode.Sim{}
 		for i, addr := range []string{"a:5432", "b:5432"} {
 			sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 1, InMemory: true, Seed: uint64(i)})

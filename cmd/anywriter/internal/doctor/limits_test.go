@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -9,12 +10,11 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 func TestLimitsOfTheEngineAreNoted(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(t.Context(), simnode.Config{InMemory: true, SingleWriter: true, Aurora: true})
 		require.NoError(t, err)
 		defer sim.Close()
@@ -31,7 +31,7 @@ func TestLimitsOfTheEngineAreNoted(t *testing.T) {
 }
 
 func TestPlacementIsNoted(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(t.Context(), simnode.Config{InMemory: true})
 		require.NoError(t, err)
 		defer sim.Close()
@@ -47,7 +47,7 @@ func TestLimitsOfTheFenceOnDSQLAreNoted(t *testing.T) {
 }
 
 func TestNoSubscriptionsAreLookedUpOnDSQL(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &drivertest.Canned{End: func(sql string) string {
 			assert.NotRegexp(t, "pg_subscription|pg_database", sql)
 			return ""

@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -14,7 +15,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestStandbyThatStopsOrLags(t *testing.T) {
@@ -64,7 +64,7 @@ func TestPausedStandbyIsNamed(t *testing.T) {
 			}
 			return new(net.Dialer).DialContext(ctx, network, address)
 		}
-		virtualtime.Test(t, func(t *testing.T) { text = Examine(t.Context(), config, time.Minute).String() })
+		synctest.Test(t, func(t *testing.T) { text = Examine(t.Context(), config, time.Minute).String() })
 		return text
 	}
 	require.Contains(t, balanced(), "Problems: 0.")

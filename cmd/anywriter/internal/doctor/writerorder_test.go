@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -12,7 +13,6 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -32,7 +32,7 @@ func TestStatusAndDoctorNameWriterOrder(t *testing.T) {
 		{name: "no one writer", keys: "&balancer=p2c"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim, err := simnode.Start(t.Context(), simnode.Config{InMemory: true})
 				require.NoError(t, err)
 				defer sim.Close()
@@ -54,7 +54,7 @@ func TestStatusAndDoctorNameWriterOrder(t *testing.T) {
 }
 
 func TestDoctorWarnsOfAMissingStartTime(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(t.Context(), simnode.Config{InMemory: true})
 		require.NoError(t, err)
 		defer sim.Close()

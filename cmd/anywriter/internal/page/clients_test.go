@@ -3,18 +3,18 @@ package page
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
 func TestThePageShowsOtherClients(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t)
 		open := func(options string) *cluster.Cluster {
 			c, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{sim.DSN() + options}, DialFunc: sim.Dial})

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func pressed(switches *controls) (names []string) {
@@ -23,7 +22,7 @@ func pressed(switches *controls) (names []string) {
 }
 
 func TestSwitchesFollowFaultsBySQL(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t)
 		switches := newControls(Config{Sim: sim})
 		cfg, err := pgx.ParseConfig("postgres://postgres@" + sim.Node(1).Addr() + "?sslmode=disable")
@@ -77,7 +76,7 @@ func TestSwitchesFollowFaultsBySQL(t *testing.T) {
 }
 
 func TestDialsToAnUnreachableNodeAreNoConnections(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t)
 		c, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{sim.DSN()}, DialFunc: sim.Dial})
 		require.NoError(t, err)

@@ -3,6 +3,7 @@ package page
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -11,7 +12,6 @@ import (
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/replication"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -36,7 +36,7 @@ func TestHeadlineNamesAProblemOfRealServers(t *testing.T) {
 
 func TestTrialsOfCommitsLeaveOtherFaultsAlone(t *testing.T) {
 	for name, cfg := range map[string]simnode.Config{"several writers": {}, "one writer": {SingleWriter: true}, "DSQL": {DSQL: true}} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			cfg.InMemory = true
 			sim := drivertest.StartSim(t, cfg)
 			c, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{sim.DSN()}, DialFunc: sim.Dial})
@@ -63,7 +63,7 @@ func TestTrialsOfCommitsLeaveOtherFaultsAlone(t *testing.T) {
 }
 
 func TestTimeLineFollowsANodeFromStartToRemoval(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t)
 		addr, isListed := sim.Node(1).Addr(), true
 		r := recorder{config: Config{Sim: sim, Report: func(context.Context) status.Report {

@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -77,7 +78,7 @@ func TestCommitsThatWait(t *testing.T) {
 			return seen("a", 100, standby{"a", "sync", 100})
 		}},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
 			f := new(CommitWatcher).Await(ctx, primary(c.at), onePrimary)
@@ -98,7 +99,7 @@ func assertFinding(t *testing.T, name, want string, got []Finding) {
 
 // status --watch looks once for each report.
 func TestSeriesOfLooks(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		query := primary(func(e time.Duration) sample {
 			if e >= 4*time.Second {
 				return sample{Names: "a"}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -15,7 +16,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -68,7 +68,7 @@ type simulated struct {
 }
 
 func onSimulator(t *testing.T, config simnode.Config, keys string, test func(t *testing.T, s *simulated)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		config.InMemory, config.Latency, config.Seed = true, 100*time.Microsecond, 1
 		s := &simulated{Sim: drivertest.StartSim(t, config), t: t}
 		s.config = Config{Cluster: s.parse(s.DSN() + keys), Duration: 3 * time.Second, Timeout: 5 * time.Second}
@@ -343,7 +343,7 @@ func TestDropOutlastsSchemaConflictsAndCuts(t *testing.T) {
 
 func TestWrongPasswordIsTheOnlyCause(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: nodes, InMemory: true, Roles: map[string]string{"postgres": "secret"}})
 			require.NoError(t, err)
 			defer sim.Close()

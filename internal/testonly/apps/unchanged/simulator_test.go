@@ -2,20 +2,20 @@ package unchanged
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 // inVirtualTime runs a test on three simulated nodes.
 func inVirtualTime(t *testing.T, name string, test func(*testing.T, *testbed)) {
 	t.Run(name, func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
 			for _, n := range sim.Nodes() { // without it the requests of a burst wouldn't overlap
 				_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(n.Number()), 200*time.Microsecond, 50*time.Microsecond)

@@ -68,7 +68,7 @@ func (c *stallingConn) Close() error {
 // countResets runs work on one of three nodes, which stalls at the request with trigger, or else after
 // the work. It returns how many connections to that node the driver has closed with an RST.
 func countResets(t *testing.T, trigger string, work func(context.Context, *cluster.Conn) error) (resets int) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		network := &stallingNetwork{sim: sim, addr: sim.Nodes()[0].Addr()}
 		config, err := cluster.ParseConfig(drivertest.WithParams(sim.DSN(), "default_query_exec_mode=exec"))

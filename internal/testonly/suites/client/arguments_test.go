@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -18,7 +19,6 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -312,7 +312,7 @@ func copyLoops(pool *cluster.Cluster) map[string]func(ctx context.Context, work 
 }
 
 func TestCopyFromASourceOfAnEarlierAttempt(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, pool := openSimulated(t, "")
 		exec(t.Context(), t, pool, "create table copied (n int)")
 		for loop, run := range copyLoops(pool) {
@@ -369,7 +369,7 @@ func TestCopyFromASourceOfAnEarlierAttempt(t *testing.T) {
 
 // The rows of a COPY outside the transaction aren't rolled back with it, so none are missing.
 func TestCopyFromASourceThatAnEarlierAttemptHasCommitted(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, pool := openSimulated(t, "")
 		exec(t.Context(), t, pool, "create table copied (n int)")
 		_, err := sim.Fail(simnode.Statements("select 1234"), sqlstate.SerializationFailure, 1)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -60,7 +61,7 @@ func cannedPair(t *testing.T, end func(node int, sql string) string, picked func
 // same node, although the balancer's turn is the other's.
 func TestFreshConnectionSameNode(t *testing.T) {
 	drivertest.CheckGoroutines(t)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for _, code := range []string{"57P05", "25P03"} {
 			var armed atomic.Bool
 			var picks []string
@@ -95,7 +96,7 @@ func TestFreshConnectionSameNode(t *testing.T) {
 // middle of one.
 func TestFreshConnectionForWrites(t *testing.T) {
 	drivertest.CheckGoroutines(t)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for code, want := range map[string]driver.Outcome{
 			"57P05": driver.Committed, "25P03": driver.Committed, "25P04": driver.CommitSent,
 		} {
@@ -142,7 +143,7 @@ func TestFreshConnectionForWrites(t *testing.T) {
 // then may have met the same end.
 func TestFreshConnectionIsNew(t *testing.T) {
 	drivertest.CheckGoroutines(t)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var dials, budget atomic.Int64
 		server := &drivertest.Canned{ClusterID: "c", NodeID: "1", End: func(sql string) string {
 			if strings.Contains(sql, "7") && budget.Add(-1) == 0 {
@@ -180,7 +181,7 @@ func TestFreshConnectionIsNew(t *testing.T) {
 // A node that can't be picked any more isn't insisted on.
 func TestFreshConnectionGivesWay(t *testing.T) {
 	drivertest.CheckGoroutines(t)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var first atomic.Int64
 		first.Store(-1)
 		db := cannedPair(t, func(node int, sql string) string {
@@ -654,7 +655,7 @@ func TestReadOnlyByChoice(t *testing.T) {
 func TestReadOnlyNodeIsLeft(t *testing.T) {
 	t.Parallel()
 	nodes, dsn := drivertest.Servers(t, 2)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for _, s := range nodes {
 			control, err := sql.Open("pgx", s.DSN())
 			require.NoError(t, err)

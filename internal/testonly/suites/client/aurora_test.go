@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -15,7 +16,6 @@ import (
 	"github.com/anywriter/anywriter/internal/fence"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -30,7 +30,7 @@ const (
 // onSingleWriter runs a test in virtual time on a single writer that has the table t.
 func onSingleWriter(t *testing.T, aurora bool, test func(t *testing.T, sim *simnode.Sim)) {
 	t.Helper()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{
 			SingleWriter: true, Aurora: aurora, InMemory: true, PromoteAfter: auroraPromotion, EndpointDelay: auroraDNS,
 		})

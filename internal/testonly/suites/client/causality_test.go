@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -200,7 +201,7 @@ func TestErrBehindNamesTheLimitThatEndedTheWait(t *testing.T) {
 		{"&acquire_timeout=4s", 10 * time.Second, 4 * time.Second, true},
 		{"", time.Second / 2, time.Second / 2, false},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			db, err := sql.Open("anywriter", drivertest.Listed([]*pgtest.Server{primary, standby})+c.param)
 			require.NoError(t, err)
 			defer db.Close()

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -104,7 +105,7 @@ func TestForgottenConnections(t *testing.T) {
 		"all are reset": {syscall.ECONNRESET, 2}, "all are closed": {io.EOF, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db := openForgetful(t, c.how, "max_conns_per_node="+strconv.Itoa(c.conns))
 				defer func() { require.NoError(t, db.Close()) }()
 				_, err := db.ExecContext(t.Context(), "create table pauses (id int primary key)")
@@ -153,7 +154,7 @@ func TestForgottenConnections(t *testing.T) {
 // state goes on with another connection.
 func TestForgottenSession(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openForgetful(t, syscall.ECONNRESET)
 		defer func() { require.NoError(t, db.Close()) }()
 		_, err := db.ExecContext(t.Context(), "create table pauses (id int primary key)")
@@ -325,7 +326,7 @@ func TestTxConnOnAFullPoolWaitsAsLongAsBeginCould(t *testing.T) {
 		"deadline has passed":  {func(func()) { virtualtime.Sleep(2 * beginTimeout) }, busyFor},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				pool, held := openFullPool(t)
 				ctx, cancel := context.WithTimeout(t.Context(), beginTimeout)
 				defer cancel()
@@ -349,7 +350,7 @@ func TestTxConnOnAFullPoolWaitsAsLongAsBeginCould(t *testing.T) {
 }
 
 func TestTxConnIgnoresTheDeadlineOfAnEarlierBegin(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const beginTimeout = time.Second
 		pool, held := openFullPool(t)
 		ctx, cancel := context.WithTimeout(t.Context(), beginTimeout)
@@ -381,7 +382,7 @@ func openFullPool(t *testing.T) (*cluster.Cluster, *cluster.Conn) {
 
 // A deadline would make the call wait for a failover until then, and nothing can cancel Conn.
 func TestTxConnDoesNotWaitOutAnOutageForALongDeadline(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 		db := drivertest.OpenSim(t, sim, true)
 		defer db.Close()

@@ -20,6 +20,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -32,7 +33,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -84,7 +84,7 @@ func TestDialFuncGetsAnyHost(t *testing.T) {
 			"postgres://postgres@/postgres?sslmode=disable&host="+escaped,
 			"postgres://postgres@"+percentEncode(host)+"/postgres?sslmode=disable")
 	}
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := &recordingDialer{sim: drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})}
 		ways := map[string]func(dsn string) driver.Config{
 			"Config.DialFunc": func(dsn string) driver.Config { return driver.Config{DSNs: []string{dsn}, DialFunc: d.dial} },
@@ -136,7 +136,7 @@ func percentEncode(s string) string {
 // TestSetNodesWithDialFuncHost checks that SetNodes judges hosts by the cluster's DialFunc.
 func TestSetNodesWithDialFuncHost(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := &recordingDialer{sim: drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})}
 		const rest = " user=postgres sslmode=disable"
 		c, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{"host=shop:europe-west1:a" + rest}, DialFunc: d.dial})
@@ -151,7 +151,7 @@ func TestSetNodesWithDialFuncHost(t *testing.T) {
 // it, and that the error doesn't show it.
 func TestBadHostWithoutDialFunc(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for _, dsn := range []string{
 			"host=shop:europe-west1:main", "host=db1,shop/main", "host=shop:main keepalives_idle=5", "postgres://[shop::1::2]/db",
 		} {
@@ -180,7 +180,7 @@ func openWarnings(t *testing.T, config cluster.Config) (warnings []string) {
 }
 
 func TestListWhoseNamesDiffer(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const (
 			first     = "postgres://u:s3cret@n1/a"
 			both      = first + ";postgres://u:s3cret@n2/a"
@@ -231,7 +231,7 @@ func TestListWhoseNamesDiffer(t *testing.T) {
 }
 
 func TestListThatTheProgramHasChanged(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		config := drivertest.Config(t, "postgres://u@n1/a;postgres://u@n2/a?search_path=app")
 		require.Len(t, openWarnings(t, config), 1)
 		config.Nodes[0].Conn.RuntimeParams["search_path"] = "app"
@@ -244,7 +244,7 @@ func TestListWarnsOnceWithoutALogger(t *testing.T) {
 	var log bytes.Buffer
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 		one, other := sim.Node(1).Addr(), sim.Node(2).Addr()
 		list := strings.Replace(sim.DSN(), one+",", "", 1) + ";" + strings.Replace(sim.DSN(), ","+other, "", 1)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -20,7 +21,7 @@ const (
 )
 
 func TestUpsertIsPreparedAndNeedsNoReset(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &drivertest.Splitter{}
 		db := server.OpenAs(t, splitterDSN+"&max_conns_per_node=1", func(*driver.Config) {})
 		for range 10 {
@@ -34,7 +35,7 @@ func TestUpsertIsPreparedAndNeedsNoReset(t *testing.T) {
 }
 
 func TestLostUpsertInRunTxIsRetried(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &drivertest.Splitter{Fail: func(sql string, times int) string {
 			if sql == upsertRow && times == 1 {
 				return "EOF"
@@ -50,7 +51,7 @@ func TestLostUpsertInRunTxIsRetried(t *testing.T) {
 
 // XXA00 says that a transaction was committed, although its schema change has failed.
 func TestErrorOfCommittedWorkIsNeverBare(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		codes := map[string]string{addColumn: "XXA00"}
 		db := openSplitters(t, func(_, sql string) string { return codes[sql] }, "engine=cockroachdb", "errors=unwrapped")
 		_, err := db.Exec(addColumn)
@@ -60,7 +61,7 @@ func TestErrorOfCommittedWorkIsNeverBare(t *testing.T) {
 }
 
 func TestUseOnAConnLastsForItsCheckout(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server, warnings := &drivertest.Splitter{}, make(chan string, 10)
 		db := server.OpenAs(t, splitterDSN+"&max_conns_per_node=1", func(c *driver.Config) {
 			c.Events.Warned = func(text string) { warnings <- text }
@@ -85,7 +86,7 @@ func TestUseOnAConnLastsForItsCheckout(t *testing.T) {
 func TestChangefeedRowsComeAtOnce(t *testing.T) {
 	for _, mode := range drivertest.ExecModes {
 		for _, feed := range []string{"create changefeed for t", "experimental changefeed for t"} {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db := new(drivertest.Splitter).OpenAs(t, splitterDSN+"&default_query_exec_mode="+mode, func(*driver.Config) {})
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -98,7 +99,7 @@ func entryPoints(t *testing.T, sim *simnode.Sim) map[string]func(cluster.Config)
 }
 
 func withIdleSim(t *testing.T, test func(t *testing.T, sim *simnode.Sim)) {
-	virtualtime.Test(t, func(t *testing.T) { test(t, drivertest.StartSim(t, simnode.Config{InMemory: true})) })
+	synctest.Test(t, func(t *testing.T) { test(t, drivertest.StartSim(t, simnode.Config{InMemory: true})) })
 }
 
 func simConfig(t *testing.T, sim *simnode.Sim, params ...string) cluster.Config {

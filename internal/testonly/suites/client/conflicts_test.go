@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -334,7 +335,7 @@ func TestRaisedConflictsMoveWorkWithoutAKey(t *testing.T) {
 		drivertest.Control(t, s, `create function refuse() returns trigger language plpgsql
 			as $$ begin raise serialization_failure; end $$`)
 	}
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		keyFailures := 0
 		for _, s := range servers {
 			drivertest.Control(t, s, "create trigger refuse before update on t execute function refuse()")

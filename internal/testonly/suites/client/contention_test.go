@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -59,7 +60,7 @@ func (c unnamed) Read(p []byte) (int, error) {
 // Each program lists the nodes in another order.
 func inArena(t *testing.T, programs int, named bool, test func(t *testing.T, a *arena), params ...string) {
 	t.Helper()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 500 * time.Microsecond, Jitter: 500 * time.Microsecond})
 		a := &arena{T: t, sim: sim, deadline: 30 * time.Second}
 		for i := range programs {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -22,7 +23,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -142,7 +142,7 @@ func TestContextEndsAtEveryWait(t *testing.T) {
 
 // A call returns at its deadline, and the node stays up however many deadlines pass.
 func TestDeadlineIsNoFaultOfTheNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const timeout = 60 * time.Millisecond
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 		db := drivertest.OpenWith(t, sim.DSN(), func(c *driver.Config) { c.DialFunc = sim.Dial })
@@ -228,7 +228,7 @@ func forEachTunnel(t *testing.T, test func(t *testing.T, tn *tunnel, db *sql.DB)
 			tn.deadlineErr = errors.New("ssh: tcpChan: deadline not supported")
 		}
 		t.Run(fmt.Sprintf("error=%t,writeBlocks=%t,closeBlocks=%t", tn.deadlineErr != nil, tn.writeBlocks, tn.closeBlocks), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				tn.done = t.Context().Done()
 				tn.sim = drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: time.Millisecond})
 				config := drivertest.Config(t, tn.sim.DSN())
@@ -320,7 +320,7 @@ func TestNoDeadlinesSlowStatement(t *testing.T) {
 // the driver limits with a deadline.
 func TestNoDeadlinesSeveralAddresses(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 		tn := &tunnel{sim: sim, deadlineErr: errors.New("ssh: tcpChan: deadline not supported")}
 		config := drivertest.Config(t, "host=db.example user=postgres sslmode=disable")
@@ -380,7 +380,7 @@ func TestTransactionTimeouts(t *testing.T) {
 }
 
 func TestTransactionTimeoutInAStatement(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var runs atomic.Int64
 		db := cannedPair(t, func(_ int, sql string) string {
 			if !strings.Contains(sql, "7") {

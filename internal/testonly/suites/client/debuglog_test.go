@@ -87,7 +87,7 @@ func retriesOf(c *cluster.Cluster) (sum int) {
 // Each way to retry writes one record, as Stats and Retried count one, and shows nothing of the work.
 func TestRetriesAreLogged(t *testing.T) {
 	const write = "update ledger set n = length($1::text) + length('secret literal') where id = 1"
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
 		config, err := pgxpool.ParseConfig(sim.DSN())
 		require.NoError(t, err)

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -514,7 +515,7 @@ var (
 // items. No statement may be refused as unsupported.
 func onDSQL(t *testing.T, test func(t *testing.T, s *dsqlStandIn)) {
 	t.Helper()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &dsqlStandIn{sim: drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true}), version: "'PostgreSQL 16'", majorVersion: "1"}
 		t.Cleanup(s.running.Wait)
 		s.direct(t, `create role admin login; create role app login; create table items (id int primary key); alter table items owner to admin;

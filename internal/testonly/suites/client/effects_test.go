@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -21,7 +22,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -100,7 +100,7 @@ func otherWaysToCommit(t *testing.T, ctx context.Context, db *sql.DB) map[string
 func TestFunctionThatHasCommitted(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		runScript(t, server, "create table marks (id int)")
 		db := drivertest.OpenDSN(t, drivertest.WithParams(drivertest.Patient(server.DSN()), "conflict_affinity=off"))
 		pool := drivertest.ClusterOf(t, db)
@@ -595,7 +595,7 @@ func TestRetryAfterOverloadWithoutTheCatalog(t *testing.T) {
 // can show that the read hasn't written, so Retry waits for the server and then goes on.
 func TestRetryAfterReadAndRestart(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 		db := drivertest.OpenSim(t, sim, true)
 		defer db.Close()

@@ -24,7 +24,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -215,7 +214,7 @@ func TestPingOfLostConn(t *testing.T) {
 // TestListenAfterOpen adds and removes listeners and a logger of an open *sql.DB.
 func TestListenAfterOpen(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
 		db := drivertest.OpenSim(t, sim, true)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -263,7 +262,7 @@ func TestListenAfterOpen(t *testing.T) {
 // over the nodes; each function's is logged once, and other listeners are told.
 func TestListenersMayPanic(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
 		db := drivertest.OpenSim(t, sim, true)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -334,7 +333,7 @@ func TestOutcomesAddUp(t *testing.T) {
 	t.Parallel()
 	for name, params := range map[string][]string{"no fence": nil, "fence": {"commit_fence=table"}} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				t.Logf("replay: go test ./internal/testonly/suites/client -run TestOutcomesAddUp -outcomes.seed %d", *outcomeSeed)
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: *outcomeSeed, Latency: 200 * time.Microsecond})
 				if params != nil {

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -192,7 +193,7 @@ func TestFenceIgnoresCancellation(t *testing.T) {
 // TestFenceStaysUnknown holds that nothing is made up where the fence can't be
 // asked: the node is gone for longer than fence_resolve_timeout.
 func TestFenceStaysUnknown(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const untilCancel, resolveTimeout = 10 * time.Millisecond, 50 * time.Millisecond
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 		config := drivertest.Config(t, drivertest.WithParams(sim.DSN(), "commit_fence=table", "fence_resolve_timeout=50ms"))
@@ -443,7 +444,7 @@ func TestResolverWaitsForTheDeadline(t *testing.T) {
 		"the key is set":   {params: []string{"fence_resolve_timeout=2s"}, deadline: time.Minute, want: driver.CommitSent, took: 2 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 				config := drivertest.Config(t, drivertest.WithParams(sim.DSN(), append(c.params, "commit_fence=xid")...))
 				var backAt atomic.Int64
@@ -561,7 +562,7 @@ func TestServerInDoubt(t *testing.T) {
 	t.Parallel()
 	for _, w := range doubtWrites {
 		t.Run(w.name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 				db, counts := openDoubted(t, sim, 1, 1)
 				defer func() { require.NoError(t, db.Close()) }()
@@ -588,7 +589,7 @@ func TestServerInDoubtGivenUp(t *testing.T) {
 	t.Parallel()
 	for _, w := range doubtWrites {
 		t.Run(w.name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 				db, counts := openDoubted(t, sim, 1, 1)
 				defer func() { require.NoError(t, db.Close()) }()
@@ -632,7 +633,7 @@ func TestFencedCounterInDoubt(t *testing.T) {
 	var retried, committed int64
 	for _, seed := range drivertest.BankSeeds(t) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: seed, Latency: 200 * time.Microsecond, Jitter: 100 * time.Microsecond})
 				const counters, workers, rounds = 4, 6, 100
 				db, counts := openDoubted(t, sim, seed, counters)
@@ -857,7 +858,7 @@ func TestFenceInReadOnlyTransactions(t *testing.T) {
 // simulator, which has its own SHOW.
 func TestFenceInReadOnlyTransactionOnSimulator(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		db := openFenced(t, sim, true, 1, cluster.EventListener{})
 		defer func() { require.NoError(t, db.Close()) }()
@@ -1195,7 +1196,7 @@ func TestPurgeUnderLoad(t *testing.T) {
 func TestPurgeUnderLoadOnSimulator(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Long)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 		// database/sql closes a statement under the mutex of a handle that somebody
 		// else is using then, and waiting for a mutex stops virtual time.

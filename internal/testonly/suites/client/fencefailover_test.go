@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -23,7 +24,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 	"github.com/anywriter/anywriter/sqltest/workload"
@@ -47,7 +47,7 @@ func openFenced(t *testing.T, sim *simnode.Sim, inMemory bool, seed uint64, even
 // after their commit point.
 func TestFenceOnSimulator(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 		db := openFenced(t, sim, true, 1, cluster.EventListener{})
 		defer func() { require.NoError(t, db.Close()) }()
@@ -86,7 +86,7 @@ func TestFenceOnSimulator(t *testing.T) {
 // it: none stays unknown, and each is resolved within half a second.
 func TestFenceWhenOriginDies(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 500 * time.Microsecond, Jitter: 200 * time.Microsecond})
 		var mu sync.Mutex
 		var slowest time.Duration
@@ -148,7 +148,7 @@ func TestFencedCounter(t *testing.T) {
 	t.Parallel()
 	for _, seed := range drivertest.BankSeeds(t) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: seed, Latency: 200 * time.Microsecond, Jitter: 100 * time.Microsecond})
 				db := openFenced(t, sim, true, seed, cluster.EventListener{})
 				defer func() { require.NoError(t, db.Close()) }()
@@ -217,7 +217,7 @@ func (c *silenced) Write(b []byte) (int, error) {
 // first: others are asked within fence_resolve_timeout, and nothing stays unknown.
 func TestFenceOnSilentConnection(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 		cfg, err := driver.ParseConfig(drivertest.WithParams(sim.DSN(), "commit_fence=table"))
 		require.NoError(t, err)
@@ -630,7 +630,7 @@ func TestFenceByIDWhenOriginFails(t *testing.T) {
 	t.Parallel()
 	for name, fault := range map[string]func(*simnode.Node) simnode.Undo{"kill": (*simnode.Node).Kill, "freeze": (*simnode.Node).Freeze} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) { failOrigins(t, fault) })
+			synctest.Test(t, func(t *testing.T) { failOrigins(t, fault) })
 		})
 	}
 }

@@ -48,7 +48,7 @@ type graceBed struct {
 }
 
 func onGraceBed(t *testing.T, params string, edit func(*driver.Config), test func(b graceBed)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: 1, Nodes: 1})
 		db := drivertest.OpenWith(t, drivertest.WithParams(sim.DSN(), "min_idle=0", params), func(config *driver.Config) {
 			config.DialFunc = sim.Dial

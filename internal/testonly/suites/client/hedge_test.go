@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -39,7 +40,7 @@ type readBed struct {
 }
 
 func onReadBed(t *testing.T, params string, edit func(*pgx.ConnConfig), test func(b readBed)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: 1, Mode: simnode.Eventual})
 		for _, n := range sim.Nodes() {
 			_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(n.Number()), 500*time.Microsecond, 0)
@@ -446,7 +447,7 @@ type timeTravelServer struct {
 
 func onTimeTravelServer(t *testing.T, engine, keys string, test func(t *testing.T, s *timeTravelServer, db *sql.DB)) {
 	t.Run(engine+" "+keys, func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := &timeTravelServer{engine: engine}
 			t.Cleanup(s.sessions.Wait) // after db is closed
 			db := drivertest.OpenWith(t, "postgres://u@one:1,two:1/db?sslmode=disable&"+keys, func(c *driver.Config) { c.DialFunc = s.dial })

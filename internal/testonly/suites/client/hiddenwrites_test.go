@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -624,7 +625,7 @@ func TestOwnFunctionWithALaterName(t *testing.T) {
 
 // A node that hasn't answered may be a writer of an older version.
 func TestLaterFunctionWaitsForEveryNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, ServerVersion: 16})
 		restart := sim.Node(3).Kill()
 		db := drivertest.OpenSim(t, sim, true)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -37,7 +38,7 @@ type listenerFixture struct {
 
 func inListenerFixture(t *testing.T, name string, config simnode.Config, test func(*testing.T, *listenerFixture)) {
 	t.Run(name, func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			config.InMemory, config.Latency = true, 100*time.Microsecond
 			f := &listenerFixture{sim: drivertest.StartSim(t, config), warnings: make(chan string, 1000)}
 			f.open(t, f.sim.DSN())

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -99,7 +100,7 @@ func TestUnsentStatementAfterPartialCommit(t *testing.T) {
 		"rewriter fails, nothing committed":          {write, failRewrite, errRewrite, cluster.NotSent},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 				var failed []cluster.Outcome
 				db := openFenced(t, sim, true, 1, cluster.EventListener{Attempted: func(_ context.Context, a cluster.AttemptEvent) {
@@ -692,7 +693,7 @@ func TestEarlyCommitOnCockroachDB(t *testing.T) {
 }
 
 func TestRollbackAfterEarlyCommit(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		tx, err := new(drivertest.Splitter).Open(t).Begin()
 		require.NoError(t, err)
 		for _, text := range []string{"savepoint cockroach_restart", "insert a", earlyCommits[0]} {
@@ -706,7 +707,7 @@ func TestRollbackAfterEarlyCommit(t *testing.T) {
 
 // Which RELEASE commits depends on the engine and on the setting force_savepoint_restart.
 func TestReleaseOfOtherSavepoints(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for name, c := range map[string]struct {
 			param, set, savepoint string
 			calls                 int
@@ -766,7 +767,7 @@ func runTexts(t *testing.T, db *sql.DB, texts ...string) (calls int, err error) 
 // CockroachDB commits the open transaction when it parses a schema change, so also when the
 // statement is only described.
 func TestSchemaChangeFailsWhileDescribed(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const create = "create table b as select $1"
 		for _, code := range []string{"40001", "42P01", "EOF"} {
 			server := &drivertest.Splitter{FailsAtParse: true, Fail: func(sql string, _ int) string {
@@ -783,7 +784,7 @@ func TestSchemaChangeFailsWhileDescribed(t *testing.T) {
 }
 
 func TestRollbackAsTextAfterSchemaChange(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := new(drivertest.Splitter)
 		_, err := runTexts(t, server.Open(t), "insert a", "create b", "rollback")
 		assert.Equal(t, []string{"insert a", "create b"}, server.Rows())
@@ -793,7 +794,7 @@ func TestRollbackAsTextAfterSchemaChange(t *testing.T) {
 
 // A plain sql.Tx doesn't report either that nothing was committed.
 func TestTxWithSchemaChange(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &drivertest.Splitter{Fail: once("insert c", "40001")}
 		db := server.Open(t)
 		begin := func(texts ...string) *sql.Tx {
@@ -824,7 +825,7 @@ func TestTxWithSchemaChange(t *testing.T) {
 // A commit of which only the schema change failed counts as committed, and its error
 // says so.
 func TestFailedSchemaChange(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &drivertest.Splitter{KeepsWhole: true, Fail: once("commit", "XXA00")}
 		_, err := runTexts(t, server.Open(t), "insert a", "create b")
 		var op *driver.OpError
@@ -837,7 +838,7 @@ func TestFailedSchemaChange(t *testing.T) {
 // A node of Spock that refuses a write without a code leaves the write set, and the
 // statement goes to another one.
 func TestWriteRefusedWithoutCode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &drivertest.Splitter{Fail: once("insert a", "spock_ropost_parse_analyze")}
 		var closed atomic.Int32 // counted as it happens: the server tells the next probe that it takes writes
 		db := server.OpenAs(t, "postgres://u@one:1,two:1/db?sslmode=disable&engine=spock&probe_interval=1m", func(c *driver.Config) {
@@ -857,7 +858,7 @@ func TestWriteRefusedWithoutCode(t *testing.T) {
 // The same holds where the connection breaks: during the schema change, after which
 // nothing more is known of it, and after it, even if only a read was under way.
 func TestSchemaChangeLosesConnection(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for lost, rows := range map[string][]string{
 			"create b": {"insert a"}, "select c": {"insert a", "create b"}, "insert d": {"insert a", "create b"},
 		} {
@@ -878,7 +879,7 @@ func TestSchemaChangeLosesConnection(t *testing.T) {
 // Several commands in one text are one transaction, which a schema change among them
 // divides too, so that the text isn't sent again.
 func TestSchemaChangeAmongSeveral(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &drivertest.Splitter{Fail: once("insert c", "40001")}
 		db := server.Open(t)
 		_, err := db.ExecContext(t.Context(), "insert a; create b; insert c")
@@ -890,7 +891,7 @@ func TestSchemaChangeAmongSeveral(t *testing.T) {
 
 // Retry, whose function has a transaction of its own, doesn't repeat it either.
 func TestRetryWithSchemaChange(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &drivertest.Splitter{Fail: once("insert c", "40001")}
 		db := server.Open(t)
 		calls := 0
@@ -932,7 +933,7 @@ func TestRunTxWithSchemaChange(t *testing.T) {
 		"the change fails at last": {&drivertest.Splitter{KeepsWhole: true, Fail: once("commit", "XXA00")}, 1, all, driver.Committed},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db := c.server.Open(t)
 				calls, err := runTexts(t, db, all...)
 				require.Equal(t, c.calls, calls, "%v", err)
@@ -959,7 +960,7 @@ func TestSchemaChangeFirst(t *testing.T) {
 		"the change itself fails": {once("create a", "40001"), 2, []string{"create a", "insert b", "insert c"}, driver.Committed},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				server := &drivertest.Splitter{Fail: c.fail}
 				db := server.Open(t)
 				calls, err := runTexts(t, db, "create a", "insert b", "insert c")
@@ -974,7 +975,7 @@ func TestSchemaChangeFirst(t *testing.T) {
 // An error without a known cause, which CockroachDB reports with XXUUU, is the
 // statement's own: no breaker opens, however often it comes.
 func TestUncategorizedError(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &drivertest.Splitter{Fail: func(sql string, _ int) string {
 			if sql == "insert a" {
 				return "XXUUU"

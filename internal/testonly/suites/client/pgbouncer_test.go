@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -21,7 +22,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -242,7 +242,7 @@ func occupy(t *testing.T, b *pgtest.Bouncer, conn *sql.Conn) (release func()) {
 // Behind a pooler that leaves a client its session everything of it works.
 func TestSessionStaysBehindBouncer(t *testing.T) {
 	b := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "session"}})
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for _, mode := range drivertest.ExecModes {
 			db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "max_conns_per_node=2", "default_query_exec_mode="+mode))
 			conn, err := db.Conn(t.Context())
@@ -295,7 +295,7 @@ func TestNeighboursNamesStay(t *testing.T) {
 // PgBouncer's console answers none of the driver's own queries, so the error names the remedy.
 func TestBouncerConsoleNeedsPgx(t *testing.T) {
 	bouncer := startBouncer(t, "session")
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		dsn := "postgres://postgres@" + bouncer.Addr() + "/pgbouncer?sslmode=disable&default_query_exec_mode=simple_protocol"
 		var version string
 		for _, params := range []string{"", "&engine=postgres", "&target_session_attrs=read-write"} {
@@ -346,7 +346,7 @@ func (c unserved) Write(b []byte) (int, error) {
 func TestPoolerEndsNewConnections(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	b := startBouncer(t, "session")
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var rude atomic.Bool
 		var logins atomic.Int64
 		db := drivertest.OpenWith(t, drivertest.WithParams(b.DSN(), "min_idle=0"), func(c *driver.Config) {
@@ -428,7 +428,7 @@ func (s smallProcess) Read(b []byte) (int, error) {
 // process ID. The pooler is recognised even if that happens at the first login.
 func TestPoolerWithSmallProcessID(t *testing.T) {
 	b := startBouncerOf(t, "transaction", 1)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		neighbour, err := sql.Open("pgx", b.DSN())
 		require.NoError(t, err)
 		defer neighbour.Close()
@@ -464,7 +464,7 @@ func TestPoolerWaitTimeout(t *testing.T) {
 	} {
 		bouncer := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "1"}})
 		dsn := drivertest.WithParams(drivertest.Patient(bouncer.DSN()), "default_query_exec_mode="+name, "probe_interval=1m", "retry_max_attempts=1")
-		virtualtime.Test(t, func(t *testing.T) { // after an idle second, a ping would precede the statement
+		synctest.Test(t, func(t *testing.T) { // after an idle second, a ping would precede the statement
 			holder, waiter := drivertest.OpenDSN(t, dsn), drivertest.OpenDSN(t, dsn)
 			require.NoError(t, errorOnly(holder.Exec("select 1")))
 			conn, err := waiter.Conn(t.Context())

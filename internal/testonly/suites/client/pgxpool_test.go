@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -71,7 +72,7 @@ func TestPgxpoolConfigReachesEveryNode(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Database: "bank", Roles: map[string]string{"postgres": "secret"}})
 				tracer := &queryCounter{sql: "select concat_ws(' ', current_database(), current_setting('application_name'), " +
 					"current_setting('app.before'), current_setting('app.after'), pg_typeof($1))"}
@@ -120,7 +121,7 @@ func addressesOfSim(sim *simnode.Sim) string {
 }
 
 func TestPgxpoolBuiltFromEmptyName(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		servers, err := pgx.ParseConfig(sim.DSN())
 		require.NoError(t, err)
@@ -218,7 +219,7 @@ func TestPgxpoolFallbackGetsNoWorkOfStalledHost(t *testing.T) {
 }
 
 func TestPgxpoolRunTxRetries(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		pool := openWithPoolConfig(t, sim.DSN(), func(c *pgxpool.Config) { dialInMemory(c, sim) })
 		_, err := pool.Exec(t.Context(), "create table t (i int)")
@@ -237,7 +238,7 @@ func TestPgxpoolRunTxRetries(t *testing.T) {
 
 // The guide gives these figures.
 func TestStatOfFullPrimary(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true})
 		pool := openWithPoolConfig(t, sim.DSN(), func(c *pgxpool.Config) {
 			dialInMemory(c, sim)
@@ -316,7 +317,7 @@ func TestPgxpoolTLS(t *testing.T) {
 		}, []string{"tls /CN=postgres", "tls /CN=postgres"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				dsn := "postgres://postgres@" + strings.Join(addrs[:c.hosts], ",") + "/postgres?engine=independent&" + c.params
 				pool := openWithPoolConfig(t, strings.TrimSuffix(dsn, "&"), func(config *pgxpool.Config) {
 					config.ConnConfig.LookupFunc = func(context.Context, string) ([]string, error) { return []string{"127.0.0.1"}, nil }
@@ -337,7 +338,7 @@ func TestPgxpoolTLS(t *testing.T) {
 }
 
 func TestPgxpoolIdleTimeOfZeroKeepsConnectionsBetweenCalls(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1})
 		var logins atomic.Int64
 		pool := openWithPoolConfig(t, sim.DSN(), func(c *pgxpool.Config) {
@@ -373,7 +374,7 @@ func TestPgxpoolMinimumKeepsALockUntilTheLifetime(t *testing.T) {
 			if c.heldFor == time.Hour {
 				longtest.SkipBelow(t, longtest.Full)
 			}
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1})
 				open := func() *pgxpool.Pool {
 					return openWithPoolConfig(t, drivertest.WithParams(sim.DSN(), "probe_interval=5s"), func(config *pgxpool.Config) {

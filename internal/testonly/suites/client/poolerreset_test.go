@@ -73,7 +73,7 @@ func TestResetKeepsTheLoginsSettingsBehindBouncer(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			b := startBouncer(t, mode)
 			for _, login := range logins {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), oneQuietConn, login))
 					for name, cause := range resetCauses() {
 						cause(t, db)
@@ -87,7 +87,7 @@ func TestResetKeepsTheLoginsSettingsBehindBouncer(t *testing.T) {
 
 func TestHookFindsTheLoginsSettingsBehindBouncer(t *testing.T) {
 	b := startBouncer(t, "session")
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var zones []string
 		db := drivertest.OpenWith(t, drivertest.WithParams(b.DSN(), oneQuietConn, "timezone=Asia/Tokyo"), func(c *driver.Config) {
 			c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
@@ -159,7 +159,7 @@ func TestResetImposesNoFormerDefault(t *testing.T) {
 	b := server.Bouncer(t, pgtest.BouncerOptions{
 		Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "1", "ignore_startup_parameters": "search_path"},
 	})
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), oneQuietConn, "search_path=v1"))
 		neighbour := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), oneQuietConn))
 		require.Equal(t, "v1", valueIn[string](t, db, "show search_path"))
@@ -184,7 +184,7 @@ func TestResetKeepsTheLoginsSettingsIfTheirListIsRefused(t *testing.T) {
 		Settings: map[string]string{"ignore_startup_parameters": "search_path", "server_reset_query": ""},
 		Users:    []string{"app"}, ConnectQuery: "set search_path = mine",
 	})
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), oneQuietConn, "user=app", "search_path=mine"))
 		onConn(t, db, "set search_path = other")
 		require.Equal(t, "app mine", valueIn[string](t, db, "select current_user || ' ' || current_setting('search_path')"))

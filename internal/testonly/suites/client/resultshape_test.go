@@ -6,12 +6,12 @@ import (
 	"context"
 	"database/sql"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // shapeCase is a text whose columns are fixed by something else.
@@ -76,7 +76,7 @@ func TestResultsChangeBehindBouncer(t *testing.T) {
 			continue // a name belongs to one server session
 		}
 		t.Run(c.name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "max_conns_per_node=1"))
 				for i := range 9 {
 					checkShape(t, db, c, i*2%3)
@@ -127,7 +127,7 @@ func checkShape(t *testing.T, db *sql.DB, c shapeCase, round int) {
 // A server that sends a row with another number of values than it has described gets
 // an error, and the connection goes on.
 func TestRowThatDoesntFit(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &drivertest.Canned{ClusterID: "1", NodeID: "1", Rows: map[string][][]byte{
 			"select narrow": {}, "select wide": {{0, 0, 0, 7}, {0, 0, 0, 7}},
 		}}
@@ -159,7 +159,7 @@ func TestColumnsChangeBehindBouncer(t *testing.T) {
 		"'pg_class'::regclass": "pg_class", "'12:30+02'::timetz": "12:30:00+02", "(select c from pg_class c limit 0)": "",
 	} {
 		t.Run(value, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) { // after a slow response, the pool would rotate its connection
+			synctest.Test(t, func(t *testing.T) { // after a slow response, the pool would rotate its connection
 				db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "max_conns_per_node=1"))
 				exec := func(text string) {
 					_, err := db.ExecContext(t.Context(), text)

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -80,7 +81,7 @@ func (c proxiedConn) Read(p []byte) (int, error) {
 }
 
 func behindImpatientProxy(t *testing.T, params string, test func(p *impatientProxy)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := &impatientProxy{T: t, sim: drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: 1, Latency: 500 * time.Microsecond})}
 		config := drivertest.Config(t, drivertest.WithParams(p.sim.DSN(), params))
 		config.Seed = 1
@@ -390,7 +391,7 @@ type failoverBed struct {
 }
 
 func withReplica(t *testing.T, promoteAfter time.Duration, params string, test func(*failoverBed)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, SingleWriter: true, InMemory: true, PromoteAfter: promoteAfter})
 		b := &failoverBed{T: t, sim: sim}
 		b.db = b.open(drivertest.WithParams(sim.DSN(), params))

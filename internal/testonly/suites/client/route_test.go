@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -24,7 +25,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -110,7 +110,7 @@ func (p preferNode) Pick(v *balancer.View, r balancer.Request) int {
 // Without a named balancer, the seed of a simulated cluster chooses the nodes.
 func TestPickerChoosesTheNode(t *testing.T) {
 	for _, seed := range []uint64{0, 7} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: seed})
 			r := openWithPicker(t, sim, preferNode{sim.Node(2).Addr()})
 			require.Equal(t, "222222222", r.nodes(9), "seed %d", seed)
@@ -128,7 +128,7 @@ func TestPickerChoosesTheNode(t *testing.T) {
 
 // Without a named balancer, one node of a mesh gets all work.
 func TestPickerIsOfferedAllNodesOfAMesh(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		nodes := openWithPicker(t, sim, balancer.RoundRobin{}, "engine=mesh").nodes(9)
 		for _, node := range []string{"1", "2", "3"} {
@@ -141,7 +141,7 @@ func TestPickerIsOfferedAllNodesOfAMesh(t *testing.T) {
 func TestPickerIsOfferedCitusWorkers(t *testing.T) {
 	t.Parallel()
 	servers := citusNodes(t, 2, true)
-	virtualtime.Test(t, func(t *testing.T) { // a slow login would lead to the coordinator
+	synctest.Test(t, func(t *testing.T) { // a slow login would lead to the coordinator
 		db := drivertest.OpenWith(t, drivertest.Listed(servers), func(cfg *driver.Config) {
 			cfg.Picker = preferNode{servers[1].Addr()}
 		})
@@ -156,7 +156,7 @@ func TestPickerIsOfferedCitusWorkers(t *testing.T) {
 }
 
 func TestPickerSeesWeightsAndZones(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		r := openWithPicker(t, sim, pickerFunc(func(v *balancer.View, r balancer.Request) int {
 			for i, c := range v.Available(r) {
@@ -172,7 +172,7 @@ func TestPickerSeesWeightsAndZones(t *testing.T) {
 }
 
 func TestPickerIsNotCalledForAKey(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		r := openWithPicker(t, sim, preferNode{sim.Node(2).Addr()})
 		used := map[string]bool{}
@@ -186,7 +186,7 @@ func TestPickerIsNotCalledForAKey(t *testing.T) {
 }
 
 func TestPickerIsOfferedAtLeastOneNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		var offeredNone atomic.Bool
 		r := openWithPicker(t, sim, pickerFunc(func(v *balancer.View, r balancer.Request) int {
@@ -218,7 +218,7 @@ func TestP2CReplacesAnUnusablePick(t *testing.T) {
 		"panic":        {func(*balancer.View, balancer.Request) int { panic("boom") }, "panicked: boom"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				r := openWithPicker(t, drivertest.StartSim(t, simnode.Config{InMemory: true}), c.picker)
 				nodes := r.nodes(40)
 				for _, node := range []string{"1", "2", "3"} {
@@ -255,7 +255,7 @@ func TestPickerCannotChooseANodeThatWasNotOffered(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 				r := openWithPicker(t, sim, alwaysPick(0), "max_conns_per_node=2")
 				require.Equal(t, "111", r.nodes(3))
@@ -268,7 +268,7 @@ func TestPickerCannotChooseANodeThatWasNotOffered(t *testing.T) {
 }
 
 func TestPickerConflictsWithTheBalancerKey(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const dsn = "postgres://app@127.0.0.1:1/db"
 		for _, name := range []string{"p2c", "random"} {
 			parsed, err := cluster.ParseConfig(dsn + "?balancer=" + name)
@@ -287,7 +287,7 @@ func TestPickerConflictsWithTheBalancerKey(t *testing.T) {
 }
 
 func TestSetNodesKeepsThePicker(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		r := openWithPicker(t, sim, preferNode{sim.Node(2).Addr()})
 		next := drivertest.Config(t, drivertest.Patient(sim.DSN()))
@@ -547,7 +547,7 @@ func TestFunctionsThatOnlyAPrimaryRuns(t *testing.T) {
 	primary := pgtest.Start(t, pgtest.Options{})
 	require.NoError(t, errorOnly(drivertest.OpenDSN(t, primary.DSN()).Exec(hiddenWrites)))
 	standby := primary.Standby(t)
-	virtualtime.Test(t, func(t *testing.T) { // a slow standby would lose its reads to the primary
+	synctest.Test(t, func(t *testing.T) { // a slow standby would lose its reads to the primary
 		db, log := drivertest.OpenRoles(t, drivertest.Listed([]*pgtest.Server{primary, standby}, "read_from=prefer_replicas", "probe_interval=1m"))
 		require.Eventually(t, func() bool {
 			nodes := drivertest.ClusterOf(t, db).Stats().Nodes

@@ -18,7 +18,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -65,7 +64,7 @@ func count(t *testing.T, c *cluster.Cluster) int {
 // allowed, and then calls fn with its number.
 func inLedger(t *testing.T, params string, test func(t *testing.T, l *native)) {
 	t.Helper()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := &native{t: t}
 		l.sim, l.c = openSimulated(t, params)
 		exec(t.Context(), t, l.c, "create table ledger (id int primary key, n int); insert into ledger values (1, 0)")
@@ -296,7 +295,7 @@ func TestRunTxAttemptTimeout(t *testing.T) {
 
 // Retry without any transaction knows no cluster, and works all the same.
 func TestRetryWithoutTransaction(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		runs := 0
 		opts := &cluster.RetryOptions{AttemptTimeout: time.Second, MaxElapsed: 10 * time.Second}

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -60,7 +61,7 @@ func nodesInUse(t *testing.T, db *sql.DB) map[string]string {
 }
 
 func TestNewColumnCanBeUsedAtOnce(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openSplitters(t, new(laggingCatalog).fail, "engine=yugabyte")
 		require.NoError(t, errorOnly(db.Exec(addColumn)))
 		var users sync.WaitGroup
@@ -82,7 +83,7 @@ func TestNewColumnCanBeUsedAtOnce(t *testing.T) {
 // Behind a wrapper that hides the checkouts, a handle keeps its connection from one call to the next.
 func TestNewColumnCanBeUsedBehindAWrapper(t *testing.T) {
 	for _, wrapper := range drivertest.Wrappers() {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			config := drivertest.Config(t, drivertest.WithParams(splittersDSN, "engine=yugabyte"))
 			config.DialFunc = dialSplitters(t, new(laggingCatalog).fail)
 			connector := driver.NewConnector(config)
@@ -118,7 +119,7 @@ func TestWhichSchemaChangesAttractWork(t *testing.T) {
 		{"yugabyte", []string{"select 1 into temp s", "drop table s"}, 3},
 		{"cockroachdb", []string{addColumn}, 3},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			db := openSplitters(t, new(laggingCatalog).fail, "engine="+c.engine, "balancer=round_robin")
 			conn, err := db.Conn(t.Context())
 			require.NoError(t, err)
@@ -138,7 +139,7 @@ func TestWhichSchemaChangesAttractWork(t *testing.T) {
 
 // With transactional DDL, the other nodes learn of a change only after its commit.
 func TestSchemaChangeAttractsWorkAfterItsCommit(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		catalog := new(laggingCatalog)
 		db := openSplitters(t, catalog.fail, "engine=yugabyte", "balancer=round_robin")
 		require.NoError(t, driver.RunTx(t.Context(), db, nil, func(ctx context.Context, tx *sql.Tx) error {
@@ -155,7 +156,7 @@ func TestSchemaChangeAttractsWorkAfterItsCommit(t *testing.T) {
 }
 
 func TestSchemaChangesNodeIsOnlyPreferred(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		catalog := new(laggingCatalog)
 		db := openSplitters(t, catalog.fail, "engine=yugabyte", "max_conns_per_node=1")
 		require.NoError(t, errorOnly(db.ExecContext(driver.WithNode(t.Context(), "a:1"), addColumn)))

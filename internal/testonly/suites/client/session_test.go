@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -24,7 +25,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -34,7 +34,7 @@ func TestAffinity(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	_, dsn := drivertest.Servers(t, 3)
-	virtualtime.Test(t, func(t *testing.T) { // a late probe or a slow login would shift the shares
+	synctest.Test(t, func(t *testing.T) { // a late probe or a slow login would shift the shares
 		db := drivertest.OpenDSN(t, dsn+"&balancer=round_robin")
 		db.SetMaxOpenConns(1)
 		ctx := context.Background()
@@ -817,7 +817,7 @@ func TestResetKeepsDriverStatementsWithLoginHook(t *testing.T) {
 }
 
 func TestResetKeepsSimulatedSessionWithLoginHook(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 		p := openOurPool(t, sim.DSN(), sessionSetups["PREPARE"].install, func(c *cluster.Config) { c.DialFunc = sim.Dial })
 		defer p.close()
@@ -833,7 +833,7 @@ func TestResetKeepsSimulatedSessionWithLoginHook(t *testing.T) {
 // It replaces its connection to the pooler instead.
 func TestLoginHookPreparesBehindSessionPooler(t *testing.T) {
 	bouncer := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "session"}})
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := openOurPool(t, bouncer.DSN(), sessionSetups["PREPARE"].install)
 		defer p.close()
 		for range 5 {
@@ -876,7 +876,7 @@ func TestSimpleQueryWithoutAResultFails(t *testing.T) {
 // TestAbsentOnSimulator holds what becomes of features that the simulator lacks:
 // each is a definite abort with 0A000 that isn't retried, outside a transaction and
 // inside.
-func TestAbsentOnSimulator(t *testing.T) { virtualtime.Test(t, absentOnSimulator) }
+func TestAbsentOnSimulator(t *testing.T) { synctest.Test(t, absentOnSimulator) }
 
 func absentOnSimulator(t *testing.T) {
 	sim := drivertest.StartSim(t, simnode.Config{InMemory: true})

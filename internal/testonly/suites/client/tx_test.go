@@ -7,6 +7,7 @@ import (
 	"errors"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -17,7 +18,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -43,7 +43,7 @@ func TestAnswersToCommit(t *testing.T) {
 		"ended without an answer":   {[]pgproto3.BackendMessage{ready}, driver.CommitSent, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s := &drivertest.Canned{ClusterID: "c1", NodeID: "1", Commit: c.answer}
 				config, err := driver.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable"))
 				require.NoError(t, err)
@@ -500,7 +500,7 @@ func TestForgottenCommit(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db := openForgetful(t, syscall.ECONNRESET)
 				defer func() { require.NoError(t, db.Close()) }()
 				_, err := db.Exec("create table pauses (id int primary key)")
@@ -523,7 +523,7 @@ func TestForgottenCommit(t *testing.T) {
 // TestOverContextAfterPause: a statement whose context is over leaves the session alone,
 // however long that was idle.
 func TestOverContextAfterPause(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openForgetful(t, nil)
 		defer func() { require.NoError(t, db.Close()) }()
 		_, err := db.Exec("create table pauses (id int primary key)")
@@ -545,7 +545,7 @@ func TestOverContextAfterPause(t *testing.T) {
 
 // TestForgottenRunTx: a transaction whose connection was forgotten before COMMIT runs again.
 func TestForgottenRunTx(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openForgetful(t, syscall.ECONNRESET)
 		defer func() { require.NoError(t, db.Close()) }()
 		_, err := db.Exec("create table pauses (id int primary key)")

@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -42,7 +43,7 @@ func dialSplitters(t *testing.T, fail func(node, sql string) string) func(contex
 
 func TestReadOnlyRoleFailsOnlyItsWrite(t *testing.T) {
 	for _, engine := range []string{"cockroachdb", "yugabyte"} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			db := openSplitters(t, func(_, sql string) string { return map[string]string{"insert a": "25006"}[sql] }, "engine="+engine)
 			began := time.Now()
 			drivertest.RequireState(t, errorOnly(db.Exec("insert a")), "25006")
@@ -91,7 +92,7 @@ func TestSessionStateBehindConnectionManager(t *testing.T) {
 		{"on", "set search_path = s; listen a", driver.ErrSessionLost},
 		{"off", "set search_path = s", driver.ErrSessionLost},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			server := &drivertest.Splitter{
 				Values: map[string]string{isManager: c.manager, "select pg_catalog.pg_backend_pid()": "7"},
 				Fail: func(sql string, _ int) string {

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -12,7 +13,6 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // TestCutOracle gives the matrix's oracle verdicts beside truths that fit them
@@ -84,7 +84,7 @@ func TestCutCounters(t *testing.T) {
 
 func TestContextEndsBeforeScan(t *testing.T) {
 	servers, dsn := drivertest.Servers(t, 1)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		drivertest.Control(t, servers[0], "create table t (id int)")
 		db := drivertest.OpenDSN(t, drivertest.Patient(dsn))
 		const insert = "insert into t values (1) returning id"

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -139,7 +140,7 @@ type appRun struct {
 // run runs the app on pgx, whose list begins with node 1, or on the driver.
 func (a app) run(t *testing.T, onPgx bool) *history {
 	h := &history{app: a, onPgx: onPgx, nodes: map[string]int{}, counters: map[int]int{}, heard: map[string]int{}}
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := appRun{t: t, app: a, history: h}
 		r.startCluster()
 		r.openDB()

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -141,7 +142,7 @@ type callResult struct {
 // run returns a log of the steps, the excuses that the driver has needed, and the rules
 // that the run has broken.
 func (s callerScenario) run(t *testing.T, open connectorFunc) (log string, needed excuseSet, broken []string) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := &callerRun{scenario: s, states: map[*caller]*callerState{}}
 		r.env = newEnvironment(t, s.setup)
 		connector := open(t, r.env, s.seed)

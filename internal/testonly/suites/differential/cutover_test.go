@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -50,7 +51,7 @@ func TestWritesFollowACutover(t *testing.T) {
 		"the address moves first": {moveTo(green), makeBlueReadOnly},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				h := openOnlyHost(t, setup{servers: 2, targets: []target{blue}}, "")
 				h.env.apply(startGreen)
 				h.requireWriteOn(blue)
@@ -93,7 +94,7 @@ func TestOnlyACutoverLeadsToAnotherCluster(t *testing.T) {
 		"the list has another host": {targets: []target{2}, change: makeBlueReadOnly},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s := setup{servers: 3, targets: append([]target{blue}, c.targets...), front: noPooler, dialer: plainDialer}
 				p := &containers{t: t, env: newEnvironment(t, s)}
 				p.pool = openAnywriter(t, p.env.dsn()+" "+c.keys, p.env.dial).(*cluster.Cluster)
@@ -130,7 +131,7 @@ func TestWriteInFlightOutlastsAReadOnlyPeriod(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				const writers = 4
 				h := openOnlyHost(t, setup{servers: 2, targets: []target{blue}}, "")
 				reads := h.lastID.Load()
@@ -171,7 +172,7 @@ func requireRefusal(t *testing.T, err error, attempts int) {
 
 // The server is a writer, and the statement itself raises the error, as a function may.
 func TestOnlyNodeIsAskedTwice(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		h := openOnlyHost(t, setup{servers: 1, targets: []target{blue}}, "")
 		h.env.apply(func(e *environment) { e.primary.workloadError = "25006" })
 		began := time.Now()
@@ -209,7 +210,7 @@ func TestChosenRefusalComesAtOnce(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				h := openOnlyHost(t, setup{servers: 2, targets: []target{c.server}}, c.keys)
 				began := time.Now()
 				requireRefusal(t, c.call(within(t, time.Minute), h), 1)
@@ -221,7 +222,7 @@ func TestChosenRefusalComesAtOnce(t *testing.T) {
 
 // pg_upgrade gives the primary a new system identifier.
 func TestStandbyOfTheOldVersionIsNamedFirst(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := openContainers(t, setup{servers: 2}, "", nil)
 		c.env.apply(func(e *environment) {
 			e.primary.stop(false)

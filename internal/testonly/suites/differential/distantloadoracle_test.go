@@ -7,12 +7,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // TestDifferentialDistantLoad runs steady loads through pgx and through the driver, on nodes that are up
@@ -63,7 +63,7 @@ type distantComparison struct {
 
 func compareDistantLoad(t *testing.T, s distantLoad) *distantComparison {
 	c := &distantComparison{scenario: s, broken: map[string]bool{}}
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		base := scenario{seed: s.seed, databaseSQL: true, program: s.program, sessionAttrs: "any"}
 		c.referee = &steadyClient{env: newEnvironment(t, s.setup.nearestFirst())}
 		c.referee.db = openRefereeClient(t, c.referee.env, base).(sqlClient).db

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -28,7 +29,7 @@ type meshProgram struct {
 }
 
 func onMesh(t *testing.T, keys string, test func(*meshProgram)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		env := newEnvironment(t, setup{servers: 2, targets: []target{0, 1}, front: noPooler, replication: pglogicalMesh})
 		config, err := cluster.ParseConfig(env.dsn() + " " + keys)
 		require.NoError(t, err)
@@ -175,7 +176,7 @@ func TestElectionAddsNoByteToAWrite(t *testing.T) {
 	const writes, warmUp = 50, 10 // at first, a probe may borrow the connection
 	sentWith := func(targets ...target) (perWrite []int64) {
 		var sent atomic.Int64
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			env := newEnvironment(t, setup{servers: 2, targets: targets, front: noPooler, replication: pglogicalMesh})
 			config, err := cluster.ParseConfig(env.dsn())
 			require.NoError(t, err)

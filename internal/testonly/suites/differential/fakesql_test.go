@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -17,7 +18,6 @@ import (
 	"github.com/anywriter/anywriter/internal/stmtclass"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // The statements of the workload. $1 is always the ID of the operation.
@@ -414,7 +414,7 @@ func TestFakeServerAnswersLikePostgres(t *testing.T) {
 		config, err := pgconn.ParseConfig(server.DSN())
 		require.NoError(t, err)
 		var fake []string
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			env := newEnvironment(t, setup{servers: 2, targets: []target{target(i)}, front: noPooler})
 			config, err := pgconn.ParseConfig(env.dsn())
 			require.NoError(t, err)

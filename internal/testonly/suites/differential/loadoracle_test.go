@@ -7,12 +7,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 const (
@@ -182,7 +182,7 @@ func (c *loadComparison) mostConns(at time.Time) (conns int) {
 
 func compareLoad(t *testing.T, s loadScenario) *loadComparison {
 	c := &loadComparison{scenario: s}
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		base := scenario{seed: s.seed, databaseSQL: true, program: s.program, sessionAttrs: "read-write"}
 		base.setup = setup{servers: s.servers, targets: []target{0, 1}[:s.servers], front: noPooler, dialer: plainDialer}
 		c.referee, c.driver = &loadClient{env: newEnvironment(t, base.setup)}, &loadClient{env: newEnvironment(t, base.setup)}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -16,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -154,7 +154,7 @@ func (g *loginGate) closeProberConns() {
 func TestUnusedPoolWithExpiredTokenBacksOff(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	withBothPools(t, func(t *testing.T, open openFunc) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			gate := startGate(t, 1)
 			p := open(t, gate.sim.DSN(), gate.dial)
 			openTwoConns(t, p)
@@ -180,7 +180,7 @@ func TestUnusedPoolWithExpiredTokenBacksOff(t *testing.T) {
 // A limit on the rate of logins can make the prober's first probe last. An operation that comes
 // after the token is renewed must not get the denial of a login that began before.
 func TestDenialAfterARateLimitIsNotForLaterOperations(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		gate := startGate(t, 1)
 		gate.refuse("53400")
 		p := openAnywriter(t, drivertest.Patient(gate.sim.DSN()), gate.dial)
@@ -231,7 +231,7 @@ func TestNoStormOfDialsOrLogins(t *testing.T) {
 	} {
 		for when, warm := range map[string]bool{"from the start": false, "after use": true} {
 			t.Run(name+" "+when, func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					gate := startGate(t, nodes)
 					if !warm {
 						fault(t, gate)
@@ -301,7 +301,7 @@ func TestFirstLoginTakes15Seconds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBothPools(t, func(t *testing.T, open openFunc) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 					start := time.Now()
 					p := open(t, sim.DSN(), slowDialer(sim, start.Add(resume)))

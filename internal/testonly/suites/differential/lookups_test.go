@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -110,7 +111,7 @@ func TestLostQueryAtTheStart(t *testing.T) {
 		"a mesh":     {servers: 2, replication: pglogicalMesh},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				l := newLossyNames(t, s)
 				var lost atomic.Bool
 				l.lose(func(server int) bool { return server == 0 && !lost.Swap(true) })
@@ -143,7 +144,7 @@ func (r silentResolver) LookupSRV(ctx context.Context, _, _, name string) (strin
 func TestCloseDoesntWaitForALookup(t *testing.T) {
 	for _, keys := range []string{"host=db", "host=db0,db1", "host=db discover=dns", "host=_pg._tcp.db discover=dns"} {
 		t.Run(keys, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				defer virtualtime.Sleep(resolverTimeout)
 				config, err := cluster.ParseConfig("user=app sslmode=disable " + keys)
 				require.NoError(t, err)
@@ -191,7 +192,7 @@ func TestSilentNameServerIsNoFreeze(t *testing.T) {
 		"a primary":  {servers: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				l := newLossyNames(t, s)
 				wait := l.occupy(20 * time.Second)
 				l.lose(loseAll)
@@ -208,7 +209,7 @@ func TestSilentNameServerIsNoFreeze(t *testing.T) {
 }
 
 func TestFreezeIsFoundWithoutTheNameServer(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLossyNames(t, setup{servers: 2, replication: pglogicalMesh})
 		wait := l.occupy(time.Minute, fmt.Sprint("failover_delay=", defaultFailoverDelay))
 		l.lose(loseAll)
@@ -221,7 +222,7 @@ func TestFreezeIsFoundWithoutTheNameServer(t *testing.T) {
 
 // The sessions' address may be that of a proxy that drains, and accepts no new connection.
 func TestCheckPrefersATimelyAnswer(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLossyNames(t, setup{servers: 1})
 		wait := l.occupy(10 * time.Second)
 		moved := "2001:db8::0:2"
@@ -236,7 +237,7 @@ func TestCheckPrefersATimelyAnswer(t *testing.T) {
 
 // Two listed proxies lead to one primary, so the driver would cut the sessions of a proxy that seems frozen.
 func TestCheckAwaitsALateAnswerWhileAProxyDrains(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLossyNames(t, setup{servers: 2})
 		l.env.apply(func(e *environment) { e.addresses[1].target = 0 })
 		wait := l.occupy(30 * time.Second)
@@ -248,7 +249,7 @@ func TestCheckAwaitsALateAnswerWhileAProxyDrains(t *testing.T) {
 }
 
 func TestSilentNameServerIsNoFreezeOfAServerWithTwoAddresses(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLossyNames(t, setup{servers: 1})
 		l.extraAddress = true
 		wait := l.occupy(10 * time.Second)
@@ -263,7 +264,7 @@ func TestSilentNameServerIsNoFreezeOfAServerWithTwoAddresses(t *testing.T) {
 
 // One server of a name says nothing about the sessions on the others.
 func TestCheckOfSeveralServersNeedsTheirName(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLossyNames(t, setup{servers: 2})
 		l.extraAddress, l.extraIsStandby = true, true
 		wait := l.occupy(10 * time.Second)

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -58,7 +59,7 @@ func timeoutAfter(delay time.Duration) lookupResult {
 // eachFailedLookup runs a test in virtual time for each of failedLookups.
 func eachFailedLookup(t *testing.T, test func(*testing.T, lookupResult)) {
 	for _, failure := range failedLookups {
-		t.Run(failure.name, func(t *testing.T) { virtualtime.Test(t, func(t *testing.T) { test(t, failure) }) })
+		t.Run(failure.name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, failure) }) })
 	}
 }
 
@@ -270,7 +271,7 @@ func TestStatementsOnAVanishedServerAreCut(t *testing.T) {
 				continue
 			}
 			t.Run(name+", "+how, func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					p := openContainers(t, setup{servers: c.servers}, fmt.Sprintf("max_conns_per_node=%d %s", conns, c.keys), absence)
 					var calls sync.WaitGroup
 					for range conns * c.servers { // with read_from=any, they fill both servers
@@ -323,7 +324,7 @@ func TestTransactionOutlastsFailingDials(t *testing.T) {
 	} {
 		for how, fault := range faults {
 			t.Run(name+", "+how, func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					p := openContainers(t, c.setup, c.keys, nil)
 					ctx := cluster.WithNode(t.Context(), "db0:5432")
 					fault(p, true)
@@ -377,7 +378,7 @@ func TestWritesOutlastALongReadWhileDialsFail(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				c := openContainers(t, setup{servers: 2}, "read_from=any", nil)
 				require.NoError(t, errors.Join(c.write(t.Context()), c.read(t.Context()), c.read(t.Context())))
 				fault(c)
@@ -479,7 +480,7 @@ func (s namesScenario) gaveUpBeforeNoticing(call *namedCall) bool {
 
 // run plays the scenario. absence is nil for lasting names.
 func (s namesScenario) run(t *testing.T, absence *lookupResult) (results []*namedCall) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := openContainers(t, setup{servers: s.servers}, s.keys, absence)
 		kinds := map[string]func(context.Context) error{"a read": c.read, "a write": c.write, "RunTx": c.runTx}
 		random, began := rand.New(rand.NewPCG(s.callSeed, 1)), time.Now()

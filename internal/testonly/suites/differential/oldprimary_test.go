@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -16,7 +17,6 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // The tests in this file promote server 1 while server 0 keeps running as a primary. Server 2
@@ -123,7 +123,7 @@ func TestOldPrimaryIsRefusedUntilReset(t *testing.T) {
 			}},
 		} {
 			t.Run(fmt.Sprint(front, ": ", c.name), func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					b := openSplitBrain(t, front, c.targets, nil)
 					b.promote()
 					time.Sleep(time.Second)
@@ -138,7 +138,7 @@ func TestOldPrimaryIsRefusedUntilReset(t *testing.T) {
 
 // A host name has had the addresses of both servers, and then only that of the old primary.
 func TestOldPrimaryOutlastsPromotedServerInDNS(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var records atomic.Value
 		records.Store([]string{"192.0.2.0", "192.0.2.1"})
 		b := openSplitBrain(t, noPooler, []target{0, 1}, func(b *splitBrain, c *cluster.Config) {
@@ -178,7 +178,7 @@ func (b *splitBrain) begin() pgx.Tx {
 func TestOldPrimaryIsCutBeforeListenersRun(t *testing.T) {
 	for _, targets := range [][]target{{0, 1}, {1, 0}} {
 		t.Run(fmt.Sprint(targets), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var promoted atomic.Bool
 				listening := make(chan struct{})
 				listen := sync.OnceFunc(func() { close(listening) })
@@ -218,7 +218,7 @@ func TestAddressReturnsBeforeFirstProbe(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	for _, front := range []frontKind{noPooler, sessionPooler} {
 		t.Run(string(front), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var moved atomic.Bool
 				adopted := make(chan struct{})
 				b := openSplitBrain(t, front, []target{0}, func(b *splitBrain, c *cluster.Config) {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -98,7 +99,7 @@ func TestStatementsBehindOneHostOutlastFailingLookups(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for busy := 1; busy <= sessions; busy++ { // the number decides which server the next login reaches
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					h := openOnlyHost(t, c.setup, fmt.Sprintf("max_conns_per_node=%d %s", busy, c.keys), c.ips...)
 					var calls sync.WaitGroup
 					for range busy {
@@ -164,7 +165,7 @@ func TestNameOfOneServerRests(t *testing.T) {
 		"two copies":                {setup: setup{servers: 2, targets: []target{0, 1}, replication: serverCopies}, ips: []string{a, b}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				h := openOnlyHost(t, tt.setup, tt.keys, tt.ips...)
 				require.Equal(t, tt.rests, h.rests())
 				require.NoError(t, h.read(t.Context()))
@@ -175,7 +176,7 @@ func TestNameOfOneServerRests(t *testing.T) {
 
 // A server that scales to zero starts again for the next call, whose login uses only one of the addresses.
 func TestNameRestsAgainAfterItsServerHasRestarted(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		h := openOnlyHost(t, setup{servers: 1, targets: []target{0, 0, 0}}, "", "192.0.2.0", "192.0.2.1", "192.0.2.2")
 		for range 4 {
 			require.True(t, h.rests())
@@ -190,7 +191,7 @@ func TestNameRestsAgainAfterItsServerHasRestarted(t *testing.T) {
 
 // A standby that has left the name may return as the primary.
 func TestNameKeepsProbingAfterItsStandbyHasLeft(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		h := openOnlyHost(t, setup{servers: 2, targets: []target{0, 1}}, "", "192.0.2.0", "192.0.2.1")
 		h.ips.Store(&[]string{"192.0.2.0"})
 		virtualtime.Sleep(time.Minute + time.Second) // the next lookup forgets the address

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/anywriter/anywriter/cluster"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 const (
@@ -105,7 +105,7 @@ type comparison struct {
 // compare runs a scenario. It returns a log of the steps, the excuses of each round, and the first
 // violation or nil.
 func compare(t *testing.T, s scenario) (log []string, needed []excuseSet, found *violation) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := &comparison{
 			scenario: s, refereeEnv: newEnvironment(t, s.setup), driverEnv: newEnvironment(t, s.setup),
 			writes: map[operation]result{}, facts: map[fact]bool{},

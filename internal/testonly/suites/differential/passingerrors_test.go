@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -11,7 +12,6 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // The tests in this file let a server fail the driver's own queries with errors that prove no
@@ -21,7 +21,7 @@ import (
 func forEachPassingError(t *testing.T, name string, test func(t *testing.T, code string)) {
 	codes := []string{"57014", "XX000", "57P03", "08006", "53200", "53300", "55P03", "55000", "40001", "40P01", "57P01", "08P01", "25P02", "58030", "P0001"}
 	for _, code := range codes[:longtest.Count(t, 1, 4, len(codes))] {
-		t.Run(name+"/"+code, func(t *testing.T) { virtualtime.Test(t, func(t *testing.T) { test(t, code) }) })
+		t.Run(name+"/"+code, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, code) }) })
 	}
 }
 
@@ -272,10 +272,10 @@ func TestServerThatNeverTellsItsIdentity(t *testing.T) {
 		return openOn(t, env, params)
 	}
 	for _, code := range []string{"42501", "42883", "42P01", "42601", "0A000", "3F000"} {
-		virtualtime.Test(t, func(t *testing.T) { require.NoError(t, open(t, code, "").write(), code) })
+		synctest.Test(t, func(t *testing.T) { require.NoError(t, open(t, code, "").write(), code) })
 	}
 	for _, code := range []string{"XX000", "P0001", "00000"} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			err := open(t, code, "").write()
 			require.ErrorContains(t, err, code)
 			require.ErrorContains(t, err, "engine=independent")

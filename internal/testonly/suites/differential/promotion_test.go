@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -30,7 +31,7 @@ func TestFirstWriteWaitsForTheRoleOfADistantServer(t *testing.T) {
 	const roundTrip, secureLoginRoundTrips = 40 * time.Millisecond, 4 // TLS and SCRAM add two each
 	for _, wakes := range []bool{false, true} {
 		t.Run(fmt.Sprint("wakes=", wakes), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				env := newEnvironment(t, setup{servers: 2, targets: []target{0, 1}, front: noPooler, distances: []time.Duration{0, roundTrip}})
 				env.apply(func(e *environment) {
 					e.addresses[1].loginTime = secureLoginRoundTrips * roundTrip
@@ -73,7 +74,7 @@ func TestStandbyBeyondThePromotionLags(t *testing.T) {
 		"the database is quiet":     {replayed: atPromotion, received: atPromotion},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				env := newEnvironment(t, setup{servers: 3, targets: []target{0, 1, 2}, front: noPooler})
 				p := openListed(t, env, "read_from=prefer_replicas max_lag=1s")
 				require.NoError(t, p.Ping(t.Context()))
@@ -107,7 +108,7 @@ func TestDamagedStandbyAttractsNoReads(t *testing.T) {
 	const reads = 200
 	for code, avoided := range map[string]bool{"58P01": true, "58030": true, "XX001": true, "XX002": true, "XX000": false, divisionByZero: false} {
 		t.Run(code, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				env := newEnvironment(t, setup{servers: 3, targets: []target{0, 1, 2}, front: noPooler})
 				env.apply(func(e *environment) { e.servers[2].workloadError = code })
 				p := openListed(t, env, "read_from=prefer_replicas")
@@ -120,7 +121,7 @@ func TestDamagedStandbyAttractsNoReads(t *testing.T) {
 }
 
 func TestErrorNamesAStrayStandbyFirst(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		env := newEnvironment(t, setup{servers: 2, targets: []target{0, 1}, front: noPooler})
 		env.apply(func(e *environment) { e.servers[1].timeline = 2 })
 		_, err := openListed(t, env, "").Exec(within(t, time.Second), insertSQL, 1)
@@ -133,7 +134,7 @@ func TestErrorNamesAStrayStandbyFirst(t *testing.T) {
 }
 
 func TestErrorOfOnlyStandbysNamesBothKeys(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		env := newEnvironment(t, setup{servers: 2, targets: []target{1}, front: noPooler})
 		err := openListed(t, env, "").QueryRow(t.Context(), slowReadSQL, 1).Scan(new(int64))
 		assert.ErrorContains(t, err, "target_session_attrs=standby")

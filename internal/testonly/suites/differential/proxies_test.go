@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -82,7 +83,7 @@ func TestProxyThatRoutesByTheLastText(t *testing.T) {
 		}
 		dsn := proxy.listen(t)
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db := drivertest.OpenDSN(t, dsn+"&max_conns_per_node=1")
 				refusals := 0
 				for range 10 {
@@ -222,10 +223,10 @@ func TestPoolerThatMishandlesSetLocal(t *testing.T) {
 			proxy := &pooler{primary: dialTCP(primary.Addr()), standby: toStandby, parameters: replicaParameters, mixedSet: handling}
 			dsn := proxy.listen(t)
 			t.Run(kind+"/"+servers+"/AfterConnect", func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) { requireWritesAs(t, openWithHook(t, dsn, "set role tenant"), "tenant") })
+				synctest.Test(t, func(t *testing.T) { requireWritesAs(t, openWithHook(t, dsn, "set role tenant"), "tenant") })
 			})
 			t.Run(kind+"/"+servers+"/session_reset=off", func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					db := drivertest.OpenDSN(t, dsn+"&session_reset=off&max_conns_per_node=1")
 					_, err := db.Exec("set role tenant")
 					require.NoError(t, err)
@@ -245,5 +246,5 @@ func TestRefusedProbeBehindAPoolerKeepsTheWriter(t *testing.T) {
 	drivertest.Control(t, primary, "grant insert on orders to tenant")
 	drivertest.Control(t, primary, "revoke execute on function pg_is_in_recovery() from public")
 	dsn := (&pooler{primary: dialTCP(primary.Addr()), parameters: replicaParameters, mixedSet: refusesMixedSet}).listen(t)
-	virtualtime.Test(t, func(t *testing.T) { requireWritesAs(t, openWithHook(t, dsn, "set role tenant"), "tenant") })
+	synctest.Test(t, func(t *testing.T) { requireWritesAs(t, openWithHook(t, dsn, "set role tenant"), "tenant") })
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -176,7 +177,7 @@ type quietRun struct {
 
 func (p *quietProgram) run(t *testing.T, onPgx bool) *quietHistory {
 	h := &quietHistory{lastUser: map[*fakeSession]*quietResult{}}
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := quietRun{t: t, quietProgram: p, onPgx: onPgx, history: h}
 		r.startServers()
 		r.began = time.Now()

@@ -6,13 +6,13 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // restartAs restarts a server in a role and on a timeline, as a rejoin or a restore does.
@@ -105,7 +105,7 @@ func TestRestoredClusterTakesWrites(t *testing.T) {
 	} {
 		for _, front := range []frontKind{noPooler, sessionPooler, transactionPooler} {
 			t.Run(fmt.Sprint(front, ": ", name), func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					b := openSplitBrain(t, front, []target{0, 1}, nil)
 					b.switchOver(0, 1, 2)
 					restore(b)
@@ -113,7 +113,7 @@ func TestRestoredClusterTakesWrites(t *testing.T) {
 			})
 		}
 		t.Run("one host name: "+name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				b := openSplitBrain(t, noPooler, []target{0, 1}, underOneName)
 				b.switchOver(0, 1, 2)
 				restore(b)
@@ -163,7 +163,7 @@ func TestPartOfARestoreLeavesAnOldPrimary(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				b := openSplitBrain(t, noPooler, c.targets, nil)
 				c.change(b)
 				b.requireRemedy()
@@ -177,7 +177,7 @@ func TestSupersededNodeNamesTheRemedy(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	for name, configure := range map[string]func(*splitBrain, *cluster.Config){"two nodes": nil, "one host name": underOneName} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				b := openSplitBrain(t, noPooler, []target{0, 1}, configure)
 				b.env.apply(func(e *environment) { e.servers[0].stop(true) })
 				b.promote()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -88,7 +89,7 @@ func TestUpgradeBehindPoolerWhileProberBacksOff(t *testing.T) {
 // rate of dials must not grow with the number of waiting operations.
 func TestDialRateToPoolerWithoutServer(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := scenario{seed: 1, setup: setup{servers: 1, targets: []target{thePrimary}, front: sessionPooler, dialer: plainDialer}}
 		env := newEnvironment(t, s.setup)
 		driver, err := openDriverClient(t, env, s)
@@ -208,7 +209,7 @@ func TestFormerPrimaryIsUsedAtOnceAfterItsPromotion(t *testing.T) {
 
 // The only connection is older than any handle has proven, and logins have just become slow.
 func TestWaitForReplacementEndsAfterTwoLoginTimes(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		env := newEnvironment(t, setup{servers: 1, targets: []target{thePrimary}, front: noPooler, dialer: plainDialer})
 		env.apply(setLoginTime(0, 100*time.Millisecond).change)
 		cl, err := openDriverClient(t, env, scenario{seed: 1, databaseSQL: true})

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -13,7 +14,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // failFor runs a statement that can't succeed, for the given time. Meanwhile both pools
@@ -137,7 +137,7 @@ func TestSmartShutdownEndsWithConnectionLifetime(t *testing.T) {
 
 // This is the time of that shutdown, on a fake server.
 func TestSmartShutdownTakesAtMostThreeLifetimes(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		env := newEnvironment(t, setup{servers: 1, targets: []target{thePrimary}, front: noPooler, dialer: plainDialer})
 		p := openAnywriter(t, env.dsn()+" pool_min_conns=0 pool_max_conn_lifetime=2s", env.dial)
 		repeatFor(time.Second, func() { require.NoError(t, exec(t, p, "select 1")) })

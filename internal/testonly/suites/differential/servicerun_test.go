@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -114,7 +115,7 @@ const hangTimeout = time.Minute
 
 func (s *service) run(t *testing.T) *serviceHistory {
 	h := &serviceHistory{service: s, footprints: make([]footprint, len(s.instances))}
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := serviceRun{t: t, service: s, history: h}
 		r.startServers()
 		r.began = time.Now()

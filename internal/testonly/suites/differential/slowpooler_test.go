@@ -3,6 +3,7 @@ package differential_test
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // After a failover, the pool's first login at a slow pooler ends just before the prober finds the
@@ -40,7 +40,7 @@ func TestWaitForCrowdedPoolerEndsAsWithPgx(t *testing.T) {
 		"no timeout, late release":        {never, 5 * time.Minute, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				env := newEnvironment(t, setup{servers: 1, targets: []target{thePrimary}, front: transactionPooler, dialer: plainDialer})
 				p := openAnywriter(t, env.dsn()+" min_idle=0", env.dial)
 				tx, err := p.BeginTx(t.Context(), pgx.TxOptions{})

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 var (
@@ -56,7 +56,7 @@ func runSeeds(t *testing.T, srv *server, seeds seedRange) (uses map[string]int) 
 	for i := range uint64(seeds.count) {
 		seed := seeds.first + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				p := generate(seed)
 				v := compare(t, srv, p)
 				for _, name := range v.excuses {

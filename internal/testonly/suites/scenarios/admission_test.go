@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -42,7 +42,7 @@ func farSim(t *testing.T, params ...string) (*simnode.Sim, *sql.DB) {
 func TestTenThousandGoroutines(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Long)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, db := farSim(t, "max_conns_per_node=4")
 		defer func() { require.NoError(t, db.Close()) }()
 		const many = 10_000
@@ -81,7 +81,7 @@ func TestTenThousandGoroutines(t *testing.T) {
 // once, and the others are served in turn.
 func TestQueueTurnsAwayWhoCannotBeServed(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, db := farSim(t, "max_conns_per_node=1", "acquire_timeout=1s")
 		defer func() { require.NoError(t, db.Close()) }()
 		var running sync.WaitGroup
@@ -124,7 +124,7 @@ func TestQueueTurnsAwayWhoCannotBeServed(t *testing.T) {
 func TestQueueShedsByRecentEvidence(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, db := farSim(t)
 		defer func() { require.NoError(t, db.Close()) }()
 		var running sync.WaitGroup
@@ -147,7 +147,7 @@ func TestQueueShedsByRecentEvidence(t *testing.T) {
 // who would take any.
 func TestQueueShedsByItsOwnKind(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, db := farSim(t, "acquire_timeout=10s", "max_conns_per_node=16")
 		defer func() { require.NoError(t, db.Close()) }()
 		pinned := driver.WithNode(t.Context(), sim.Node(2).Addr())
@@ -180,7 +180,7 @@ func TestQueueShedsByItsOwnKind(t *testing.T) {
 func TestNobodyOvertakesAtARecoveringNode(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1})
 		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), 500*time.Microsecond, 0)
 		require.NoError(t, err)
@@ -242,7 +242,7 @@ func TestNobodyOvertakesAtARecoveringNode(t *testing.T) {
 // another one at once.
 func TestFullNodeSpills(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, db := farSim(t, "max_conns_per_node=2", "balancer=round_robin")
 		defer func() { require.NoError(t, db.Close()) }()
 		pinned := driver.WithNode(t.Context(), sim.Node(2).Addr())
@@ -273,7 +273,7 @@ func TestFullNodeSpills(t *testing.T) {
 // don't overrun it with a connection each when it comes back.
 func TestHerdMeetsARecoveringNode(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, db := farSim(t, "max_conns_per_node=100", "acquire_timeout=20s")
 		defer func() { require.NoError(t, db.Close()) }()
 		undo := sim.Node(2).Kill()
@@ -307,7 +307,7 @@ func TestHerdMeetsARecoveringNode(t *testing.T) {
 // later, and nobody waits for good.
 func TestPlaceIsKeptOverAFailedDial(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 2})
 		cfg, err := driver.ParseConfig(sim.DSN() + "&max_conns_per_node=2&min_idle=0&acquire_timeout=20s&dial_timeout=10s")
 		require.NoError(t, err)
@@ -354,7 +354,7 @@ func TestPlaceIsKeptOverAFailedDial(t *testing.T) {
 // each of them within it.
 func TestPingIsBounded(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, db := farSim(t, "acquire_timeout=90ms", "balancer=round_robin", "max_conns_per_node=2")
 		defer func() { require.NoError(t, db.Close()) }()
 		ping := func() (time.Duration, error) {

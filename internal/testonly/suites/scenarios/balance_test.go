@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -259,7 +260,7 @@ func chosen(x driver.Explanation) int {
 // Bad combinations are refused before anything is dialed, by the DSN and by
 // fields alike, and what is set without effect is warned of.
 func TestBalancerConfig(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const hosts = "postgres://u@n1,n2,n3/db?"
 		for params, want := range map[string]string{
 			"balancer=weighted":                           "balancer=weighted needs weights",

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -76,7 +77,7 @@ func TestTLSOfBeforeConnect(t *testing.T) {
 		"a list, the right certificate": {"prefer", parsingAgain(list + right), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db := drivertest.OpenWith(t, dsn+"sslmode="+c.mode, func(cfg *driver.Config) { cfg.BeforeConnect = c.hook })
 				var encrypted bool
 				err := db.QueryRowContext(t.Context(), "select ssl from pg_stat_ssl where pid = pg_backend_pid()").Scan(&encrypted)
@@ -95,7 +96,7 @@ func TestTLSOfBeforeConnect(t *testing.T) {
 func TestShuffledAttemptsAreAllMade(t *testing.T) {
 	for _, mode := range []string{"allow", "prefer"} {
 		t.Run(mode, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var lost atomic.Int64
 				sim := startRows(t)
 				dsn := strings.Replace(listSim(sim, "", 1), "disable", mode, 1)
@@ -195,7 +196,7 @@ func (*textTracer) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndDa
 func (*textTracer) TracePrepareEnd(context.Context, *pgx.Conn, pgx.TracePrepareEndData) {}
 
 func TestTracerOfBeforeConnect(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var ofNode, ofHook textTracer
 		db := openHooked(t, startRows(t), "", func(c *driver.Config) {
 			c.Nodes[0].Conn.Tracer = &ofNode
@@ -230,7 +231,7 @@ func TestCacheCapacitiesOfBeforeConnect(t *testing.T) {
 		}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var traced textTracer
 				db := openHooked(t, startRows(t), c.params, func(cfg *driver.Config) {
 					cfg.Nodes[0].Conn.Tracer, cfg.BeforeConnect = &traced, changing(c.change)
@@ -275,7 +276,7 @@ func TestLoginFailsIfBeforeConnectLeadsElsewhere(t *testing.T) {
 
 // The hook sets the first host of the present list, as one does that parses the data source name again.
 func TestBeforeConnectMaySetAnAddressOfSetNodes(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 		var first atomic.Int64
 		first.Store(1)
@@ -315,7 +316,7 @@ func TestIgnoredChangesOfBeforeConnectGetOneWarning(t *testing.T) {
 		"shuffled":      {fromDSN: shuffling},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 				dsn := strings.Replace(listSim(sim, "", 1, 2, 3), "disable", "prefer", 1)
 				warned := make(chan string, 100)
@@ -348,7 +349,7 @@ func TestHangingBeforeConnectIsCalledAgain(t *testing.T) {
 	)
 	for _, name := range []string{"until its context ends", "whatever its context says"} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var hangs atomic.Bool
 				sim, ended := startRows(t), make(chan struct{})
 				defer close(ended)

@@ -14,7 +14,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -27,7 +26,7 @@ func TestLongTrialsDontCloseANode(t *testing.T) {
 		"no answer yet": "select pg_sleep(60)",
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 				db := drivertest.OpenSim(t, sim, true)
 				defer func() { require.NoError(t, db.Close()) }()
@@ -81,7 +80,7 @@ func TestLongTrialsDontCloseANode(t *testing.T) {
 func TestConnectionsOfADialFunc(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 		db := drivertest.OpenSim(t, sim, true)
 		defer func() { require.NoError(t, db.Close()) }()

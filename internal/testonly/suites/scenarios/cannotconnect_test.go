@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -15,13 +16,12 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestWrongPassword(t *testing.T) {
 	s := pgtest.Start(t, pgtest.Options{Password: "right horse"})
 	drivertest.CheckGoroutines(t)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		wrong := strings.Replace(s.DSN(), "right", "topsecret", 1)
 		require.NotEqual(t, s.DSN(), wrong)
 		db := drivertest.OpenDSN(t, wrong)
@@ -43,7 +43,7 @@ func TestWrongPassword(t *testing.T) {
 func TestNobodyThere(t *testing.T) {
 	drivertest.CheckGoroutines(t)
 	first, second := pgtest.ReserveAddr(t), pgtest.ReserveAddr(t)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := drivertest.OpenDSN(t, "postgres://u:topsecret@"+first+","+second+"/db?sslmode=disable&acquire_timeout=1s")
 		began := time.Now()
 		_, err := db.Exec("select 1")

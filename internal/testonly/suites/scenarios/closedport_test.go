@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -20,7 +21,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -164,7 +164,7 @@ func TestClosedPortLeavesConnectionsAlone(t *testing.T) {
 	for name, how := range map[string]func() (net.Conn, error){"refused": refused, "hung up on": hungUpOn} {
 		for _, prober := range []string{"connected", "not connected yet", "disconnected"} {
 			t.Run(name+", prober "+prober, func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					db, door := openDoorway(t, startRows(t), "")
 					if drivertest.ClusterOf(t, db); prober == "connected" {
 						time.Sleep(time.Second)
@@ -190,7 +190,7 @@ func TestClosedPortLeavesConnectionsAlone(t *testing.T) {
 
 // The only connection is silent, so that nothing shows whether the node lives.
 func TestClosedPortLeavesTheOnlyConnectionAlone(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db, door := openDoorway(t, startRows(t), "")
 		time.AfterFunc(100*time.Millisecond, func() { door.close(refused) })
 		_, err := db.ExecContext(t.Context(), slowInsert)
@@ -211,7 +211,7 @@ func TestClosedPortOfALostNode(t *testing.T) {
 		"another host has the address": {(*doorway).forget, 300 * time.Millisecond, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db, door := openDoorway(t, startRows(t), "&max_conns_per_node=2&min_idle=1")
 				drivertest.ClusterOf(t, db)
 				time.Sleep(time.Second)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -14,7 +15,6 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -30,7 +30,7 @@ func requireRows(t *testing.T, sim *simnode.Sim, want int) {
 }
 
 func TestStartedWorkOutlivesTheDB(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, ctx := startRows(t), t.Context()
 		db := drivertest.OpenSim(t, sim, true)
 		c := drivertest.ClusterOf(t, db)
@@ -107,7 +107,7 @@ func TestCloseWaitsForStartedWork(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim, ctx := startRows(t), t.Context()
 				db := drivertest.OpenSim(t, sim, true)
 				defer db.Close()
@@ -134,7 +134,7 @@ func TestCloseWaitsForStartedWork(t *testing.T) {
 }
 
 func TestCloseDoesNotWaitForAFrozenNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := startRows(t)
 		db := drivertest.OpenSim(t, sim, true)
 		defer db.Close()
@@ -150,7 +150,7 @@ func TestCloseDoesNotWaitForAFrozenNode(t *testing.T) {
 }
 
 func TestShutdownSaysWhyItCuts(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := drivertest.OpenSim(t, startRows(t), true)
 		defer db.Close()
 		c := drivertest.ClusterOf(t, db)
@@ -167,7 +167,7 @@ func TestShutdownSaysWhyItCuts(t *testing.T) {
 }
 
 func TestClosedConnectorStartsNothing(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := startRows(t)
 		config := drivertest.Config(t, sim.DSN())
 		config.DialFunc = sim.Dial

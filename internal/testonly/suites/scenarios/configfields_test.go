@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -178,7 +179,7 @@ func TestEachLoginAppliesTheSameFields(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 				config := drivertest.Config(t, "postgres://unknown@"+sim.Node(1).Addr()+"/unknown?sslmode=disable")
 				config.DialFunc, config.Events.Warned = sim.Dial, func(string) {}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -20,7 +21,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // keeper is where an application's password comes from: it keeps the one it has
@@ -168,7 +168,7 @@ func TestRefusedOnce(t *testing.T) {
 // node is waited for: the node isn't blamed for it.
 func TestSlowBeforeConnect(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &drivertest.Canned{ClusterID: "c1", NodeID: "1"}
 		config, err := driver.ParseConfig("postgres://u@one:1/db?sslmode=disable&acquire_timeout=30s&min_idle=0")
 		require.NoError(t, err)
@@ -201,7 +201,7 @@ func TestSlowBeforeConnect(t *testing.T) {
 // old failure is no reason.
 func TestSlowDialsFail(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &drivertest.Canned{ClusterID: "c1", NodeID: "1"}
 		config, err := driver.ParseConfig("postgres://u@one:1/db?sslmode=disable&acquire_timeout=30s&min_idle=0")
 		require.NoError(t, err)

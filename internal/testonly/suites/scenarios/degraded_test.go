@@ -12,7 +12,6 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -21,7 +20,7 @@ import (
 // began, the nodes were alike.
 func TestReadFindsOutWhileItWaits(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		db := drivertest.OpenSim(t, sim, true, "max_conns_per_node=1", "acquire_timeout=10s", "read_from=any")
 		defer func() { require.NoError(t, db.Close()) }()
@@ -58,7 +57,7 @@ func TestReadFindsOutWhileItWaits(t *testing.T) {
 // reads of read_from=any stay, and both are back within a probe or two.
 func TestSimulatorNodeIsMadeReadOnly(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		db := drivertest.OpenSim(t, sim, true, "read_from=any")
 		defer func() { require.NoError(t, db.Close()) }()

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -126,7 +127,7 @@ func TestDenialNamesTheOtherNodes(t *testing.T) {
 		return db
 	}
 	for _, list := range lists {
-		virtualtime.Test(t, func(t *testing.T) { requireBoth(t, open(t, list, "absent"), `database "absent" does not exist`) })
+		synctest.Test(t, func(t *testing.T) { requireBoth(t, open(t, list, "absent"), `database "absent" does not exist`) })
 	}
 	drivertest.WithRealServers(t, func(t *testing.T, outside func(func() error)) {
 		db := open(t, lists[0], "postgres")
@@ -136,7 +137,7 @@ func TestDenialNamesTheOtherNodes(t *testing.T) {
 		require.ErrorContains(t, db.Ping(), primary.Addr())
 	})
 	for _, list := range lists {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			db := open(t, list, "postgres")
 			requireBoth(t, db, "connection refused")
 			err := db.Ping()
@@ -153,7 +154,7 @@ func TestDenialNamesTheOtherNodes(t *testing.T) {
 }
 
 func TestSameDenialOfAllNodesIsReportedOnce(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Roles: map[string]string{"postgres": "right"}})
 		db := drivertest.OpenSim(t, sim, true, "password=wrong")
 		defer func() { require.NoError(t, db.Close()) }()
@@ -212,7 +213,7 @@ func TestFirstOperationNeedsOneLogin(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db, logins, create := openAbsentDatabase(t)
 				conn, err := db.Conn(t.Context())
 				require.NoError(t, err)
@@ -230,7 +231,7 @@ func TestFirstOperationNeedsOneLogin(t *testing.T) {
 
 func TestDenialBeforeTheFirstHandleIsNotReported(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db, logins, create := openAbsentDatabase(t)
 		drivertest.ClusterOf(t, db)
 		virtualtime.Sleep(50 * time.Millisecond)
@@ -260,7 +261,7 @@ func openAbsentDatabase(t *testing.T) (db *sql.DB, logins *atomic.Int64, create 
 
 func TestFailingHookLeavesTheProbersConnection(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 		var fails atomic.Bool
 		db := drivertest.OpenWith(t, drivertest.WithParams(sim.DSN(), "min_idle=0"), func(c *driver.Config) {

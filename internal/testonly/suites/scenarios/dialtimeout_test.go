@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -12,7 +13,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -27,7 +27,7 @@ func TestDialTimeout(t *testing.T) {
 		"&dial_timeout=2s&max_conns_per_node=2": 2 * time.Second,
 	} {
 		t.Run(params, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 				cfg := drivertest.Config(t, sim.DSN()+params+"&min_idle=0")
 				type hangKey struct{}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,7 +18,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // oneTarget is a DNS in which every service has this target, and every name is the loopback.
@@ -47,7 +47,7 @@ func TestDiscoveredNodesAreVerified(t *testing.T) {
 		{"_pg._tcp.other.test", "n1.db.test", "not other.test"},
 	} {
 		t.Run(c.seed, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				node := fmt.Sprintf("%s:%d", c.node, s.Port())
 				var added, refused atomic.Bool
 				db := sql.OpenDB(driver.NewConnector(driver.Config{

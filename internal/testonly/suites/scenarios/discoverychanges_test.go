@@ -7,13 +7,13 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -292,7 +292,7 @@ func TestSetNodesChangesCredentialsOfDiscoveredNodes(t *testing.T) {
 }
 
 func TestBadConfiguration(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for keys, want := range map[string]string{
 			"host=a discover=func":                  "needs Config.Discover",
 			"host=/nowhere discover=sql":            "Unix socket",

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -16,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -203,7 +203,7 @@ func TestSickNodeGetsNothingThenItsShare(t *testing.T) {
 		"isolate": {(*simnode.Node).Isolate, "round_robin"},
 	} {
 		t.Run(name+"/"+c.balancer, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) { sickNode(t, c.hurt, c.balancer) })
+			synctest.Test(t, func(t *testing.T) { sickNode(t, c.hurt, c.balancer) })
 		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -15,7 +16,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -33,7 +33,7 @@ func TestFarNode(t *testing.T) {
 		{700 * time.Millisecond, 30 * time.Second},
 	} {
 		t.Run(fmt.Sprint(c.roundTrip), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true, Roles: map[string]string{"postgres": "secret"}})
 				sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), c.roundTrip/2, 0)
 				cfg := drivertest.Config(t, strings.Replace(sim.DSN(), "postgres@", "postgres:secret@", 1))
@@ -107,13 +107,13 @@ func TestOthersDontDelayACut(t *testing.T) {
 		}
 	}
 	t.Run("alias", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 			frozen(t, sim, with(t, sim, ",alias:5432"), false)
 		})
 	})
 	t.Run("joining", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 			frozen(t, sim, drivertest.Config(t, sim.DSN()), true)
 		})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/stdlib"
@@ -71,7 +72,7 @@ func BenchmarkFirstAnswer(b *testing.B) {
 func TestFirstAnswerFromAfar(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	for _, roundTrip := range []time.Duration{10, 100, 200, 300, 450} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true, Roles: map[string]string{"postgres": "secret"}})
 			for i := range 3 {
 				sim.SetLatency(simnode.AtClients(), simnode.AtNode(i+1), roundTrip*time.Millisecond/2, 0)
@@ -108,7 +109,7 @@ func TestOneLogin(t *testing.T) {
 	t.Parallel()
 	sim := drivertest.StartSim(t, simnode.Config{Nodes: 3})
 	for nodes, dsn := range map[int64]string{1: pgtest.Start(t, pgtest.Options{}).DSN(), 3: sim.DSN()} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			config := drivertest.Config(t, drivertest.Patient(dsn))
 			var dials atomic.Int64
 			config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -172,7 +173,7 @@ func TestCloseIsQuiet(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			logged := len(s.Log())
 			for i := range 24 {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					dsn := drivertest.WithParams([]string{plain, encrypted}[i%2], "probe_interval=10ms", "min_idle=3")
 					db := drivertest.OpenWith(t, dsn, func(c *driver.Config) { c.DialFunc = dialPaced })
 					under := drivertest.ClusterOf(t, db)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -18,7 +19,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -119,7 +119,7 @@ func TestNothingIsWrittenToStrangers(t *testing.T) {
 		"later than operations wait": {1100 * ms, 1150 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				blue, green := startRows(t), startRows(t)
 				db, _ := openEntrances(t, "", entrance{sim: blue, silence: c.blue}, entrance{sim: green, silence: c.green})
 				defer db.Close()
@@ -153,7 +153,7 @@ func TestFirstAnswerBesideSickNodes(t *testing.T) {
 		"frozen":     {entrance{silence: 3 * time.Second}, 750 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				blue, green := startRows(t), startRows(t)
 				c.sick.sim = green
 				db, warned := openEntrances(t, "", entrance{sim: blue}, c.sick)
@@ -184,7 +184,7 @@ func TestFirstAnswerBesideSickNodes(t *testing.T) {
 func TestDenialBesideDeadNode(t *testing.T) {
 	t.Parallel()
 	for params, waits := range map[string]time.Duration{"": 0, "&acquire_timeout=3s": 3 * time.Second} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true, Roles: map[string]string{"postgres": "right"}})
 			db, _ := openEntrances(t, "&password=wrong"+params, entrance{refuses: time.Hour}, entrance{sim: sim})
 			defer func() { require.NoError(t, db.Close()) }()

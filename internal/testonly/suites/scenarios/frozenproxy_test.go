@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -15,7 +16,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // One address leads to a frozen server, and later to a working one. Logins that hang at the
@@ -25,7 +25,7 @@ func TestAddressLeavesAFrozenServer(t *testing.T) {
 	for _, moves := range []time.Duration{500 * time.Millisecond, 3 * time.Second, 10800 * time.Millisecond, 12500 * time.Millisecond} {
 		for _, between := range []string{"hangs", "hangs up"} {
 			t.Run(fmt.Sprint(between, " for ", moves), func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					sim := startThree(t)
 					door := &doorway{sim: sim}
 					config := drivertest.Config(t, listSim(sim, "", 1))

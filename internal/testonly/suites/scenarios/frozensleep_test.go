@@ -2,6 +2,7 @@ package scenarios_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -13,7 +14,7 @@ import (
 )
 
 func TestWakingPoolSkipsAFrozenNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		db := drivertest.OpenSim(t, sim, true)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -34,7 +35,7 @@ func TestWakingPoolSkipsAFrozenNode(t *testing.T) {
 }
 
 func TestFirstWakeSkipsANodeThatHasDelayedTheStart(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		defer sim.Node(1).Freeze()()
 		db := drivertest.OpenWith(t, sim.DSN(), func(c *driver.Config) { c.DialFunc = sim.Dial })

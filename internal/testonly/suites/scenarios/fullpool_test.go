@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -118,7 +119,7 @@ func TestFullPoolServesCallsThatCanFinish(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				p := openFullPool(t, simnode.Config{Nodes: 1})
 				share := p.offer(fullPoolGap*5/6, 4*time.Second, func(ctx context.Context, d time.Duration) error { return call(p, ctx, d) })
 				assert.GreaterOrEqual(t, share, minShareOfAFifthMore)
@@ -130,7 +131,7 @@ func TestFullPoolServesCallsThatCanFinish(t *testing.T) {
 func TestFullPoolOnSeveralNodes(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const nodes = 3
 		p := openFullPool(t, simnode.Config{Nodes: nodes})
 		assert.GreaterOrEqual(t, p.offer(fullPoolGap/nodes*5/6, 4*time.Second, p.sleep), minShareOfAFifthMore)
@@ -139,7 +140,7 @@ func TestFullPoolOnSeveralNodes(t *testing.T) {
 
 func TestFullPoolRecoversFromAStall(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const load, stall = 4 * time.Second, 500 * time.Millisecond
 		const minShare = 0.8 // an eighth of the calls begin during the stall
 		p := openFullPool(t, simnode.Config{Nodes: 1})
@@ -164,7 +165,7 @@ func TestFullPoolThroughAFailover(t *testing.T) {
 		"two writers remain":    {simnode.Config{}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				p := openFullPool(t, tt.config)
 				var ids atomic.Int64
 				var outcomes sync.Map
@@ -231,7 +232,7 @@ func TestOnlyAFailedCallChangesTheOrder(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				p := openFullPool(t, simnode.Config{Nodes: 1})
 				var running sync.WaitGroup
 				after := func(delay time.Duration, f func()) {
@@ -269,7 +270,7 @@ const minShareOfQuickCalls, minShareOfSlowCalls = 0.99, 0.45
 func TestFullPoolKeepsQuickCallsBesideSlowOnes(t *testing.T) {
 	t.Parallel()
 	const duration, slowTimes, quickGap = 8 * time.Second, 3, 20 * time.Millisecond
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := openFullPool(t, simnode.Config{Nodes: 1})
 		var quick sync.WaitGroup
 		for name, call := range map[string]func(context.Context, time.Duration) error{
@@ -293,7 +294,7 @@ func TestFullPoolKeepsQuickCallsBesideSlowOnes(t *testing.T) {
 func TestFullPoolForgetsThatQuickCallsWereSlow(t *testing.T) {
 	t.Parallel()
 	const quickGap, slowSpell = 20 * time.Millisecond, 80 * time.Millisecond
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := openFullPool(t, simnode.Config{Nodes: 1})
 		read := func(d time.Duration) func(context.Context, time.Duration) error {
 			return func(ctx context.Context, _ time.Duration) error {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,7 +18,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -71,7 +71,7 @@ func TestServerHangsUp(t *testing.T) {
 	t.Parallel()
 	for _, late := range []bool{false, true} {
 		for _, nodes := range []int{1, 3} {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: nodes, InMemory: true})
 				_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), 100*time.Microsecond, 0)
 				require.NoError(t, err)

@@ -3,13 +3,13 @@ package scenarios_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -23,7 +23,7 @@ func TestHijackedConnectionBelongsToTheCaller(t *testing.T) {
 		// The first connection was opened by the prober, later ones by the pool.
 		for which, wait := range map[string]time.Duration{"first": 0, "later": time.Second} {
 			t.Run(name+", "+which, func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 					config := drivertest.Config(t, listSim(sim, "", 1))
 					config.DialFunc = sim.Dial
@@ -49,7 +49,7 @@ func TestHijackedConnectionBelongsToTheCaller(t *testing.T) {
 }
 
 func TestHijackedConnectionOutlivesDiscovery(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 		config := drivertest.Config(t, listSim(sim, "", 1))
 		config.DialFunc = sim.Dial

@@ -18,7 +18,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -32,7 +31,7 @@ func TestHooksThatDontReturn(t *testing.T) {
 	for name, leave := range leaves {
 		for _, hook := range []string{"BeforeConnect", "DialFunc", "AfterConnect"} {
 			t.Run(hook+"/"+name, func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) { hookDoesntReturn(t, hook, leave) })
+				synctest.Test(t, func(t *testing.T) { hookDoesntReturn(t, hook, leave) })
 			})
 		}
 	}

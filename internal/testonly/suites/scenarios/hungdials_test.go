@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -19,7 +20,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -181,7 +181,7 @@ func TestHungDials(t *testing.T) {
 		{"&balancer=least_inflight", 8, true},
 	} {
 		t.Run(fmt.Sprintf("%s silent=%v", c.params, c.silent), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) { hung(t, c.params, c.goroutines, c.silent) })
+			synctest.Test(t, func(t *testing.T) { hung(t, c.params, c.goroutines, c.silent) })
 		})
 	}
 }
@@ -191,7 +191,7 @@ func TestHungDials(t *testing.T) {
 func TestHungDialsAtOnce(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 		db, h := openHanger(t, sim, 1, "&dial_timeout=1h&balancer=round_robin")
 		defer func() { require.NoError(t, db.Close()) }()
@@ -217,7 +217,7 @@ func TestHungDialsAtOnce(t *testing.T) {
 func TestHungDialsLeaveConnections(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 		db, h := openHanger(t, sim, 1, "&balancer=round_robin")
 		defer func() { require.NoError(t, db.Close()) }()
@@ -242,7 +242,7 @@ func TestHungDialsLeaveConnections(t *testing.T) {
 func TestAllDialsHang(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 		db, h := openHanger(t, sim, 2, "&acquire_timeout=3s")
 		defer func() { require.NoError(t, db.Close()) }()
@@ -326,7 +326,7 @@ func TestLongDials(t *testing.T) {
 	for _, takes := range []time.Duration{time.Second, 4 * time.Second, 9 * time.Second} {
 		for nodes := 1; nodes <= 2; nodes++ {
 			t.Run(fmt.Sprintf("%v, %d nodes", takes, nodes), func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) { long(t, takes, nodes) })
+				synctest.Test(t, func(t *testing.T) { long(t, takes, nodes) })
 			})
 		}
 	}

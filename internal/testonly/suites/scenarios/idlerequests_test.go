@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -15,7 +16,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -84,7 +84,7 @@ func TestRequestsOfAnIdleDB(t *testing.T) {
 	aMinute := func() { time.Sleep(time.Minute) }
 
 	t.Run("three hosts", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			meter := newRequestMeter(t, 3)
 			db := meter.openDB(t)
 			defer db.Close()
@@ -97,7 +97,7 @@ func TestRequestsOfAnIdleDB(t *testing.T) {
 
 	for name, nodes := range map[string]int{"one host": 1, "three hosts": 3} {
 		t.Run(name+" and SetConnMaxIdleTime", func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				meter := newRequestMeter(t, nodes)
 				db := meter.openDB(t)
 				defer db.Close()
@@ -113,7 +113,7 @@ func TestRequestsOfAnIdleDB(t *testing.T) {
 	}
 
 	t.Run("one host and a call a minute", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			meter := newRequestMeter(t, 1)
 			perMinute := func(db *sql.DB) int64 {
 				defer db.Close()

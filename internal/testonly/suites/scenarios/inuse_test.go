@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -29,7 +29,7 @@ func TestManyOnFewConnections(t *testing.T) {
 		"alike": "select pg_sleep(0.02)", "some slow": "select pg_sleep(case when random() < 0.02 then 1 else 0.005 end)",
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				_, db := farSim(t, "max_conns_per_node=5")
 				defer func() { require.NoError(t, db.Close()) }()
 				var running sync.WaitGroup
@@ -59,7 +59,7 @@ func TestManyOnFewConnections(t *testing.T) {
 // for dies, it waits for a second more.
 func TestWaitForAConnectionInUse(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim, db := farSim(t, "max_conns_per_node=1")
 		defer func() { require.NoError(t, db.Close()) }()
 		for range 3 {
@@ -103,7 +103,7 @@ func TestSlowLogins(t *testing.T) {
 	t.Parallel()
 	for _, takes := range []time.Duration{300 * time.Millisecond, 2 * time.Second, 5 * time.Second} {
 		t.Run(takes.String(), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1})
 				cfg := drivertest.Config(t, sim.DSN()+"&min_idle=0")
 				var slow atomic.Bool

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // ports returns the ports of the servers that get 30 statements.
@@ -126,7 +126,7 @@ func TestMeshHasOneWriter(t *testing.T) {
 	servers := logicalMesh(t, 3)
 	reversed := slices.Clone(servers)
 	slices.Reverse(reversed)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		open := func(list []*pgtest.Server, params ...string) *sql.DB {
 			db := drivertest.OpenDSN(t, drivertest.Listed(list, params...))
 			drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter, cluster.RoleWriter)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -16,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -126,7 +126,7 @@ func TestRepeatedHookFailsNoRequest(t *testing.T) {
 			"panics": func() error { panic("already done") },
 		} {
 			t.Run(name+" "+how, func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					db := openHooked(t, startRows(t), "", func(c *driver.Config) {
 						install(c, func(_ context.Context, conn *pgconn.PgConn) error {
 							time.Sleep(150 * time.Millisecond) // longer than an operation waits for one node
@@ -152,7 +152,7 @@ func TestHookHasTheTimeOfConnectTimeout(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	for name, install := range loginHooks {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var late atomic.Int64
 				db := openHooked(t, startRows(t), "&connect_timeout=30", func(c *driver.Config) {
 					install(c, func(ctx context.Context, _ *pgconn.PgConn) error {

@@ -4,13 +4,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -19,7 +19,7 @@ import (
 func TestManyMove(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const readers = 900
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 		db := drivertest.OpenSim(t, sim, true, "max_conns_per_node=900&acquire_timeout=20s")

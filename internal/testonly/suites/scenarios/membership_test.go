@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -24,7 +24,7 @@ import (
 // own cluster, so a set of nodes of another one is refused, even if no old one stays.
 func TestNoOtherClusterIsJoined(t *testing.T) {
 	blue, green := drivertest.StartSim(t, simnode.Config{}), drivertest.StartSim(t, simnode.Config{})
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := drivertest.OpenSim(t, blue, false, "acquire_timeout=20s")
 		defer func() { require.NoError(t, db.Close()) }()
 		require.NoError(t, db.PingContext(t.Context()))
@@ -43,7 +43,7 @@ func TestNoOtherClusterIsJoined(t *testing.T) {
 
 // TestFenceStaysInItsDatabase: a fence table tells of its own database only.
 func TestFenceStaysInItsDatabase(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg := drivertest.Config(t, "postgres://u@h:1/one?commit_fence=table")
 		cfg.DialFunc = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
 		c, err := cluster.Open(t.Context(), cfg)
@@ -108,7 +108,7 @@ func TestReadsShunAFormerPrimary(t *testing.T) {
 // taken out, what the server has said counts for the other one at once.
 func TestRoleOfAFormerSecondName(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		defer sim.Node(2).SetReadOnly()()
 		one, two, alias := sim.Node(1).Addr(), sim.Node(2).Addr(), "127.0.0.1:9999"
@@ -145,7 +145,7 @@ func aliased(dial cluster.DialFunc, alias, actual string) cluster.DialFunc {
 // address, whatever becomes of the way to it meanwhile, and never runs on another node.
 func TestHintFollowsItsNode(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		const params = "&max_conns_per_node=1&acquire_timeout=60s"
 		db, c := openSome(t, sim, params, 1, 2)

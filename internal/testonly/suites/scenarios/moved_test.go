@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -56,7 +57,7 @@ func refusedBeside(t *testing.T, db *sql.DB, move func()) {
 }
 
 func TestAddressLeadsToAnotherCluster(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		blue, green := startRows(t), startRows(t)
 		var to atomic.Pointer[pgconn.DialFunc]
 		to.Store(leadingTo(blue.Dial, blue.Node(1).Addr()))
@@ -96,7 +97,7 @@ func TestAddressLeadsToAnotherServer(t *testing.T) {
 	drivertest.Control(t, green, "alter function pg_control_system rename to control")
 	drivertest.Control(t, green, "create function pg_catalog.pg_control_system(out system_identifier int8) language sql as 'select 7'")
 	lead(blue)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db, warned := moving(t, &to)
 		require.NoError(t, db.Ping())
 		virtualtime.Sleep(time.Second) // the prober keeps its connection from now on

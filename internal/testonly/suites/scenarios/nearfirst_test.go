@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -22,7 +23,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -35,7 +35,7 @@ type regions struct {
 
 // inRegions runs a test in virtual time. millis has the round trip of each node.
 func inRegions(t *testing.T, config simnode.Config, millis []int, params string, test func(r regions)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		config.Nodes, config.InMemory = len(millis), true
 		sim := drivertest.StartSim(t, config)
 		test(openInRegion(t, sim, millis, params))
@@ -331,7 +331,7 @@ func (r regions) nodeOf(ctx context.Context, query string) string {
 
 func TestProgramsAgreeAtOppositeDistances(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		east, west := openInRegion(t, sim, []int{2, 70, 140}, ""), openInRegion(t, sim, []int{140, 70, 2}, "")
 		_, err := east.Exec("create table t (id int primary key, n int); insert into t values (1, 0)")
@@ -372,7 +372,7 @@ func TestProgramsAgreeAtOppositeDistances(t *testing.T) {
 func TestHotRowAtOppositeDistances(t *testing.T) {
 	t.Parallel()
 	longtest.SkipBelow(t, longtest.Full)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 2 * time.Millisecond})
 		programs := []regions{openInRegion(t, sim, []int{8, 20, 60}, ""), openInRegion(t, sim, []int{60, 20, 8}, "")}
 		_, err := programs[0].Exec("create table t (id int primary key, n int); insert into t values (1, 0)")
@@ -455,7 +455,7 @@ func TestFarOneWriterIsLoggedOnce(t *testing.T) {
 		"in one region": {[]int{10, 8, 8}, "", 0},
 		"listed":        {[]int{8, 20, 60}, "&writer_order=listed", 0},
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 			hosts := strings.Join([]string{sim.Node(3).Addr(), sim.Node(2).Addr(), sim.Node(1).Addr()}, ",")
 			cfg := drivertest.Config(t, "postgres://postgres@"+hosts+"/postgres?sslmode=disable"+c.params)

@@ -3,6 +3,7 @@ package scenarios_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -10,7 +11,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -19,7 +19,7 @@ import (
 func TestPingGoesOn(t *testing.T) {
 	t.Parallel()
 	const nodes = 3
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: nodes, InMemory: true})
 		db := drivertest.OpenSim(t, sim, true, "acquire_timeout=5s")
 		defer func() { require.NoError(t, db.Close()) }()

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -18,7 +19,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // TestWhatProbesAsk reads the probes in the logs of a primary and its standby.
@@ -40,7 +40,7 @@ func TestWhatProbesAsk(t *testing.T) {
 		return func(text string) int { return strings.Count(log, text) }
 	}
 	servers := []*pgtest.Server{primary, standby}
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := drivertest.OpenDSN(t, drivertest.Listed(servers, "max_lag=10s", "read_from=prefer_replicas"))
 		require.NoError(t, db.Ping())
 		count := asked()
@@ -78,7 +78,7 @@ func TestProbesShareASessionWithTheProgram(t *testing.T) {
 	drivertest.Control(t, primary, "create function forget() returns void language plpgsql as $$ begin execute 'deallocate all'; end $$")
 	drivertest.Control(t, primary, "revoke execute on function pg_is_in_recovery() from public")
 	servers := []*pgtest.Server{primary, primary.Standby(t)}
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := drivertest.OpenWith(t, drivertest.Listed(servers, "max_lag=10s"), func(c *driver.Config) {
 			c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 				_, err := conn.Exec(ctx, "set role tenant; set statement_timeout = '77s'")
@@ -110,7 +110,7 @@ func TestFenceIsExaminedUnderTheRoleOfTheLogin(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, server, "create role reader")
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		servers := []*pgtest.Server{server}
 		params := drivertest.InstallFence(t, drivertest.Listed(servers), "fences.commits")
 		db := drivertest.OpenWith(t, drivertest.Listed(servers, append(params, "pool_max_conn_lifetime=5s")...), func(c *driver.Config) {
@@ -160,7 +160,7 @@ func TestProbesIgnoreWhatALoginHookSets(t *testing.T) {
 		"set default_transaction_isolation = serializable", "set role tenant", "set bytea_output = escape",
 		"set extra_float_digits = -15", "set statement_timeout = '1min'",
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			db := openWithHook(t, drivertest.Listed([]*pgtest.Server{standby}, "target_session_attrs=standby"), hook)
 			session := func() (pid int) {
 				tx, err := db.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelReadCommitted})
@@ -242,7 +242,7 @@ func TestRefusedProbeIsASignOfLife(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, server, "create role tenant")
 	drivertest.Control(t, server, "revoke execute on function pg_is_in_recovery() from public")
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openWithHook(t, drivertest.Listed([]*pgtest.Server{server}), "set session authorization tenant")
 		before := drivertest.BackendPID(t, db)
 		requireStaysUp(t, db)
@@ -258,7 +258,7 @@ func TestRefusedQueryEndsNoSessionOfAPooler(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, server, "alter function pg_control_checkpoint rename to hidden_checkpoint")
 	pooler := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "statement"}})
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openWithHook(t, pooler.DSN(), "set bytea_output = escape")
 		for range 10 {
 			_, err := db.ExecContext(within(t, time.Second), "select 1")

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -347,7 +348,7 @@ func TestHeldConnectionReadsAfterARefusedWrite(t *testing.T) {
 		}
 	}
 	t.Run("sql.Conn", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			conn, err := drivertest.OpenDSN(t, server.DSN()).Conn(t.Context())
 			require.NoError(t, err)
 			defer conn.Close()
@@ -355,7 +356,7 @@ func TestHeldConnectionReadsAfterARefusedWrite(t *testing.T) {
 		})
 	})
 	t.Run("Acquire", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			conn, err := drivertest.ClusterOf(t, drivertest.OpenDSN(t, server.DSN())).Acquire(t.Context())
 			require.NoError(t, err)
 			defer conn.Release()
@@ -496,7 +497,7 @@ func TestPromotionBesideALivingPrimary(t *testing.T) {
 // refused would be retried on the writer, so the test counts the picks.
 func TestReplicasGetNoWrites(t *testing.T) {
 	const writes, probeInterval = 20, 250 * time.Millisecond
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true, Seed: 1})
 		db := drivertest.OpenSim(t, sim, true, "read_from=any", "balancer=round_robin")
 		defer func() { require.NoError(t, db.Close()) }()

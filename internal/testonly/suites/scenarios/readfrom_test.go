@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -18,12 +19,11 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
-// runWithoutStalls is virtualtime.Test for a subtest.
+// runWithoutStalls is synctest.Test for a subtest.
 func runWithoutStalls(t *testing.T, name string, test func(*testing.T)) {
-	t.Run(name, func(t *testing.T) { virtualtime.Test(t, test) })
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 }
 
 // picksDuring returns how often each node was taken while f ran.

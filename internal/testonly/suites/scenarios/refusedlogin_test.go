@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -13,12 +14,11 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // An endpoint of Aurora DSQL that refuses every credential is well, and says so at once.
 func TestRefusedForGood(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &drivertest.Splitter{Login: func(string) string { return "08006" }}
 		t.Cleanup(server.Running.Wait)
 		db := drivertest.OpenWith(t, "postgres://u@abc.dsql.us-east-1.on.aws/postgres?sslmode=disable", func(c *driver.Config) { c.DialFunc = server.Dial })
@@ -33,7 +33,7 @@ func TestRefusedForGood(t *testing.T) {
 // An expired token at an endpoint of Aurora DSQL, which refuses it with 08006, costs
 // no statement: the hook is told and asked for another one.
 func TestExpiredToken(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for _, dsn := range []string{
 			"postgres://u@abc.dsql.us-east-1.on.aws/postgres?sslmode=disable",
 			"postgres://u@tunnel/postgres?sslmode=disable&engine=dsql",
@@ -72,7 +72,7 @@ func expiredToken(t *testing.T, dsn string) {
 // while by all dials together, also those of a program without hooks.
 func TestLoginLimit(t *testing.T) {
 	for _, hooked := range []bool{false, true} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var mu sync.Mutex
 			var taken, refused, early int
 			var last time.Time // when it has refused a login

@@ -29,7 +29,7 @@ func TestCrowdedServers(t *testing.T) {
 	t.Parallel()
 	for name, nodes := range map[string]int{"one": 1, "three": 3} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: nodes, InMemory: true})
 				db := drivertest.OpenSim(t, sim, true, "acquire_timeout=2s")
 				defer func() { require.NoError(t, db.Close()) }()
@@ -76,7 +76,7 @@ func TestNoRoomForNow(t *testing.T) {
 	t.Parallel()
 	for name, late := range map[string]bool{"opened before": false, "opened meanwhile": true} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 				others := drivertest.OpenSim(t, sim, true, "min_idle=0")
 				defer func() { require.NoError(t, others.Close()) }()
@@ -112,7 +112,7 @@ func TestNoRoomForNow(t *testing.T) {
 func TestNoRoomForGood(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 		others := drivertest.OpenSim(t, sim, true, "min_idle=0")
 		defer func() { require.NoError(t, others.Close()) }()

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -18,7 +19,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -53,7 +53,7 @@ func (c forgettableConn) NetConn() net.Conn { return c.Conn }
 
 func withMeteredDB(t *testing.T, sim simnode.Config, handles int, params []string, test func(*testing.T, *meteredDB)) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim.InMemory = true
 		db := &meteredDB{t: t, sim: drivertest.StartSim(t, sim)}
 		config := drivertest.Config(t, drivertest.WithParams(db.sim.DSN(), params...))
@@ -404,7 +404,7 @@ func TestStandbysAreDialedOnceWhileThePrimaryLogsIn(t *testing.T) {
 }
 
 func TestStandbysAreDialedRarelyDuringAnOutage(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const outage = 9 * time.Second
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, SingleWriter: true, PromoteAfter: outage})
 		var dials atomic.Int64
@@ -484,7 +484,7 @@ func TestProbesLeaveOneCallerItsSession(t *testing.T) {
 
 // A proxy closes idle connections without a word.
 func TestClosedIdleConnectionSaysNothingOfTheNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1})
 		var changes atomic.Int64
 		db := drivertest.OpenWith(t, sim.DSN(), func(c *driver.Config) {

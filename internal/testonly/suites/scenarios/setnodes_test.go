@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -20,7 +21,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -90,7 +90,7 @@ func insertions(t *testing.T, db *sql.DB, stop <-chan struct{}) (running *sync.W
 func TestNodesAreExchangedUnderLoad(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 5, InMemory: true})
 		db, c := openSome(t, sim, "&min_idle=3", 1, 2, 3)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -158,7 +158,7 @@ func TestNodesAreExchangedUnderLoad(t *testing.T) {
 func TestExchangeOfTheWayIn(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		db, c := openSome(t, sim, "", 1, 2, 3)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -190,7 +190,7 @@ func TestExchangeOfTheWayIn(t *testing.T) {
 // TestExchangeThatFails: if a new node can't be made ready, nothing changes.
 func TestExchangeThatFails(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 4, InMemory: true})
 		db, c := openSome(t, sim, "", 1, 2, 3)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -232,7 +232,7 @@ func TestExchangeThatFails(t *testing.T) {
 // something runs there, so that nobody waits for it when it freezes.
 func TestFrozenNodeThatIsLeavingIsCut(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		db, c := openSome(t, sim, "", 1, 2, 3)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -258,7 +258,7 @@ func TestFrozenNodeThatIsLeavingIsCut(t *testing.T) {
 func TestPlacesOfNodesAreUsedAgain(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 4, InMemory: true})
 		db, c := openSome(t, sim, "&balancer=weighted&weights=1,1", 1, 2)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -283,7 +283,7 @@ func TestPlacesOfNodesAreUsedAgain(t *testing.T) {
 // TestCloseEndsAnExchange: Close waits for nobody who waits for a new node.
 func TestCloseEndsAnExchange(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 4, InMemory: true})
 		db, c := openSome(t, sim, "", 1, 2, 3)
 		sim.Node(4).Freeze()

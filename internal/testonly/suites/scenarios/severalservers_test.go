@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -119,7 +120,7 @@ func TestNameOfPrimaryAndStandby(t *testing.T) {
 func TestNameOfTwoClusters(t *testing.T) {
 	for name, delay := range map[string]time.Duration{"at once": 0, "one later": 100 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var mu sync.Mutex
 				got := map[string]int{}
 				servers := map[string]*drivertest.Canned{}
@@ -201,7 +202,7 @@ func TestNameWithSickServer(t *testing.T) {
 	} {
 		for _, later := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, later: %v", name, later), func(t *testing.T) {
-				virtualtime.Test(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					var sick atomic.Bool
 					sick.Store(!later)
 					logins := map[string]*atomic.Int64{"10.0.0.1:1": {}, "10.0.0.2:1": {}, "10.0.0.3:1": {}}
@@ -347,7 +348,7 @@ func TestNameOfCopies(t *testing.T) {
 
 // TestNameBesideItsServer lists a name and one of its servers: neither is the other.
 func TestNameBesideItsServer(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		servers := map[string]*drivertest.Canned{
 			"10.0.0.1:1": {ClusterID: "blue", NodeID: "1"}, "10.0.0.2:1": {ClusterID: "blue", NodeID: "2"},
 		}

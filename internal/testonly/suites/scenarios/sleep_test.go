@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -42,7 +42,7 @@ func TestUnusedPoolGivesUpItsConnections(t *testing.T) {
 		"min_idle asks for some": {params: "&min_idle=1&pool_max_conn_idle_time=1s", ask: noHandles, kept: 20 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db, door := openDoorway(t, startThree(t), c.params)
 				if c.ask != nil {
 					c.ask(db)
@@ -77,7 +77,7 @@ func TestWakingPoolAsksAgain(t *testing.T) {
 		"read-only": func(n *simnode.Node) { n.SetReadOnly() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := startThree(t)
 				db, _ := openDoorway(t, sim, "&min_idle=0&balancer=round_robin")
 				_, err := db.ExecContext(t.Context(), "create table rows (id int primary key)")
@@ -102,7 +102,7 @@ func TestWakingPoolAsksAgain(t *testing.T) {
 
 // Operations come at every moment of falling asleep.
 func TestPoolSleepsBetweenOperations(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := startThree(t)
 		db, door := openDoorway(t, sim, "")
 		db.SetMaxIdleConns(0)

@@ -15,7 +15,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -37,7 +36,7 @@ func TestCloseThatBlocks(t *testing.T) {
 	t.Parallel()
 	for _, long := range []time.Duration{700 * time.Millisecond, time.Minute} {
 		t.Run(fmt.Sprint(long), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) { closeThatBlocks(t, long) })
+			synctest.Test(t, func(t *testing.T) { closeThatBlocks(t, long) })
 		})
 	}
 }

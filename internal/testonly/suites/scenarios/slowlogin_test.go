@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -23,7 +24,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -110,7 +110,7 @@ func TestPatientLogins(t *testing.T) {
 		for _, later := range []bool{false, true} {
 			for _, takes := range []time.Duration{2 * time.Second, 7 * time.Second} {
 				t.Run(fmt.Sprintf("%s, %v, answers first: %v", sslmode, takes, later), func(t *testing.T) {
-					virtualtime.Test(t, func(t *testing.T) { slowLogins(t, sslmode, later, takes) })
+					synctest.Test(t, func(t *testing.T) { slowLogins(t, sslmode, later, takes) })
 				})
 			}
 		}
@@ -160,7 +160,7 @@ func TestPatientByDefault(t *testing.T) {
 		"longer than was asked of": {"&acquire_timeout=1500ms", 2 * time.Second, 1500 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 				g := &gatehouse{sim: sim}
 				g.takes.Store(int64(c.takes))
@@ -200,7 +200,7 @@ func TestPatientLoginsOfOne(t *testing.T) {
 	t.Parallel()
 	for _, takes := range []time.Duration{5 * time.Second, time.Minute} {
 		t.Run(fmt.Sprint(takes), func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 				g := &gatehouse{sim: sim, only: sim.Node(1).Addr()}
 				g.takes.Store(int64(takes))

@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -136,7 +136,7 @@ func crowd(t *testing.T, size int, lasts time.Duration, then func(b *comeback, n
 func TestSlowStartInDoubt(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		// The limit is the pool's. The prober dials for its login, which comes after a trial
 		// that has found the node first, for a prober's session once work has taken that one, and for
 		// the liveness check during the silence.
@@ -164,7 +164,7 @@ func TestSlowStartInDoubt(t *testing.T) {
 func TestSlowStartOfTheQueue(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		crowd(t, 300, 5*time.Second, func(b *comeback, _ *simnode.Node) {
 			time.Sleep(3 * time.Second)
 			for at := 100 * time.Millisecond; at <= 2*time.Second; at += 100 * time.Millisecond {

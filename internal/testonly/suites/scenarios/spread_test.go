@@ -3,18 +3,18 @@ package scenarios_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestThreeNodes(t *testing.T) {
 	t.Parallel()
 	_, dsn := drivertest.Servers(t, 3)
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := drivertest.OpenDSN(t, dsn+"&balancer=round_robin&probe_interval=1m") // p2c or a probe would leave out a node that is slow by chance
 		ctx := context.Background()
 		for i := range 3 {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -20,7 +21,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -143,7 +143,7 @@ func TestSessionsOutlastStall(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				c.sim.InMemory = true
 				sim := drivertest.StartSim(t, c.sim)
 				db, links := openOverLinks(t, sim, c.params)
@@ -199,7 +199,7 @@ func TestSilentSessionsAreCutOnceReplaced(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				c.sim.InMemory = true
 				sim := drivertest.StartSim(t, c.sim)
 				db, links := openOverLinks(t, sim, "")
@@ -225,7 +225,7 @@ func TestSilentSessionsAreCutOnceReplaced(t *testing.T) {
 // A replica can't take the silent primary's sessions, but it can take the reads that wait there.
 func TestReadsLeaveSilentPrimary(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, SingleWriter: true, InMemory: true})
 		db, links := openOverLinks(t, sim, "&read_from=any&balancer=round_robin")
 		// Two connections begin with a read, one on each node, and then write on the primary.
@@ -264,7 +264,7 @@ func TestReadsLeaveSilentPrimary(t *testing.T) {
 // A silent server is left as soon as its address leads to another one.
 func TestSilentSessionsAreCutOnceAddressMoves(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := startThree(t)
 		door := &doorway{sim: sim}
 		db := drivertest.OpenWith(t, listSim(sim, "", 1), func(c *driver.Config) { c.DialFunc = door.dial })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -119,7 +120,7 @@ func TestStandbys(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("PGTARGETSESSIONATTRS", c.environment)
 			runReplicaProgram(t, openPlain(t, "pgx", c.dsn), c.want)
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				db := openPlain(t, "anywriter", c.dsn+c.ownKeys)
 				runReplicaProgram(t, db, c.want)
 				runReplicaPool(t, drivertest.ClusterOf(t, db), c.want)
@@ -355,7 +356,7 @@ func TestReadOnlyTargetBehindAPooler(t *testing.T) {
 			for kind, install := range loginHooks {
 				t.Run(mode+"/"+name+"/"+kind, func(t *testing.T) {
 					dsn := start(t, mode, c.connectQuery)
-					virtualtime.Test(t, func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
 						requireMatches(t, drivertest.OpenWith(t, dsn, func(config *driver.Config) {
 							install(config, func(ctx context.Context, conn *pgconn.PgConn) error { return conn.Exec(ctx, c.hook).Close() })
 						}), c.matches)
@@ -365,7 +366,7 @@ func TestReadOnlyTargetBehindAPooler(t *testing.T) {
 		}
 		t.Run(mode+"/session_reset=off", func(t *testing.T) {
 			dsn := start(t, mode, setDefault+"on") + "&session_reset=off"
-			virtualtime.Test(t, func(t *testing.T) { requireMatches(t, drivertest.OpenDSN(t, dsn), true) })
+			synctest.Test(t, func(t *testing.T) { requireMatches(t, drivertest.OpenDSN(t, dsn), true) })
 		})
 	}
 	t.Run("the pooler reports what the server once was", func(t *testing.T) {
@@ -373,7 +374,7 @@ func TestReadOnlyTargetBehindAPooler(t *testing.T) {
 		for _, value := range []string{"on", "off"} {
 			require.NoError(t, server.Set("default_transaction_read_only", value))
 			drivertest.Replicated(t, server, "show default_transaction_read_only", value)
-			virtualtime.Test(t, func(t *testing.T) { requireMatches(t, openWithHook(t, dsn, "select 1"), value == "on") })
+			synctest.Test(t, func(t *testing.T) { requireMatches(t, openWithHook(t, dsn, "select 1"), value == "on") })
 		}
 	})
 }

@@ -5,19 +5,19 @@ import (
 	"database/sql"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // TestNameWithStuckServer has a name for two servers of which one lets clients log in and
 // then answers nothing: the other one serves.
 func TestNameWithStuckServer(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		free := make(chan struct{})
 		well := &drivertest.Canned{ClusterID: "blue", NodeID: "1"}
 		stuck := &drivertest.Canned{ClusterID: "blue", NodeID: "2", End: func(string) string {

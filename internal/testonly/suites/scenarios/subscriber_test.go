@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -16,7 +17,6 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // logicalServers starts servers that publish the table ledger. The role app may call none of
@@ -85,7 +85,7 @@ func TestSubscriberServesReadsAndNamedWrites(t *testing.T) {
 	provider, subscriber := servers[0], servers[1]
 	subscribe(t, subscriber, provider)
 	execAll(t, subscriber, "select pg_create_logical_replication_slot('cdc', 'pgoutput')::text")
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := drivertest.OpenDSN(t, drivertest.Listed(servers, "read_from=prefer_replicas"))
 		require.NoError(t, db.Ping())
 		// The provider gets the reads until the subscriber has answered its first probe.
@@ -331,7 +331,7 @@ func TestSessionBoundToSubscriberDoesNotWrite(t *testing.T) {
 	t.Parallel()
 	servers := logicalServers(t, 2)
 	subscribe(t, servers[1], servers[0])
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := drivertest.OpenDSN(t, drivertest.Listed(servers, "read_from=prefer_replicas"))
 		drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly)
 		conn, err := db.Conn(t.Context())

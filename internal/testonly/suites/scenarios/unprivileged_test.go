@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -60,7 +61,7 @@ func TestDuplicateIsDetectedWithoutControlSystem(t *testing.T) {
 	t.Parallel()
 	s := withoutControlSystem(t)
 	proxy := drivertest.StartProxy(t, s.Addr())
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db, log := drivertest.OpenRoles(t, "postgres://app@"+s.Addr()+","+proxy.Addr().String()+"/postgres?sslmode=disable")
 		virtualtime.Sleep(time.Second) // a prober logs in again when the pool has taken its connection
 		nodes := drivertest.ClusterOf(t, db).Stats().Nodes

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"net"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -12,13 +13,12 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // BeforeConnect may have a function of its own look at each new connection, also where a
 // name stands for several servers, which are examined as well.
 func TestOwnValidationOfSeveralServers(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &drivertest.Canned{ClusterID: "blue", NodeID: "1"}
 		config, err := driver.ParseConfig("postgres://u@bank.example:1/db?sslmode=disable&acquire_timeout=5s")
 		require.NoError(t, err)

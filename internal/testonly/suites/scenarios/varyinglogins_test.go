@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -32,7 +33,7 @@ func TestPoolRefillsAlthoughLoginTimesVary(t *testing.T) {
 	const proberLoginTime = 195 * ms // the prober's fastest login is the measure, so it must not depend on luck
 	loginTimes := []time.Duration{150 * ms, 15 * ms, 285 * ms, 105 * ms, 195 * ms, 60 * ms, 240 * ms}
 	type ofCall struct{}
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1, MaxConnections: calls})
 		var logins atomic.Int64
 		db := drivertest.OpenWith(t, drivertest.WithParams(sim.DSN(), fmt.Sprint("max_conns_per_node=", conns)), func(c *driver.Config) {

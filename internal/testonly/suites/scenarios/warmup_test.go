@@ -2,6 +2,7 @@ package scenarios_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -9,7 +10,6 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -22,7 +22,7 @@ func TestNodeThatComesBackIsWarm(t *testing.T) {
 		"frozen": (*simnode.Node).Freeze,
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 				db := drivertest.OpenSim(t, sim, true, "min_idle=4")
 				defer func() { require.NoError(t, db.Close()) }()
@@ -47,7 +47,7 @@ func TestNodeThatComesBackIsWarm(t *testing.T) {
 // with an operation each.
 func TestFarewellsOnConnectionsOfADialFunc(t *testing.T) {
 	t.Parallel()
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 		db := drivertest.OpenSim(t, sim, true, "min_idle=8")
 		defer func() { require.NoError(t, db.Close()) }()

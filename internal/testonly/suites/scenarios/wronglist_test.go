@@ -7,13 +7,13 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -23,7 +23,7 @@ func TestOtherClusterIsRefused(t *testing.T) {
 	one := drivertest.StartSim(t, simnode.Config{Nodes: 1, Seed: 1})
 	two := drivertest.StartSim(t, simnode.Config{Nodes: 1, Seed: 1})
 	list := fmt.Sprintf("postgres://postgres@%s,%s/postgres?sslmode=disable", one.Node(1).Addr(), two.Node(1).Addr())
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db, err := sql.Open(driver.Name, drivertest.Patient(list))
 		require.NoError(t, err)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -41,7 +41,7 @@ func TestOtherClusterIsRefused(t *testing.T) {
 
 // Two servers that belong to different clusters aren't used together.
 func TestDifferentClusters(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		one, two := &drivertest.Canned{ClusterID: "red", NodeID: "1"}, &drivertest.Canned{ClusterID: "blue", NodeID: "1"}
 		dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if strings.HasPrefix(addr, "one") {

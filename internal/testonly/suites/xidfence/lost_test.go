@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
@@ -11,7 +12,6 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -159,7 +159,7 @@ func TestAuto(t *testing.T) {
 }
 
 func TestOtherEngines(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for _, name := range []string{"mesh", "independent", "pglogical", "spock", "pgd", "cockroachdb", "yugabyte", "dsql"} {
 			config := configure(t, "&commit_fence=auto&engine="+name, "127.0.0.1:1")
 			config.DialFunc = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }

@@ -41,7 +41,7 @@ func TestCommitRenewsOnlyAStaleReceipt(t *testing.T) {
 		"pause after the last statement":  {pauseAfter: time.Second, roundTrips: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var flushes atomic.Int64
 				config := configure(t, "&probe_interval=1m", pg.Addr())
 				config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {

@@ -3,15 +3,14 @@ package recorder
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestARequestOutlastsItsClientForAMoment(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		client, leave := context.WithCancel(t.Context())
 		request := outlasting(client)
 		time.Sleep(time.Hour)

@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 )
 
@@ -43,7 +42,7 @@ func granted(t *testing.T, done <-chan error) {
 func owners(m *Manager) (a, b, c *Owner) { return m.NewOwner(), m.NewOwner(), m.NewOwner() }
 
 func TestFirstComeFirstServed(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := NewManager()
 		a, b, c := owners(m)
 		granted(t, acquire(t, a, "k", Exclusive))
@@ -63,7 +62,7 @@ func TestFirstComeFirstServed(t *testing.T) {
 }
 
 func TestSharedHoldersAndNoOvertaking(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := NewManager().Wide()
 		a, b, c := owners(m)
 		granted(t, acquire(t, a, "k", Shared))
@@ -86,7 +85,7 @@ func TestSharedHoldersAndNoOvertaking(t *testing.T) {
 }
 
 func TestUpgradeAndItsRollback(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := NewManager()
 		a, b, c := owners(m)
 		granted(t, acquire(t, a, "k", Shared))
@@ -117,7 +116,7 @@ func TestDeadlocks(t *testing.T) {
 		require.Equal(t, "deadlock detected", e.Message)
 	}
 	t.Run("three owners", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			m := NewManager()
 			a, b, c := owners(m)
 			granted(t, acquire(t, a, "1", Exclusive))
@@ -135,7 +134,7 @@ func TestDeadlocks(t *testing.T) {
 		})
 	})
 	t.Run("two upgrades", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			m := NewManager()
 			a, b, _ := owners(m)
 			granted(t, acquire(t, a, "k", Shared))
@@ -148,7 +147,7 @@ func TestDeadlocks(t *testing.T) {
 		})
 	})
 	t.Run("none through the queue", func(t *testing.T) {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			m := NewManager().Wide()
 			a, b, c := owners(m)
 			granted(t, acquire(t, a, "x", Shared))
@@ -169,7 +168,7 @@ func TestDeadlocks(t *testing.T) {
 }
 
 func TestGivingUp(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := NewManager().Wide()
 		a, b, c := owners(m)
 		granted(t, acquire(t, a, "k", Shared))
@@ -193,7 +192,7 @@ func TestGivingUp(t *testing.T) {
 // Owners take random locks in random order; the exclusive ones guard a counter that
 // must never be seen taken twice. All must end: a missed deadlock hangs the bubble.
 func TestRandomOwners(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := NewManager()
 		keys := []string{"a", "b", "c", "d"}
 		holders := make([]int, len(keys)) // guarded by the locks themselves
@@ -260,7 +259,7 @@ func BenchmarkAcquireRelease(b *testing.B) {
 // The lock is granted in the moment in which its waiter gives up: it goes on to the
 // next.
 func TestGivingUpAfterTheGrant(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := NewManager()
 		a, b, c := owners(m)
 		granted(t, acquire(t, a, "k", Exclusive))
@@ -279,7 +278,7 @@ func TestGivingUpAfterTheGrant(t *testing.T) {
 
 // A wait for a waiter that isn't in the way would be one that no deadlock check sees.
 func TestKeySharedPassesWaitingUpdates(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := NewManager()
 		a, b, c, d := m.NewOwner(), m.NewOwner(), m.NewOwner(), m.NewOwner()
 		require.True(t, m.TryAcquire(a, "k", Exclusive))
@@ -295,7 +294,7 @@ func TestKeySharedPassesWaitingUpdates(t *testing.T) {
 
 // An upgrade doesn't queue behind another one that waits for its owner.
 func TestTwoUpgradesAreNoDeadlock(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a, b, c := owners(NewManager())
 		granted(t, acquire(t, a, "k", KeyShared))
 		granted(t, acquire(t, b, "k", KeyShared))

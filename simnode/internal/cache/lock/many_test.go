@@ -3,15 +3,14 @@ package lock
 import (
 	"strconv"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // Locks that are only listed exclude, wake and end like the others.
 func TestManyLocks(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const n = 3000
 		m := NewManager()
 		big, other := m.NewOwner(), m.NewOwner()

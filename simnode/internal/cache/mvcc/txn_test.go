@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
@@ -353,7 +352,7 @@ func TestLongScansInBothDirections(t *testing.T) {
 }
 
 func TestLockWaitIsFairAndSeesTheCommit(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.remote(types.Row{int32(1), nil, "0"})
 		first := f.begin(ReadCommitted)
@@ -386,7 +385,7 @@ func TestLockWaitIsFairAndSeesTheCommit(t *testing.T) {
 }
 
 func TestLockTimeoutAndCancel(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.remote(types.Row{int32(1), nil, "a"})
 		holder := f.begin(ReadCommitted)
@@ -418,7 +417,7 @@ func TestLockTimeoutAndCancel(t *testing.T) {
 
 func TestInsertersOfOneKeyQueue(t *testing.T) {
 	for _, commits := range []bool{true, false} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			f := newFixture(t)
 			a, b := f.begin(ReadCommitted), f.begin(ReadCommitted)
 			require.NoError(t, f.insert(a, 1, int32(7), "a"))
@@ -549,7 +548,7 @@ func TestApplyRefusesWhatDoesNotFit(t *testing.T) {
 }
 
 func TestWaitApplied(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := NewStore()
 		done := make(chan error, 1)
 		go func() { done <- s.WaitApplied(t.Context(), 2) }() // ends at the second Apply

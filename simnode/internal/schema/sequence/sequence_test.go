@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
@@ -162,7 +161,7 @@ func TestBoundsAndCycles(t *testing.T) {
 }
 
 func TestOneFetchForManyWaiters(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := &tape{}
 		release := make(chan struct{})
 		failing := errors.New("no majority")
@@ -197,7 +196,7 @@ func TestOneFetchForManyWaiters(t *testing.T) {
 }
 
 func TestWaiterGivesUp(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		a := NewAllocator(func(context.Context, uint32, int64) (int64, error) { <-release; return 1, nil })
 		go func() { _, _ = a.NextOID(t.Context()) }() // ends when release is closed

@@ -3,11 +3,11 @@ package seam
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
@@ -27,7 +27,7 @@ func TestNoSetAllocatesNothing(t *testing.T) {
 
 // TestAnswersOfSeveralSets adds the delays up, and takes the first answer of each other field.
 func TestAnswersOfSeveralSets(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var hub Hub
 		for _, action := range []hook.Action{
 			{Delay: -time.Hour, Cut: 99, Rows: 9},

@@ -4,11 +4,11 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/server/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
@@ -24,7 +24,7 @@ func (slowParser) Parse(string) ([]ast.Statement, error) {
 }
 
 func TestCancelWhileParsing(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := (&Factory{cfg: Config{Engine: slowParser{}}, defs: setting.NewCatalogue("", "", "")}).newSession(t.Context(), Startup{})
 		sql, began := strings.Repeat(" ", dml.LongText), time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)

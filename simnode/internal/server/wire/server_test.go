@@ -8,8 +8,6 @@ import (
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // slowListener closes as a TCP listener does: the first Close interrupts Accept and then releases the
@@ -35,7 +33,7 @@ func (l *slowListener) Close() error {
 }
 
 func TestServeReturnsOnlyWhenItsPortIsFree(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newServer(t, options{})
 		ln := &slowListener{interrupted: make(chan struct{}), released: make(chan struct{})}
 		ctx, cancel := context.WithCancel(t.Context())

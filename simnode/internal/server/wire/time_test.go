@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
 	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
@@ -25,7 +24,7 @@ type bubble struct {
 
 // inBubble runs a test in virtual time, with everything joined at its end.
 func inBubble(t *testing.T, o options, test func(t *testing.T, b *bubble)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := &bubble{server: newServer(t, o), fabric: fabric.New(fabric.Config{Seed: 1}), node: fabric.Addr{Kind: fabric.KindNode, ID: 1}}
 		ln := b.fabric.Listen(b.node)
 		done := make(chan error, 1)

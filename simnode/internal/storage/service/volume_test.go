@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/checkpoint"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
@@ -86,7 +85,7 @@ func (c *client) insist(a message.Append) message.Decided {
 }
 
 func bubble(t *testing.T, link fabric.Link, test func(t *testing.T, f *fabric.Fabric, v *Volume, c *client)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := fabric.New(fabric.Config{Seed: 1, Link: link})
 		defer f.Close()
 		v, err := Start(Config{Fabric: f, Members: []txlog.NodeID{1}})
@@ -269,7 +268,7 @@ func TestReleaseIsBelievedFromTheSupervisorOnly(t *testing.T) {
 // A release reaches the storage and the other nodes although most messages of the
 // supervisor are lost, and only for a moment.
 func TestReleaseIsRepeated(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := fabric.New(fabric.Config{Seed: 3})
 		defer f.Close()
 		v, err := Start(Config{Fabric: f, Members: []txlog.NodeID{1, 2, 3}})

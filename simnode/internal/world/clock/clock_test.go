@@ -4,18 +4,17 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestClockWaitsForDuties(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := New(0)
 		d := c.Duty()
 		runs := func(want time.Duration, why string) {
@@ -46,7 +45,7 @@ func TestClockWaitsForDuties(t *testing.T) {
 }
 
 func TestClockFollowsTheLatency(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for latency, want := range map[time.Duration]time.Duration{0: 1, latencyBorne: 1, 10 * latencyBorne: 10} {
 			c := New(latency)
 			began := c.Now()
@@ -59,7 +58,7 @@ func TestClockFollowsTheLatency(t *testing.T) {
 }
 
 func TestTimeoutWaitsWithTheClock(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c, late := New(0), errors.New("late")
 		d := c.Duty()
 		d.Arrive()

@@ -5,13 +5,11 @@ import (
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestFrozenReceiverLosesWhatExceedsItsBuffer(t *testing.T) {
 	for size, want := range map[int]int{1: frozenMessages, 1 << 20: frozenBytes >> 20} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			f, from, to, got := New(Config{}), Addr{Kind: KindNode, ID: 1}, Addr{Kind: KindNode, ID: 2}, 0
 			defer f.Close()
 			f.AttachShared(to, func(_ Addr, _, attachment []byte) { got += len(attachment) / size })

@@ -12,12 +12,11 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // The cases of TestConnConformance are those that any net.Conn must pass. They
@@ -410,7 +409,7 @@ func checkTimeout(t *testing.T, err error) {
 
 // Every wait of a connection must let virtual time go on.
 func TestConnWaitsAreDurable(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := New(Config{})
 		defer f.Close()
 		c, s := dialPair(t, f)

@@ -7,13 +7,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 // Direct delivery keeps each sender's order, also beside long messages, and obeys faults.
 func TestAttachDirect(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := fabric.New(fabric.Config{})
 		defer f.Close()
 		to, got := fabric.Addr{Kind: fabric.KindHead}, map[uint16][]byte{}

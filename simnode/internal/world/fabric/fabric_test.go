@@ -16,8 +16,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -62,7 +60,7 @@ func (r *arrivals) times() []time.Duration {
 }
 
 func bubble(t *testing.T, cfg Config, test func(t *testing.T, f *Fabric)) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := New(cfg)
 		defer f.Close()
 		test(t, f)

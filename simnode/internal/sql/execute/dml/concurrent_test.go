@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -69,7 +68,7 @@ func TestReadCommittedLooksAgain(t *testing.T) {
 		{"update t set b = 'new' where id = 1", "insert into t values (9, 9, 'x') on conflict (b) do nothing", "INSERT 0 1", "10"},
 	} {
 		t.Run(c.first+"/"+c.second, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				a, b := two(t)
 				a.must(t, "begin; "+c.first)
 				p := b.start(t, c.second)
@@ -91,7 +90,7 @@ func TestReadCommittedLooksAgain(t *testing.T) {
 
 // After a rollback the one that waited goes on with the old state.
 func TestRollbackReleases(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a, b := two(t)
 		a.must(t, "begin; update t set a = 99 where id = 1")
 		p := b.start(t, "update t set a = a + 1 where a = 10 returning a")
@@ -108,7 +107,7 @@ func TestRepeatableReadFailsOnChange(t *testing.T) {
 		"select * from t where id = 1 for update",
 		"insert into t values (1, 5) on conflict (id) do update set a = 0",
 	} {
-		virtualtime.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			a, b := two(t)
 			b.must(t, "begin isolation level repeatable read; select count(*) from t")
 			a.must(t, "update t set a = 99 where id = 1")
@@ -133,7 +132,7 @@ func TestRepeatableReadDoNothing(t *testing.T) {
 }
 
 func TestForUpdate(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a, b := two(t)
 		a.must(t, "begin; select * from t where id = 1 for update")
 		_, err := b.try(t, "select * from t where id = 1 for update nowait")
@@ -161,7 +160,7 @@ func TestForUpdateLocksWhatComesOut(t *testing.T) {
 }
 
 func TestUniqueKeyWaits(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a, b := two(t)
 		a.must(t, "begin; insert into t values (4, 40, 'w')")
 		p := b.start(t, "insert into t values (5, 50, 'w')")
@@ -179,7 +178,7 @@ func TestUniqueKeyWaits(t *testing.T) {
 }
 
 func TestDeadlock(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a, b := two(t)
 		a.must(t, "begin; update t set a = 1 where id = 1")
 		b.must(t, "begin; update t set a = 2 where id = 2")
@@ -226,7 +225,7 @@ func TestNoHalloween(t *testing.T) {
 }
 
 func TestCancelled(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a, b := two(t)
 		cause := sqlerr.New("57014", "canceling statement due to user request")
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -293,7 +292,7 @@ func TestProgramShared(t *testing.T) {
 // A MERGE that has waited for a row looks at it again: at what it has become, or at its
 // absence.
 func TestMergeLooksAgain(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a, b := two(t)
 		a.must(t, "begin; update t set a = 5 where id = 1; delete from t where id = 2")
 		p := b.start(t, `merge into t using (values (1), (2)) v (id) on t.id = v.id

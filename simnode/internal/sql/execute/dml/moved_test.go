@@ -3,10 +3,9 @@ package dml_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // A statement that waited for a row finds it under its new primary key, or fails. It never
@@ -23,7 +22,7 @@ func TestReadCommittedFollowsANewKey(t *testing.T) {
 		{"update t set id = id - 1", add, ""},
 	} {
 		t.Run(c.first+"/"+c.second, func(t *testing.T) {
-			virtualtime.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				a, b := two(t)
 				a.must(t, "begin; "+c.first)
 				p := b.start(t, c.second)

@@ -6,14 +6,12 @@ import (
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // Whatever the plan, a statement waits for the rows that it locks, looks at them again when
 // they have changed, and locks no others.
 func TestLocksUnderEveryPlan(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		e := newEngine(t)
 		a, b := e.client(), e.client()
 		a.must(t, `create table j (id int primary key, k int, open bool); create index on j (k);
