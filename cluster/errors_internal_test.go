@@ -176,7 +176,7 @@ func TestHintsKeepEachOther(t *testing.T) {
 
 // TestOnlyReads holds what can be lost without a doubt.
 func TestOnlyReads(t *testing.T) {
-	of := func(r exchange.Request) *operation { return &operation{Exchange: exchange.Exchange{Request: r}} }
+	of := func(r exchange.Request) *operation { return &operation{Request: r} }
 	for sql, want := range map[string]bool{
 		"select 1": true, "select f()": true, "begin": true, "": true, "rollback": true, "savepoint a": false,
 		"commit": false, "end": false, "rollback; commit": false, "prepare transaction 'a'": false,

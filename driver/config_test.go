@@ -104,7 +104,7 @@ func TestNoSecretInLaterErrors(t *testing.T) {
 	t.Parallel()
 	const front, back = "Zq7Wk", "x9KjV"
 	var names []string
-	for _, c := range strings.Split("/?#@:%&=+,; '\"\\", "") {
+	for c := range strings.SplitSeq("/?#@:%&=+,; '\"\\", "") {
 		secret := front + c + back
 		names = append(
 			names,

@@ -129,9 +129,9 @@ func bank(t *testing.T, sim *simnode.Sim, inMemory bool, seed uint64, duration t
 	db := sql.OpenDB(driver.NewConnector(cfg))
 	defer func() { require.NoError(t, db.Close()) }()
 
-	b, err := workload.NewBank(workload.BankConfig{Config: workload.Config{
+	b, err := workload.NewBank(workload.BankConfig{
 		DB: db, Seed: seed, Clients: 8, Rate: 25, Duration: duration, Timeout: timeout, Tx: drivertest.WorkloadTx, Replay: replay,
-	}})
+	})
 	require.NoError(t, err)
 	require.NoError(t, b.Setup(ctx))
 	schedule, err := simnode.NewSchedule(sim, simnode.Plan(duration, len(sim.Nodes()), seed, simnode.AllFaults()...))

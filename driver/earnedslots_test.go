@@ -312,7 +312,7 @@ func TestWorkThatOftenConflictsEarnsSlots(t *testing.T) {
 		const rows, roundTrip = 500, 20 * time.Millisecond
 		db := openAtDistance(t, roundTrip, 1000)
 		execOK(t, db.DB, fmt.Sprintf("create table t (id int primary key, n int); insert into t select generate_series(0, %d), 0", rows))
-		options := &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}}
+		options := &driver.TxOptions{Isolation: sql.LevelRepeatableRead}
 		load := startLoad(t, 150, func(ctx context.Context) error {
 			id := rand.N(rows)
 			return driver.RunTx(ctx, db.DB, options, func(ctx context.Context, tx *sql.Tx) error {

@@ -493,10 +493,10 @@ var provoked = []struct {
 		})
 	}},
 	{"RunTx that gives up", func(ctx context.Context, p *provoking) error {
-		return driver.RunTx(ctx, p.db, &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}, MaxAttempts: 2}, p.conflict)
+		return driver.RunTx(ctx, p.db, &driver.TxOptions{Isolation: sql.LevelRepeatableRead, MaxAttempts: 2}, p.conflict)
 	}},
 	{"RunTx that hides a conflict", func(ctx context.Context, p *provoking) error {
-		return driver.RunTx(ctx, p.db, &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}, MaxAttempts: 1}, func(ctx context.Context, tx *sql.Tx) error {
+		return driver.RunTx(ctx, p.db, &driver.TxOptions{Isolation: sql.LevelRepeatableRead, MaxAttempts: 1}, func(ctx context.Context, tx *sql.Tx) error {
 			_ = p.conflict(ctx, tx)
 			return errors.New("no luck")
 		})

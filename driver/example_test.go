@@ -347,7 +347,7 @@ func ExampleRunTx_withdraw() {
 	}
 
 	err = driver.RunTx(ctx, db, &driver.TxOptions{
-		TxOptions:      sql.TxOptions{Isolation: sql.LevelSerializable},
+		Isolation:      sql.LevelSerializable,
 		AttemptTimeout: 2 * time.Second,
 	}, func(ctx context.Context, tx *sql.Tx) error {
 		var balance int

@@ -42,12 +42,11 @@ func ExampleRunTx_options() {
 	defer stop()
 
 	opts := &driver.TxOptions{
-		TxOptions:      sql.TxOptions{Isolation: sql.LevelRepeatableRead},
+		Isolation:      sql.LevelRepeatableRead,
 		MaxAttempts:    5,
 		AttemptTimeout: 10 * time.Second,
 		OnRetry: func(attempt int, err error, wait time.Duration) {
-			var op *driver.OpError
-			if errors.As(err, &op) {
+			if op, ok := errors.AsType[*driver.OpError](err); ok {
 				fmt.Printf("attempt %d: SQLSTATE %s, %v\n", attempt, op.SQLState, op.Outcome)
 			}
 		},
@@ -182,8 +181,7 @@ func ExampleRetryError() {
 		_, err := db.ExecContext(there, "update accounts set balance = balance + 1 where id = 1") // always faster
 		return err
 	})
-	var gaveUp *driver.RetryError
-	if errors.As(err, &gaveUp) {
+	if gaveUp, ok := errors.AsType[*driver.RetryError](err); ok {
 		fmt.Println(gaveUp.Attempts, gaveUp.Stop)
 		for _, a := range gaveUp.Earlier {
 			fmt.Println(a.Number, a.Kind, a.SQLState, a.Outcome, a.Node == sim.Node(1).Addr())

@@ -50,7 +50,7 @@ func TestPagesShowCompiledCode(t *testing.T) {
 		}
 		for _, block := range goBlocks(readPage(t, page)) {
 			blocks++
-			for _, part := range strings.Split(block, "\n...\n") {
+			for part := range strings.SplitSeq(block, "\n...\n") {
 				require.True(t, containsLines(sources, plainLines(part)), "%s: no example has these lines:\n%s", page, part)
 			}
 		}

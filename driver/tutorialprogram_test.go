@@ -72,7 +72,7 @@ func runKill(ctx context.Context, db *sql.DB) error {
 }
 
 func runConflict(ctx context.Context, db *sql.DB) error {
-	opts := &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}}
+	opts := &driver.TxOptions{Isolation: sql.LevelRepeatableRead}
 	attempt := 0
 	return driver.RunTx(ctx, db, opts, func(ctx context.Context, tx *sql.Tx) error {
 		attempt++

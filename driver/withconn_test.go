@@ -64,7 +64,7 @@ func TestKeyIsKeptBehindWrappers(t *testing.T) {
 		_, err = db.ExecContext(t.Context(), "create table keyed (id int primary key, n int); insert into keyed values (1, 0)")
 		require.NoError(t, err)
 		var order []string
-		keyed := &driver.TxOptions{Key: "account/42", TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}}
+		keyed := &driver.TxOptions{Key: "account/42", Isolation: sql.LevelRepeatableRead}
 		second := make(chan error, 1)
 		require.NoError(t, driver.RunTx(t.Context(), db, keyed, func(ctx context.Context, tx *sql.Tx) error {
 			order = append(order, "first")

@@ -203,7 +203,7 @@ func BenchmarkDump(b *testing.B) {
 	defer func() { require.NoError(b, sim.Close()) }()
 	conn, err := simbed.Open(sim, 1)
 	require.NoError(b, err)
-	for _, name := range strings.Split("abcde", "") {
+	for name := range strings.SplitSeq("abcde", "") {
 		_, err = conn.Exec(b.Context(), "create table "+name+"(id serial primary key, at timestamptz default now(), n int check (n > 0));"+
 			"insert into "+name+"(n) select generate_series(1, 20)")
 		require.NoError(b, err)

@@ -188,10 +188,8 @@ func (d *demo) open(ctx context.Context) error {
 		return err
 	}
 	d.bank, err = workload.NewBank(workload.BankConfig{
-		Config: workload.Config{
-			DB: d.db, Seed: d.flags.seed, Clients: demoClients, Rate: demoRate, Duration: d.flags.duration,
-			Timeout: demoPatience, Tx: d.runTx, Replay: d.flags.replay(),
-		},
+		DB: d.db, Seed: d.flags.seed, Clients: demoClients, Rate: demoRate, Duration: d.flags.duration,
+		Timeout: demoPatience, Tx: d.runTx, Replay: d.flags.replay(),
 		Accounts: demoAccounts,
 	})
 	if err != nil {

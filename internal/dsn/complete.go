@@ -198,7 +198,7 @@ func (e *entry) takeAddresses() error {
 	if value == "" {
 		return nil
 	}
-	for _, address := range strings.Split(value, ",") {
+	for address := range strings.SplitSeq(value, ",") {
 		if _, err := netip.ParseAddr(address); err != nil {
 			return errors.New("dsn: hostaddr, or PGHOSTADDR, must be an IP address for each host, separated by commas")
 		}

@@ -118,7 +118,7 @@ var meanings = sync.OnceValue(func() map[string]string {
 
 		"statement_cache_capacity": "statementcachesize preparedstatementcachequeries preparedstatementcachesize",
 	} {
-		for _, word := range strings.Fields(words) {
+		for word := range strings.FieldsSeq(words) {
 			out[plainWord(word)] = meant
 		}
 	}
@@ -148,7 +148,7 @@ var withoutCounterpart = sync.OnceValue(func() map[string]string {
 		"MySQL":         "parsetime multistatements allownativepasswords collation interpolateparams autoreconnect",
 		"ODBC":          "driver dsn fetch useserversideprepare boolsaschar bytearrayaslongvarbinary",
 	} {
-		for _, word := range strings.Fields(words) {
+		for word := range strings.FieldsSeq(words) {
 			out[word] = tool
 		}
 	}

@@ -41,8 +41,7 @@ func complaints() []complaint {
 // the name and doesn't wrap pgx's, because that one keeps the whole name.
 func sanitise(err error) error {
 	message := "a parameter isn't valid"
-	var parse *pgconn.ParseConfigError
-	if errors.As(err, &parse) {
+	if parse, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
 		// The error without message and cause is exactly the part that quotes
 		// the name.
 		quoted := pgconn.NewParseConfigError(parse.ConnString, "", nil).Error()

@@ -135,7 +135,7 @@ func readUserinfo(text string) ([]pair, error) {
 // readAuthority reads host:port,host:port.
 func readAuthority(text string) ([]pair, error) {
 	var hosts, ports []string
-	for _, item := range strings.Split(trimList(text), ",") {
+	for item := range strings.SplitSeq(trimList(text), ",") {
 		name, port := item, ""
 		if strings.HasPrefix(item, "[") {
 			address, behind, closed := strings.Cut(item[1:], "]")
@@ -183,7 +183,7 @@ func readQuery(query string, kind scheme) ([]pair, error) {
 	var pairs []pair
 	// In a password that isn't encoded, a "?" behind a "/" begins what looks like keys.
 	doubtful := strings.ContainsAny(query, "@:/#")
-	for _, item := range strings.Split(query, "&") {
+	for item := range strings.SplitSeq(query, "&") {
 		if item == "" {
 			continue
 		}

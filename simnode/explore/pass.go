@@ -31,12 +31,12 @@ func (p pass) only(holds func(*trial) bool) pass {
 // trial changes what a trial gets.
 var (
 	// firstRound has room for the faults at two commits, or for the simplest orders.
-	firstRound = pass{name: "the first round", depth: depth{shallow: true, maxPlans: 6}, usualRuns: 10}
+	firstRound = pass{name: "the first round", shallow: true, maxPlans: 6, usualRuns: 10}
 	// shallowPass has room for the faults of about 30 statements, or for the orders with one switch. Its
 	// trials take about ten minutes at 10 runs a second.
 	shallowPass = pass{
 		name: "the shallow pass", selects: func(t *trial) bool { return !t.Minor && !t.IsFieldPair && t.Kind != experiment.Fresh },
-		maxTrials: 200, depth: depth{shallow: true, maxPlans: 55}, usualRuns: 15,
+		maxTrials: 200, shallow: true, maxPlans: 55, usualRuns: 15,
 	}
 	// freshPass has room for half as many trials as shallowPass.
 	freshPass = pass{
@@ -60,14 +60,14 @@ var (
 
 // The passes that end a sweep.
 var (
-	deepPass = pass{name: "the deep pass", selects: (*trial).isOpen, depth: depth{maxPlans: 400}, usualRuns: 50}
+	deepPass = pass{name: "the deep pass", selects: (*trial).isOpen, maxPlans: 400, usualRuns: 50}
 	lastPass = pass{name: "the last pass", selects: (*trial).isOpen, leakTest: wholeLeakTest, usualRuns: 50}
 	// lastPassOfSmallAPI takes the place of both with the default budget, and so does lastPassOfLargeAPI. That
 	// has room for all single faults of about six statements.
 	lastPassOfSmallAPI = pass{name: lastPass.name, selects: (*trial).isOpen, maxTrials: 200, depth: deepPass.depth, leakTest: wholeLeakTest, usualRuns: 50}
 	lastPassOfLargeAPI = pass{
 		name: lastPass.name, selects: func(t *trial) bool { return t.Kind == experiment.Alone && t.requests[0].HasWritten() }, maxTrials: 40,
-		depth: depth{maxPlans: 40}, leakTest: shortLeakTest, usualRuns: 40,
+		maxPlans: 40, leakTest: shortLeakTest, usualRuns: 40,
 	}
 )
 

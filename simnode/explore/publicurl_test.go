@@ -38,7 +38,7 @@ func TestServiceReachesItselfAtItsPublicURL(t *testing.T) {
 	cfg := routedConfig(func(s routedService) {
 		s.HandleFunc("GET /keys", func(http.ResponseWriter, *http.Request) { fetches.Add(1) })
 		s.HandleFunc("POST /lists", func(w http.ResponseWriter, r *http.Request) {
-			client := &apiClient{Copy: explore.Copy{ServiceURL: s.PublicURL}, ctx: r.Context()}
+			client := &apiClient{ServiceURL: s.PublicURL, ctx: r.Context()}
 			if client.send("GET /keys", ""); client.err != nil {
 				w.WriteHeader(http.StatusBadGateway)
 				return

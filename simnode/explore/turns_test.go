@@ -14,7 +14,7 @@ func TestTheDefaultBudgetGivesEachRouteItsTurn(t *testing.T) {
 	var trials []*trial
 	add := func(route string) {
 		requests := []*experiment.Request{{Route: route}}
-		trials = append(trials, &trial{Experiment: experiment.Experiment{Kind: experiment.Alone, Instances: [][]*experiment.Request{requests}}, requests: requests, reported: &findingSet{}})
+		trials = append(trials, &trial{Kind: experiment.Alone, Instances: [][]*experiment.Request{requests}, requests: requests, reported: &findingSet{}})
 	}
 	for range shallowPass.maxTrials {
 		add("POST /first")
@@ -59,7 +59,7 @@ func TestAdvisoryPairsTakeNoBudgetFromOtherTrials(t *testing.T) {
 func TestAdvisoryCopiesAtALimitTakeNoBudgetFromOtherTrials(t *testing.T) {
 	instances := [][]*experiment.Request{{{Route: "PUT /a"}, {Route: "PUT /a"}}}
 	newTrial := func(kind experiment.Kind, stage freshStage) *trial {
-		return &trial{Experiment: experiment.Experiment{Kind: kind, Instances: instances}, requests: instances[0], freshStage: stage}
+		return &trial{Kind: kind, Instances: instances, requests: instances[0], freshStage: stage}
 	}
 	trials := []*trial{newTrial(experiment.Pair, ordinaryKey), newTrial(experiment.Fresh, ordinaryKey), newTrial(experiment.Fresh, awaitsLimitPass)}
 	const pair, fresh, limit = 0, 1, 2
@@ -84,7 +84,7 @@ func TestAdvisoryFreshCopiesTakeNoBudgetFromOtherTrials(t *testing.T) {
 	pair, fresh := experiment.Pair, experiment.Fresh
 	var trials []*trial
 	for _, kind := range []experiment.Kind{pair, fresh} {
-		trials = append(trials, &trial{Experiment: experiment.Experiment{Kind: kind, Instances: instances}, requests: instances[0]})
+		trials = append(trials, &trial{Kind: kind, Instances: instances, requests: instances[0]})
 	}
 	for id, want := range map[string][]experiment.Kind{
 		"v4 no finding": {pair, pair, fresh, fresh},

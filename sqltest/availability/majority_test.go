@@ -141,7 +141,7 @@ func (g *target) readsGoOn(t *testing.T, readers int) {
 		assert.Equal(t, 16, count(tx.QueryRowContext(ctx, points)))
 		assert.NoError(t, tx.Commit())
 	}
-	assert.NoError(t, driver.RunTx(ctx, db, &driver.TxOptions{TxOptions: sql.TxOptions{ReadOnly: true}}, func(ctx context.Context, tx *sql.Tx) error {
+	assert.NoError(t, driver.RunTx(ctx, db, &driver.TxOptions{ReadOnly: true}, func(ctx context.Context, tx *sql.Tx) error {
 		assert.Equal(t, 16, count(tx.QueryRowContext(ctx, points)))
 		return nil
 	}))

@@ -61,8 +61,7 @@ type plain struct{ *sql.DB }
 // ExecContext runs a statement.
 func (p plain) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
 	result, err := p.DB.ExecContext(ctx, query, args...)
-	var connecting *pgconn.ConnectError
-	if errors.As(err, &connecting) {
+	if _, ok := errors.AsType[*pgconn.ConnectError](err); ok {
 		err = unsentError{err}
 	}
 	return result, err

@@ -2,7 +2,7 @@
 // its tables, run it, and verify it:
 //
 //	bank, err := workload.NewBank(workload.BankConfig{
-//		Config: workload.Config{DB: db, Duration: 10 * time.Second},
+//		DB: db, Duration: 10 * time.Second,
 //	})
 //	if err != nil {
 //		log.Fatal(err)

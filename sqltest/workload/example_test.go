@@ -19,7 +19,7 @@ func Example() {
 	defer db.Close()
 
 	bank, err := workload.NewBank(workload.BankConfig{
-		Config: workload.Config{DB: db, Duration: 10 * time.Second},
+		DB: db, Duration: 10 * time.Second,
 	})
 	if err != nil {
 		log.Fatal(err)

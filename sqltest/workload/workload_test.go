@@ -78,10 +78,8 @@ func TestBankUnderCuts(t *testing.T) {
 		t.Run(isolation.String(), func(t *testing.T) {
 			w := newWorld(t)
 			bank, err := workload.NewBank(workload.BankConfig{
-				Config: workload.Config{
-					DB: w.faulted, Control: w.direct, Seed: 7, Clients: 8, Rate: 400, Ops: 60, Isolation: isolation,
-					Tx: workload.ConflictRetry(workload.PlainTx, 20), Replay: "go test -run TestBankUnderCuts",
-				},
+				DB: w.faulted, Control: w.direct, Seed: 7, Clients: 8, Rate: 400, Ops: 60, Isolation: isolation,
+				Tx: workload.ConflictRetry(workload.PlainTx, 20), Replay: "go test -run TestBankUnderCuts",
 				Accounts: 6, Initial: 100,
 			})
 			require.NoError(t, err)
@@ -275,6 +273,6 @@ func TestBadConfigs(t *testing.T) {
 		_, err := workload.NewRegisters(bad)
 		require.ErrorContains(t, err, "want")
 	}
-	_, err = workload.NewBank(workload.BankConfig{Config: workload.Config{DB: db}, Accounts: 1})
+	_, err = workload.NewBank(workload.BankConfig{DB: db, Accounts: 1})
 	require.ErrorContains(t, err, "2 accounts")
 }

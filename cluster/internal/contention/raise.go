@@ -81,7 +81,7 @@ type raise struct {
 // next returns the raised conflict that follows r, which may be nil. An unknown input counts
 // as unchanged.
 func (r *raise) next(site, input uint64, now time.Time) *raise {
-	n := &raise{raiseFacts: raiseFacts{repeats: 1}, site: site, input: input, since: now}
+	n := &raise{repeats: 1, site: site, input: input, since: now}
 	switch {
 	case r == nil:
 	case site != r.site || input != r.input && input != 0 && r.input != 0:

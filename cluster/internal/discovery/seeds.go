@@ -103,7 +103,7 @@ func (s Seeds) list() []entry {
 
 // entry returns seed i with its zone, weight and position.
 func (s Seeds) entry(i int) entry {
-	e := entry{Listed: topology.Listed{Node: s.Nodes[i], Weight: 1, Position: i + 1}}
+	e := entry{Node: s.Nodes[i], Weight: 1, Position: i + 1}
 	if len(s.Settings.Weights) != 0 {
 		e.Weight = s.Settings.Weights[i]
 	}
@@ -134,7 +134,7 @@ func (s Seeds) newEntry(n Node) (entry, error) {
 	if n.Weight < 0 || n.Weight > maxWeight {
 		return entry{}, errors.New("its weight isn't a whole number from 0 to 1000")
 	}
-	e := entry{Listed: topology.Listed{Node: s.Nodes[0], Weight: 1}}
+	e := entry{Node: s.Nodes[0], Weight: 1}
 	seed := slices.IndexFunc(s.Nodes, func(n dsn.Node) bool { return strings.EqualFold(n.Conn.Host, host) && n.Conn.Port == port })
 	if seed >= 0 {
 		e, host = s.entry(seed), s.Nodes[seed].Conn.Host

@@ -29,7 +29,7 @@ func TestRequestFacts(t *testing.T) {
 		{"delete from a; delete from b", decision.Autocommit, decision.Script, decision.CommitAtEnd},
 		{"delete from a; commit; delete from b", decision.InTx, decision.Script, decision.CommitInside},
 	} {
-		x := Exchange{Request: Request{SQL: c.sql}, Tx: Tx{Scope: c.scope}}
+		x := Exchange{SQL: c.sql, Tx: Tx{Scope: c.scope}}
 		x.Class()
 		facts := x.RequestFacts()
 		require.Equal(t, c.kind, facts.Kind, c.sql)

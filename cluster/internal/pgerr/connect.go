@@ -50,16 +50,13 @@ var ErrPostponed = errors.New("another server of the name has to answer first")
 // reasonOf returns why an attempt has failed: the server's error, or else pgx's reason
 // without the address.
 func reasonOf(attempt error) string {
-	var unanswered *UnansweredError
-	if errors.As(attempt, &unanswered) {
+	if unanswered, ok := errors.AsType[*UnansweredError](attempt); ok {
 		return unanswered.Error()
 	}
-	var pgErr *pgconn.PgError
-	if errors.As(attempt, &pgErr) {
+	if pgErr, ok := errors.AsType[*pgconn.PgError](attempt); ok {
 		return pgErr.Error()
 	}
-	var untrusted *tls.CertificateVerificationError
-	if errors.As(attempt, &untrusted) { // its own text names the failed write
+	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](attempt); ok { // its own text names the failed write
 		return untrusted.Error()
 	}
 	if reason := errors.Unwrap(attempt); reason != nil && strings.HasSuffix(attempt.Error(), "): "+reason.Error()) {

@@ -183,7 +183,7 @@ func (c *ListenerConn) MissesWriters() bool {
 
 // notifyRoute returns the route that a search for listenWork takes.
 func (c *ListenerConn) notifyRoute(v *view) *route {
-	s := search{Request: Request{Work: listenWork{}}, topology: c.Node.topology, view: v}
+	s := search{Work: listenWork{}, topology: c.Node.topology, view: v}
 	s.chooseRoute()
 	return s.route
 }

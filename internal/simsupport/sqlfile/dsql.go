@@ -136,7 +136,7 @@ func (c *dsqlCheck) runStep(ctx context.Context, conn *pgconn.PgConn, step migra
 
 // besides returns a command that isn't in the file, on the line of a statement.
 func besides(a *attempt, sql string) *attempt {
-	return &attempt{Statement: migration.Statement{SQL: sql, File: a.File, Line: a.Line}}
+	return &attempt{SQL: sql, File: a.File, Line: a.Line}
 }
 
 func (c *dsqlCheck) collect(attempts []*attempt) {
@@ -153,7 +153,7 @@ func (c *dsqlCheck) collect(attempts []*attempt) {
 func (s stepCheck) toolCommands(ctx context.Context, commands []string) error {
 	s.dsqlCheck = new(dsqlCheck)
 	for _, command := range commands {
-		if _, _, err := s.run(ctx, []*attempt{{Statement: migration.Statement{SQL: command}}}); err != nil {
+		if _, _, err := s.run(ctx, []*attempt{{SQL: command}}); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@ package drivertest
 import (
 	"context"
 	"database/sql"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -67,12 +68,7 @@ func WaitState(t *testing.T, db *sql.DB, node int, states ...health.State) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		s := ClusterOf(t, db).Stats().Nodes[node].State
-		for _, want := range states {
-			if s == want {
-				return true
-			}
-		}
-		return false
+		return slices.Contains(states, s)
 	}, 20*time.Second, 5*time.Millisecond, "node %d doesn't become %v", node, states)
 }
 

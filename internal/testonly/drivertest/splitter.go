@@ -189,7 +189,7 @@ func (s *splitSession) answer(m pgproto3.FrontendMessage) bool {
 	case *pgproto3.Close:
 		s.b.Send(&pgproto3.CloseComplete{})
 	case *pgproto3.Query:
-		for _, sql := range strings.Split(m.String, ";") {
+		for sql := range strings.SplitSeq(m.String, ";") {
 			if s.failed {
 				break
 			}

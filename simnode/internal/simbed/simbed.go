@@ -93,8 +93,7 @@ func ServerError(t *testing.T, err error, code string) *pgconn.PgError {
 
 // CodeOf is the SQLSTATE of an error, or "".
 func CodeOf(err error) string {
-	var pg *pgconn.PgError
-	if errors.As(err, &pg) {
+	if pg, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return pg.Code
 	}
 	return ""

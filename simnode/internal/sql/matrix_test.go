@@ -125,7 +125,7 @@ func TestTypesInUses(t *testing.T) {
 				assert.Equal(t, moved, transfers(t, simbed.Connect(t, sim, 1).PgConn()))
 				simbed.Exec(t, simbed.Connect(t, sim, 2), "create database copy template postgres")
 				judge(t, s, again, kept, answers(t, into(t, sim, 3, "copy").PgConn(), again), void)
-				for _, pair := range strings.Split(matrixFile(t, "known.txt"), "\n") {
+				for pair := range strings.SplitSeq(matrixFile(t, "known.txt"), "\n") {
 					if use, listed := strings.CutSuffix(pair, " | "+s[0]); listed && longtest.AtLeast(t, longtest.Long) {
 						assert.Contains(t, void, use, "%s is in known.txt, and no longer differs", pair)
 					}

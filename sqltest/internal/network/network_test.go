@@ -114,7 +114,7 @@ func (n *network) addHost(name string) *host {
 }
 
 func (n *network) attach(name, namespace string) *host {
-	h := &host{Host: pgtest.Host{Namespace: namespace, IP: fmt.Sprint(subnet, len(n.hosts)+1)}, name: name}
+	h := &host{Namespace: namespace, IP: fmt.Sprint(subnet, len(n.hosts)+1), name: name}
 	n.shell(n.bridge, fmt.Sprintf("ip link add name %s up master bridge0 type veth peer name eth0 netns '%s'", name, namespace))
 	n.shell(namespace, fmt.Sprintf("ip address add %s/24 dev eth0; ip link set eth0 up; ip link set lo up", h.IP))
 	n.hosts = append(n.hosts, h)

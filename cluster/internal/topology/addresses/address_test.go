@@ -80,6 +80,6 @@ func TestCheckServer(t *testing.T) {
 func TestConflict(t *testing.T) {
 	known := map[string]*address{"a": {}, "b": {server: server{system: "x"}}, "c": {server: server{system: "x"}}}
 	require.Nil(t, findConflict(known))
-	known["d"] = &address{server: server{system: "y"}}
+	known["d"] = &address{system: "y"}
 	require.Equal(t, &Conflict{AddressA: "b", SystemA: "x", AddressB: "d", SystemB: "y"}, findConflict(known))
 }

@@ -166,7 +166,7 @@ func (s *script) rebuild(server *modelServer, relink func()) {
 
 // The instance reads the role some time after the links, and under load that can take long.
 func TestSubscribersRoleDeposesNoWriter(t *testing.T) {
-	a, b := &Server{Addr: "a", Facts: Facts{ReadOnly: true, IsSubscriber: true}}, &Server{Addr: "b", Facts: Facts{TakesWrites: true}}
+	a, b := &Server{Addr: "a", ReadOnly: true, IsSubscriber: true}, &Server{Addr: "b", TakesWrites: true}
 	e, now := Election{Servers: []*Server{a, b}, WantsWrites: true}, time.Unix(1000, 0)
 	for range 10 {
 		e.Record(a, reportOf(meshrecord.Record{Term: 2, State: meshrecord.Writer}, now), now)

@@ -31,7 +31,7 @@ func TestOutdatedReportIsIgnored(t *testing.T) {
 }
 
 func TestWithoutTheTableAnEarlierServersReportExpiresToo(t *testing.T) {
-	first, second := &Server{Addr: "a", Facts: Facts{ReadOnly: true}}, &Server{Addr: "b", Facts: Facts{TakesWrites: true}}
+	first, second := &Server{Addr: "a", ReadOnly: true}, &Server{Addr: "b", TakesWrites: true}
 	e, now := Election{Servers: []*Server{first, second}, WantsWrites: true}, time.Unix(1000, 0)
 	settled := meshrecord.Report{ClockMillis: 2 * handoverWindow.Milliseconds()}
 	askedAt := now.Add(-meshrecord.Validity / 2)
@@ -43,7 +43,7 @@ func TestWithoutTheTableAnEarlierServersReportExpiresToo(t *testing.T) {
 }
 
 func TestFirstWriteGoesOnIfAReservesRecordNeverChanges(t *testing.T) {
-	a, b := &Server{Addr: "a", Facts: Facts{TakesWrites: true}}, &Server{Addr: "b", Facts: Facts{TakesWrites: true}}
+	a, b := &Server{Addr: "a", TakesWrites: true}, &Server{Addr: "b", TakesWrites: true}
 	e, began := Election{Servers: []*Server{a, b}, WantsWrites: true}, time.Unix(1000, 0)
 	isReadyAt := func(now time.Time) bool {
 		e.Record(a, reportOf(meshrecord.Record{Term: 1, State: meshrecord.Writer}, now), now)
@@ -65,8 +65,8 @@ func TestFirstAnswersWithoutTheTable(t *testing.T) {
 		"the second may come first":       {isRefused: true, why: "b may be the one writer"},
 		"the first has yet to be overdue": {ordersAsListed: true, secondAnswers: true, why: "waiting for a"},
 	} {
-		a, b := &Server{Addr: "a", Facts: Facts{TakesWrites: true}}, &Server{Addr: "b", Facts: Facts{TakesWrites: true}}
-		e := Election{Config: Config{OrdersAsListed: c.ordersAsListed}, Servers: []*Server{a, b}, WantsWrites: true}
+		a, b := &Server{Addr: "a", TakesWrites: true}, &Server{Addr: "b", TakesWrites: true}
+		e := Election{OrdersAsListed: c.ordersAsListed, Servers: []*Server{a, b}, WantsWrites: true}
 		answering := a
 		if c.secondAnswers {
 			answering = b
@@ -83,7 +83,7 @@ func TestFirstAnswersWithoutTheTable(t *testing.T) {
 func TestVetoNeedsAFreshReportOfTheWriterFromAfterTheNomination(t *testing.T) {
 	nominatedAt := time.Unix(1000, 0)
 	vetoes := func(writerAt, now time.Time) bool {
-		writer, nominee := &Server{Addr: "a", Facts: Facts{TakesWrites: true}}, &Server{Addr: "b", Facts: Facts{TakesWrites: true}}
+		writer, nominee := &Server{Addr: "a", TakesWrites: true}, &Server{Addr: "b", TakesWrites: true}
 		e := Election{Servers: []*Server{writer, nominee}, WantsWrites: true}
 		e.Record(writer, reportOf(meshrecord.Record{Term: 1, State: meshrecord.Writer}, writerAt), writerAt)
 		e.Record(nominee, reportOf(meshrecord.Record{Term: 1, Nominee: true, Ballot: 2}, nominatedAt), nominatedAt)
@@ -102,7 +102,7 @@ func TestOutdatedRoleDeposesNoWriter(t *testing.T) {
 	formerTerm, formerLinks := reigning, reigning
 	formerTerm.Record.Term, formerLinks.Links = 1, 1
 	for _, former := range []meshrecord.Report{formerTerm, formerLinks} {
-		a, b := &Server{Addr: "a", Facts: Facts{ReadOnly: true}}, &Server{Addr: "b", Facts: Facts{TakesWrites: true}}
+		a, b := &Server{Addr: "a", ReadOnly: true}, &Server{Addr: "b", TakesWrites: true}
 		e, now := Election{Servers: []*Server{a, b}, WantsWrites: true}, time.Unix(1000, 0)
 		e.Record(a, Report{former, now}, now)
 		stepsDownAt := func(now time.Time) bool {

@@ -28,7 +28,7 @@ func TestMaySplitReads(t *testing.T) {
 		"a standby has refused":         {[]Event{asStandby, refused}, false},
 		"the pooler has another server": {[]Event{asPrimary, refused, second, probed(second, primary(3))}, false},
 	} {
-		s := State{Facts: Facts{Addr: "a", Server: Server{Profile: first.Server.Profile}}}
+		s := State{Addr: "a", Profile: first.Server.Profile}
 		for _, e := range append([]Event{first}, c.events...) {
 			s, _ = Step(s, e, epoch)
 		}

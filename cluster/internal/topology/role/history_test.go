@@ -10,7 +10,7 @@ import (
 // historyOf records self-reports such as "p1a": a primary or a standby, its timeline, and its run. A
 // last self-report "?" isn't known.
 func historyOf(selfReports string) (h History) {
-	for _, text := range strings.Fields(selfReports) {
+	for text := range strings.FieldsSeq(selfReports) {
 		h.Last = SelfReport{}
 		if text == "?" {
 			continue

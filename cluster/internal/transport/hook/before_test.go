@@ -29,10 +29,10 @@ func parse(t *testing.T, dsn string) *pgx.ConnConfig {
 
 // prepare returns the configuration of a login after a hook's change.
 func prepare(t *testing.T, config *pgx.ConnConfig, change func(*pgx.ConnConfig)) error {
-	c := Connector{Hooks: Hooks{Before: func(_ context.Context, c *pgx.ConnConfig) error {
+	c := Connector{Before: func(_ context.Context, c *pgx.ConnConfig) error {
 		change(c)
 		return nil
-	}}}
+	}}
 	_, err := c.Prepare(t.Context(), config)
 	return err
 }
@@ -136,7 +136,7 @@ func TestSlowBeforeIsCalledAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var calls atomic.Int64
-				connector := Connector{Hooks: Hooks{Timeout: 25 * time.Second}}
+				connector := Connector{Timeout: 25 * time.Second}
 				connector.Before = func(ctx context.Context, config *pgx.ConnConfig) error {
 					call := calls.Add(1) - 1
 					config.Password += fmt.Sprint("call ", call)
@@ -167,7 +167,7 @@ func TestLoginsShareOneExtraCall(t *testing.T) {
 	const logins, callTime = 8, 25 * time.Second
 	synctest.Test(t, func(t *testing.T) {
 		var running atomic.Int64
-		connector := Connector{Hooks: Hooks{Timeout: time.Minute, Before: func(ctx context.Context, _ *pgx.ConnConfig) error {
+		connector := Connector{Timeout: time.Minute, Before: func(ctx context.Context, _ *pgx.ConnConfig) error {
 			running.Add(1)
 			defer running.Add(-1)
 			select {
@@ -176,7 +176,7 @@ func TestLoginsShareOneExtraCall(t *testing.T) {
 			case <-ctx.Done():
 				return ctx.Err()
 			}
-		}}}
+		}}
 		errs := make([]error, logins)
 		var prepared sync.WaitGroup
 		defer prepared.Wait()
@@ -194,10 +194,10 @@ func TestLoginsShareOneExtraCall(t *testing.T) {
 }
 
 func TestBeforeEndsItsGoroutine(t *testing.T) {
-	connector := Connector{Hooks: Hooks{Timeout: time.Minute, Before: func(context.Context, *pgx.ConnConfig) error {
+	connector := Connector{Timeout: time.Minute, Before: func(context.Context, *pgx.ConnConfig) error {
 		runtime.Goexit()
 		return nil
-	}}}
+	}}
 	errs, config := make(chan error, 1), parse(t, "host=b")
 	go func() { // ends with the hook
 		defer close(errs)

@@ -70,12 +70,12 @@ func TestConnectRefreshesOnce(t *testing.T) {
 		door := &loginServer{letIn: map[string]bool{"second": true}, code: "28P01"}
 		var told []error
 		names := []string{"first", "second", "third", "fourth", "fifth"}
-		d := &Connector{Hooks: Hooks{Before: func(ctx context.Context, config *pgx.ConnConfig) error {
+		d := &Connector{Before: func(ctx context.Context, config *pgx.ConnConfig) error {
 			config.User = names[len(told)]
 			config.Host, config.Port = "elsewhere", 2 // isn't its business
 			told = append(told, LastAuthError(ctx))
 			return nil
-		}}}
+		}}
 		conn, err := d.Connect(t.Context(), door.config(t), nil)
 		require.NoError(t, err)
 		require.NoError(t, conn.Close(t.Context()))
@@ -107,7 +107,7 @@ func TestConnectRefreshesNothingElse(t *testing.T) {
 		}
 		boom := errors.New("boom")
 		door := &loginServer{}
-		d := &Connector{Hooks: Hooks{Before: func(context.Context, *pgx.ConnConfig) error { return boom }}}
+		d := &Connector{Before: func(context.Context, *pgx.ConnConfig) error { return boom }}
 		_, err := d.Connect(t.Context(), door.config(t), nil)
 		require.ErrorIs(t, err, boom)
 		require.Empty(t, door.asked)
@@ -122,14 +122,14 @@ func TestPoolHooks(t *testing.T) {
 		var told []error
 		boom := errors.New("boom")
 		var after error
-		d := &Connector{Hooks: Hooks{
+		d := &Connector{
 			Before: func(ctx context.Context, config *pgx.ConnConfig) error {
 				config.User = user
 				told = append(told, LastAuthError(ctx))
 				return nil
 			},
 			After: func(context.Context, *pgx.Conn) error { return after },
-		}}
+		}
 		dial := func() (*pgx.Conn, error) {
 			config := door.config(t)
 			ended, err := d.Prepare(t.Context(), config)
@@ -189,11 +189,11 @@ func TestWaitTracker(t *testing.T) {
 		held := &WaitTracker{}
 		require.True(t, held.LastWait().IsZero())
 		door := &loginServer{letIn: map[string]bool{"first": true}}
-		d := &Connector{Hooks: Hooks{Before: func(context.Context, *pgx.ConnConfig) error {
+		d := &Connector{Before: func(context.Context, *pgx.ConnConfig) error {
 			time.Sleep(time.Second)
 			require.Equal(t, time.Now(), held.LastWait().In(time.Now().Location()))
 			return nil
-		}}}
+		}}
 		began := time.Now()
 		conn, err := d.Connect(t.Context(), door.config(t), held)
 		require.NoError(t, err)

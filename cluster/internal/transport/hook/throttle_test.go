@@ -39,12 +39,12 @@ func TestRefusedToken(t *testing.T) {
 		}{{"abc.dsql.us-east-1.on.aws", nil, true}, {"door", nil, false}, {"door", &dsql, true}} {
 			door := &loginServer{letIn: map[string]bool{"second": true}, code: "08006"}
 			var told []error
-			d := &Connector{Engine: c.named, Hooks: Hooks{Before: func(ctx context.Context, config *pgx.ConnConfig) error {
+			d := &Connector{Engine: c.named, Before: func(ctx context.Context, config *pgx.ConnConfig) error {
 				if told = append(told, LastAuthError(ctx)); len(told) > 1 {
 					config.User = "second"
 				}
 				return nil
-			}}}
+			}}
 			conn, err := d.Connect(t.Context(), door.at(t, c.host), nil)
 			if !c.refreshed {
 				require.ErrorContains(t, err, "08006")
@@ -66,7 +66,7 @@ func TestLoginRateLimit(t *testing.T) {
 		server := &loginServer{letIn: map[string]bool{}, code: codeLoginRateExceeded}
 		before := func(context.Context, *pgx.ConnConfig) error { return nil }
 		limiter := dials.New(dials.Config{Now: func() int64 { return time.Now().UnixNano() }})
-		d := &Connector{Hooks: Hooks{Before: before}, Limiter: limiter}
+		d := &Connector{Before: before, Limiter: limiter}
 		config := server.at(t, "door")
 		began := time.Now()
 		brief, cancel := context.WithTimeout(t.Context(), throttleDelay/2)

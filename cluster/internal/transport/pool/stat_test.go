@@ -28,7 +28,7 @@ func TestUsageSaysWhyConnectionsWereClosed(t *testing.T) {
 		p.AddUsage(&before)
 		p.Release(old, now())
 		p.AddUsage(&after)
-		require.Equal(t, Usage{Acquired: 1, counts: counts{NewConns: 2, IdleDestroyed: 1}}, before)
-		require.Equal(t, Usage{counts: counts{NewConns: 2, IdleDestroyed: 1, LifetimeDestroyed: 1}}, after)
+		require.Equal(t, Usage{Acquired: 1, NewConns: 2, IdleDestroyed: 1}, before)
+		require.Equal(t, Usage{NewConns: 2, IdleDestroyed: 1, LifetimeDestroyed: 1}, after)
 	})
 }

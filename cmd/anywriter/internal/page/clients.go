@@ -124,7 +124,7 @@ func (c *clients) take() (loads map[int]load, statements []statement) {
 			s.Outcome = fmt.Sprintf("%s (%s)", e.message, e.code)
 		}
 		if e.spent >= 0 {
-			s.Millis = pointer(e.spent.Seconds() * 1000)
+			s.Millis = new(e.spent.Seconds() * 1000)
 		}
 		statements = append(statements, s)
 	}

@@ -64,7 +64,7 @@ func TestThePageShowsOtherClients(t *testing.T) {
 }
 
 func TestAStatementCostsThePageNoAllocation(t *testing.T) {
-	c, s := newClients(), hook.Statement{Session: hook.Session{Node: 1, PID: 7}, SQL: "select 1"}
+	c, s := newClients(), hook.Statement{Node: 1, PID: 7, SQL: "select 1"}
 	ctx := t.Context()
 	require.Zero(t, testing.AllocsPerRun(100, func() { c.before(ctx, s); c.after(s, hook.Result{Tag: "SELECT 1"}) }))
 	_, statements := c.take()

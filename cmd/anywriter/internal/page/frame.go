@@ -214,7 +214,7 @@ func (r *recorder) addSimulator(f *frame) {
 		if n == nil {
 			continue
 		}
-		n.Name, n.Connections = nodeName(simulated), pointer(int64(s.Connections))
+		n.Name, n.Connections = nodeName(simulated), new(int64(s.Connections))
 		n.Process = f.processOf(s.State, "isolate", simulated.Number())
 		n.explainSilence()
 		if s.State == simnode.StateFrozen {
@@ -223,7 +223,7 @@ func (r *recorder) addSimulator(f *frame) {
 		n.others = loads[simulated.Number()]
 		n.Proposals, n.VotesFor, n.VotesAgainst = s.Proposals, s.VotesFor, s.VotesAgainst
 		if s.State != simnode.StateKilled && len(f.Storage) > 0 {
-			n.LagRecords = pointer(log - min(s.Applied, log))
+			n.LagRecords = new(log - min(s.Applied, log))
 		}
 	}
 	for _, e := range sim.Events() {
@@ -258,18 +258,18 @@ func (n *node) explainSilence() {
 func (n *node) measureStatements(before *node, seconds float64) {
 	now, earlier := n.Stats, before.Stats
 	unretried := max(now.Errors-earlier.Errors-(now.Retries-earlier.Retries), 0)
-	n.Rate = pointer(float64(now.Ops-earlier.Ops+n.others.statements) / seconds)
-	n.FailedRate = pointer(float64(unretried+n.others.failed) / seconds)
+	n.Rate = new(float64(now.Ops-earlier.Ops+n.others.statements) / seconds)
+	n.FailedRate = new(float64(unretried+n.others.failed) / seconds)
 	n.LatencyMillis = meanMillis(earlier.Latency, now.Latency, n.others)
 }
 
 // measureServer measures a real server's transactions and its round trip.
 func (n *node) measureServer(before *node, seconds float64) {
 	if n.Transactions != nil && before.Transactions != nil && *n.Transactions >= *before.Transactions {
-		n.Rate = pointer(float64(*n.Transactions-*before.Transactions) / seconds)
+		n.Rate = new(float64(*n.Transactions-*before.Transactions) / seconds)
 	}
 	if status.Usable(n.Stats) {
-		n.LatencyMillis = pointer(n.RoundTripMillis)
+		n.LatencyMillis = new(n.RoundTripMillis)
 	}
 }
 
@@ -281,7 +281,5 @@ func meanMillis(before, now cluster.Latency, others load) *float64 {
 	if count <= 0 {
 		return nil
 	}
-	return pointer((now.Sum - before.Sum + others.spent).Seconds() * 1000 / float64(count))
+	return new((now.Sum - before.Sum + others.spent).Seconds() * 1000 / float64(count))
 }
-
-func pointer[T any](v T) *T { return &v }

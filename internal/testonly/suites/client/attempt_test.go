@@ -568,7 +568,7 @@ func TestCancelledReadLeavesTheStandby(t *testing.T) {
 		}
 	})
 	const long = "select inet_server_port(), pg_sleep(case when pg_is_in_recovery() then 30 else 0 end)::text from kept"
-	readOnly := &driver.TxOptions{TxOptions: sql.TxOptions{ReadOnly: true}}
+	readOnly := &driver.TxOptions{ReadOnly: true}
 	var (
 		db   *sql.DB
 		port int
@@ -632,7 +632,7 @@ func TestReadOnlyByChoice(t *testing.T) {
 		_, err := db.Exec("drop table if exists chosen cascade; create table chosen (v int)")
 		require.NoError(t, err)
 		runs := 0
-		opts := &driver.TxOptions{TxOptions: sql.TxOptions{ReadOnly: true}}
+		opts := &driver.TxOptions{ReadOnly: true}
 		err = driver.RunTx(context.Background(), db, opts, func(ctx context.Context, tx *sql.Tx) error {
 			runs++
 			_, err := tx.ExecContext(ctx, "insert into chosen values (1)")

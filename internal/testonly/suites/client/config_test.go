@@ -121,7 +121,7 @@ func TestConnThatPgxHasNotParsedIsRefused(t *testing.T) {
 		want   string
 	}{
 		"literal": {func(c *pgx.ConnConfig) {
-			*c = pgx.ConnConfig{Config: pgconn.Config{Host: c.Host, Port: c.Port, Password: "SECRET"}}
+			*c = pgx.ConnConfig{Host: c.Host, Port: c.Port, Password: "SECRET"}
 		}, "ParseConfig"},
 		"literal around a parsed part": {func(c *pgx.ConnConfig) { *c = pgx.ConnConfig{Config: c.Config} }, "ParseConfig"},
 		"literal inside":               {func(c *pgx.ConnConfig) { c.Config = pgconn.Config{Host: c.Host, Port: c.Port} }, "ParseConfig"},

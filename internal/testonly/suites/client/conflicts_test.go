@@ -34,7 +34,7 @@ func hotLoad(t *testing.T, l *ledger) (statements, transactions float64) {
 	t.Helper()
 	_, err := l.db.ExecContext(t.Context(), "insert into ledger select i, 0 from generate_series(2, 100) i")
 	require.NoError(t, err)
-	opts := driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}}
+	opts := driver.TxOptions{Isolation: sql.LevelRepeatableRead}
 	var runs, commits, total atomic.Int64
 	transact := func(id int) {
 		for {

@@ -184,7 +184,7 @@ func readAndWrite(opts driver.TxOptions) work {
 func transfer(level sql.IsolationLevel) work {
 	return func(ctx context.Context, p program, rng *rand.Rand) error {
 		rows, amount := rng.Perm(4), rng.IntN(1000)
-		return driver.RunTx(ctx, p.db, &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: level}}, func(ctx context.Context, tx *sql.Tx) error {
+		return driver.RunTx(ctx, p.db, &driver.TxOptions{Isolation: level}, func(ctx context.Context, tx *sql.Tx) error {
 			if _, err := tx.ExecContext(ctx, "update t set n = n - $1 where id = $2", amount, 1+rows[0]); err != nil {
 				return err
 			}
@@ -857,7 +857,7 @@ func slowIncrement(tx *sql.Tx, id any) error {
 }
 
 func slowIncrementInRunTx(ctx context.Context, db *sql.DB, maxAttempts int, id any) error {
-	opts := &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}, MaxAttempts: maxAttempts}
+	opts := &driver.TxOptions{Isolation: sql.LevelRepeatableRead, MaxAttempts: maxAttempts}
 	return driver.RunTx(ctx, db, opts, func(_ context.Context, tx *sql.Tx) error { return slowIncrement(tx, id) })
 }
 
@@ -1035,7 +1035,7 @@ func TestHotRowQueuesWhateverTheTypeOfItsNewValue(t *testing.T) {
 	}
 	t.Run("three attempts", func(t *testing.T) {
 		inArena(t, 1, false, func(t *testing.T, a *arena) {
-			opts := &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}, MaxAttempts: 3}
+			opts := &driver.TxOptions{Isolation: sql.LevelRepeatableRead, MaxAttempts: 3}
 			f := a.getsThrough(8, 30, func(ctx context.Context, p program, _ *rand.Rand) error {
 				return driver.RunTx(ctx, p.db, opts, func(_ context.Context, tx *sql.Tx) error {
 					_, err := tx.Exec(update, &flatID{1}, 1)
@@ -1062,7 +1062,7 @@ func (a amount) Value() (sqldriver.Value, error) {
 func TestHotRowQueuesWithADecimal(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	const update = "update t set n = n - $2 where id = $1 and n >= $2"
-	opts := &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}}
+	opts := &driver.TxOptions{Isolation: sql.LevelRepeatableRead}
 	for _, param := range []string{"max_writers=1", "max_writers=3", "default_query_exec_mode=simple_protocol"} {
 		t.Run(param, func(t *testing.T) {
 			inArena(t, 1, false, func(t *testing.T, a *arena) {

@@ -42,7 +42,7 @@ func addForeignTable(t *testing.T, server *pgtest.Server, table string) {
 func runWithWriteSkew(t *testing.T, db *sql.DB, last string) (attempts int, err error) {
 	t.Helper()
 	const readAndWrite = "insert into skew select count(*) from skew"
-	opts := &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelSerializable}}
+	opts := &driver.TxOptions{Isolation: sql.LevelSerializable}
 	err = driver.RunTx(t.Context(), db, opts, func(ctx context.Context, tx *sql.Tx) error {
 		attempts++
 		for _, text := range []string{readAndWrite, last} {

@@ -693,7 +693,7 @@ func TestRepeatedTransactionReadsThePresent(t *testing.T) {
 				}
 				assert.Equal(t, []string{"present", "present"}, run(nil), "%s, %s", engine, mode)
 				if engine == "yugabyte" { // the program has asked for follower reads
-					assert.Equal(t, []string{"past", "past"}, run(&driver.TxOptions{TxOptions: sql.TxOptions{ReadOnly: true}}), mode)
+					assert.Equal(t, []string{"past", "past"}, run(&driver.TxOptions{ReadOnly: true}), mode)
 				}
 			})
 		}

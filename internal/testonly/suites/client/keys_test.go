@@ -66,7 +66,7 @@ func readModifyWrite(ctx context.Context, tx *sql.Tx, last context.Context) erro
 // there is no conflict at all, and without it there are many.
 func TestKeyAvoidsConflicts(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
-	snapshot := driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}}
+	snapshot := driver.TxOptions{Isolation: sql.LevelRepeatableRead}
 	keyed := snapshot
 	keyed.Key = "ledger/1"
 	for name, c := range map[string]struct {

@@ -1059,7 +1059,7 @@ func TestErrorsThatAClosureHides(t *testing.T) {
 				db := drivertest.OpenShared(t)
 				_, err := db.Exec("drop table if exists hides cascade; create table hides (id int primary key, n int); insert into hides values (1, 0)")
 				require.NoError(t, err)
-				opts := &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}}
+				opts := &driver.TxOptions{Isolation: sql.LevelRepeatableRead}
 				runs := 0
 				err = driver.RunTx(t.Context(), db, opts, func(ctx context.Context, tx *sql.Tx) error {
 					var n int
@@ -1158,8 +1158,7 @@ func TestDeadlockIsRetried(t *testing.T) {
 		go func() { // ends with its transaction
 			runs := 0
 			opts := &driver.TxOptions{OnRetry: func(_ int, err error, _ time.Duration) {
-				var op *driver.OpError
-				if errors.As(err, &op) {
+				if op, ok := errors.AsType[*driver.OpError](err); ok {
 					met <- op.SQLState
 				}
 			}}

@@ -327,8 +327,7 @@ func show(t *testing.T, db *sql.DB, query string) string {
 	t.Helper()
 	var got string
 	err := db.QueryRow(query).Scan(&got)
-	var pgErr *pgconn.PgError
-	if errors.As(err, &pgErr) {
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return pgErr.Code
 	}
 	require.NoError(t, err)
@@ -372,7 +371,7 @@ func TestSessionState(t *testing.T) {
 				conn, err := db.Conn(t.Context())
 				require.NoError(t, err)
 				require.NoError(t, drivertest.WithPgx(t, conn, func(pc *pgx.Conn) error {
-					for _, text := range strings.Split(s.do, ";;") {
+					for text := range strings.SplitSeq(s.do, ";;") {
 						_, _ = pc.Exec(t.Context(), text) // some are meant to fail
 					}
 					return nil
@@ -390,7 +389,7 @@ func leaveState(t *testing.T, db *sql.DB, do string) {
 	t.Helper()
 	conn, err := db.Conn(context.Background())
 	require.NoError(t, err)
-	for _, text := range strings.Split(do, ";;") {
+	for text := range strings.SplitSeq(do, ";;") {
 		if _, err := conn.ExecContext(t.Context(), text); !strings.Contains(text, "1/0") {
 			require.NoError(t, err, text)
 		}

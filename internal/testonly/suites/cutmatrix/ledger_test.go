@@ -82,8 +82,7 @@ func (r *cutResult) judge() {
 // fromDatabaseSQL reports whether an error is database/sql's own answer to a
 // context that had ended before the driver was asked.
 func fromDatabaseSQL(err error) bool {
-	var early errBeforeCommit
-	if errors.As(err, &early) {
+	if early, ok := errors.AsType[errBeforeCommit](err); ok {
 		err = early.error
 	}
 	return err == context.Canceled || err == context.DeadlineExceeded || err == sql.ErrTxDone

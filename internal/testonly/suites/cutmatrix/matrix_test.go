@@ -325,7 +325,7 @@ func TestCutMatrixSees(t *testing.T) {
 	w := &cutWorker{t: t, server: server, faulty: true, ledger: &cutLedger{}}
 	for id := range 40 {
 		w.cut(&cutPlan{
-			id: id, kind: cutExec, writes: "i", warm: true, cutConfig: cutConfig{params: []string{"sslmode=disable"}},
+			id: id, kind: cutExec, writes: "i", warm: true, params: []string{"sslmode=disable"},
 			rule: faultproxy.Rule{Direction: faultproxy.ToServer, Type: 'Q', Action: faultproxy.CutReply},
 		})
 	}

@@ -60,7 +60,7 @@ func TestCutOracle(t *testing.T) {
 		{kind: cutFailing, rows: none, want: "success of what must fail"},
 		{kind: cutRolledBack, err: errRolledBack, rows: all, want: "denied and written"},
 	} {
-		r := &cutResult{work: cutWork{cutPlan: &cutPlan{kind: c.kind, writes: "ii", cutConfig: cutConfig{fence: c.fence}}, id: 7}, err: c.err, took: c.took}
+		r := &cutResult{work: cutWork{cutPlan: &cutPlan{kind: c.kind, writes: "ii", fence: c.fence}, id: 7}, err: c.err, took: c.took}
 		r.judge()
 		truth := &cutTruth{rows: map[int]map[int]int{7: {0: c.rows[0], 1: c.rows[1]}}}
 		require.Equal(t, c.want, truth.check(r), "%v told %v, rows %v", c.kind, c.err, c.rows)

@@ -137,8 +137,7 @@ func usableFence(t *testing.T, dsn, table string) []string {
 	require.NoError(t, err)
 	err = db.Ping()
 	require.NoError(t, db.Close())
-	var unusable *driver.FenceError
-	if errors.As(err, &unusable) {
+	if _, ok := errors.AsType[*driver.FenceError](err); ok {
 		t.Logf("without the commit fence: %v", err)
 		return nil
 	}

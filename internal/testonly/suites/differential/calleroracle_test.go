@@ -198,9 +198,11 @@ func (r *callerRun) runCalls(callers []*caller) {
 		}
 		state := r.states[c]
 		r.lastID++
-		result := callResult{call: c.calls[len(state.results)], id: r.lastID, disrupted: state.began.Sub(r.lastFault) <= untestedIdleTime}
-		result.afterOwnFault = r.faults.Load() > state.faultsBefore
-		result.tenant = c.tenant
+		result := callResult{
+			call: c.calls[len(state.results)], id: r.lastID, disrupted: state.began.Sub(r.lastFault) <= untestedIdleTime,
+			afterOwnFault: r.faults.Load() > state.faultsBefore,
+			tenant:        c.tenant,
+		}
 		all.Go(func() { // ends with the call
 			result.err = state.makeCall(r.db, &result)
 			state.results = append(state.results, result)

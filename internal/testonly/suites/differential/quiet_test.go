@@ -221,10 +221,12 @@ type quietGenerator struct {
 
 func generateQuiet(seed uint64) *quietProgram {
 	random := rand.New(rand.NewPCG(seed, 8))
-	g := quietGenerator{random: random, idType: pick(random, plainID, plainID, namedID, structID, structPointerID)}
-	g.quietProgram = &quietProgram{
-		seed: seed, readFrom: readFromWriters, order: identityOrder,
-		api: pick(random, viaPool, viaDatabaseSQL, viaSQLOnPool), sequential: random.IntN(3) == 0,
+	g := quietGenerator{
+		random: random, idType: pick(random, plainID, plainID, namedID, structID, structPointerID),
+		quietProgram: &quietProgram{
+			seed: seed, readFrom: readFromWriters, order: identityOrder,
+			api: pick(random, viaPool, viaDatabaseSQL, viaSQLOnPool), sequential: random.IntN(3) == 0,
+		},
 	}
 	if g.sequential && g.api != viaPool {
 		g.program.maxOpen = pick(random, 0, 1)

@@ -248,7 +248,7 @@ func (r *serviceRun) call(ctx context.Context, in instance, c client, kind opKin
 		defer cancel()
 	}
 	op := operation{kind: kind}
-	call := &instanceCall{period: period{from: r.now()}, instance: in.number, kind: kind, server: -1}
+	call := &instanceCall{from: r.now(), instance: in.number, kind: kind, server: -1}
 	r.env.locked(func() {
 		op.id = int64(len(r.history.calls))
 		r.history.calls = append(r.history.calls, call)

@@ -69,8 +69,7 @@ func errorClass(err error) string {
 		}
 	}
 	class := clientError
-	var pgErr *pgconn.PgError
-	if errors.As(err, &pgErr) {
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok {
 		class = pgErr.Code
 	}
 	// The driver's 25P02 also wraps the first error of the transaction.

@@ -174,11 +174,11 @@ func (g *generator) oneIn(n int) bool { return g.r.IntN(n) == 0 }
 func (g *generator) add(s step) { g.steps = append(g.steps, s) }
 
 func (g *generator) addCommand(sql string) {
-	g.add(step{call: callExec, statement: statement{sql: sql, shape: utility}})
+	g.add(step{call: callExec, sql: sql, shape: utility})
 }
 
 func (g *generator) addChange(sql string) {
-	s := step{call: callExec, statement: statement{sql: sql, shape: utility}, isChange: true}
+	s := step{call: callExec, sql: sql, shape: utility, isChange: true}
 	if strings.HasPrefix(sql, "select") {
 		s.shape = dml
 	}

@@ -115,7 +115,7 @@ func (r *run) start(c client) *run {
 	r.client = c
 	r.server.exec(r.t, resetSQL)
 	for range 2 {
-		require.NoError(r.t, r.do(step{call: callQuery, statement: statement{sql: warmUpSQL}, args: []any{1}}).err)
+		require.NoError(r.t, r.do(step{call: callQuery, sql: warmUpSQL, args: []any{1}}).err)
 	}
 	return r
 }
@@ -147,7 +147,7 @@ func (r *run) doAfresh(s step) record {
 	case callPrepare:
 		texts = []step{s}
 	case callCopyFrom: // pgx has the server describe this text
-		texts = []step{{statement: statement{sql: fmt.Sprintf("select %q from %q", s.copy.column, s.copy.table)}}}
+		texts = []step{{sql: fmt.Sprintf("select %q from %q", s.copy.column, s.copy.table)}}
 	}
 	return r.doRefreshing(s, texts)
 }

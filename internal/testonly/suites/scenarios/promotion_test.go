@@ -239,7 +239,7 @@ func oldPrimaryReturns(t *testing.T, db *sql.DB, log *drivertest.RoleLog, l *jou
 func (l *journal) check(t *testing.T, s *pgtest.Server) {
 	t.Helper()
 	have := map[string]int{}
-	for _, id := range strings.Fields(drivertest.Control(t, s, "select id from ledger where id > 0")) {
+	for id := range strings.FieldsSeq(drivertest.Control(t, s, "select id from ledger where id > 0")) {
 		have[id]++
 	}
 	for _, id := range l.acked {

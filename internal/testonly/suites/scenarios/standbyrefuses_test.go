@@ -101,7 +101,7 @@ func (c busyConn) Write(p []byte) (int, error) {
 func TestBusyPrimaryGetsWhatAStandbyRefuses(t *testing.T) {
 	for name, read := range map[string]func(context.Context, *sql.DB) error{
 		"SERIALIZABLE": func(ctx context.Context, db *sql.DB) error {
-			opts := &driver.TxOptions{TxOptions: sql.TxOptions{ReadOnly: true, Isolation: sql.LevelSerializable}}
+			opts := &driver.TxOptions{ReadOnly: true, Isolation: sql.LevelSerializable}
 			return driver.RunTx(ctx, db, opts, func(ctx context.Context, tx *sql.Tx) error {
 				return tx.QueryRowContext(ctx, "select 1").Scan(new(int))
 			})

@@ -139,7 +139,7 @@ func takeSeat(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 }
 
 func goOffCall(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
-	options := &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}}
+	options := &driver.TxOptions{Isolation: sql.LevelRepeatableRead}
 	if fixed {
 		options.Isolation = sql.LevelSerializable
 	}

@@ -5,13 +5,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
 func TestNoAdviceOnDSQLNeedsWhatItLacks(t *testing.T) {
-	lost := record.Statement{Text: record.Text{Role: record.Commits}, At: record.Point{Copy: 1}, Fault: record.CutAfter, Committed: true}
+	lost := record.Statement{Role: record.Commits, At: record.Point{Copy: 1}, Fault: record.CutAfter, Committed: true}
 	runs := []*record.Run{{}, {Recovery: &record.Recovery{}}, {Statements: []record.Statement{lost}}}
 	kinds := []report.Kind{report.WrittenTwice, report.NotSerial, report.NotRetried, report.LostWrite, report.WrongAfterError, report.HalfDone}
 	for kind := range adviceByKind {
@@ -19,7 +18,7 @@ func TestNoAdviceOnDSQLNeedsWhatItLacks(t *testing.T) {
 	}
 	for _, run := range runs {
 		for _, kind := range kinds {
-			a := anomaly{Verdict: oracle.Verdict{Kind: kind, Statement: &lost}, run: run}
+			a := anomaly{Kind: kind, Statement: &lost, run: run}
 			require.NotRegexp(t, `SERIALIZABLE|REPEATABLE READ|advisory|LOCK TABLE|(?i:savepoint)|SKIP LOCKED|40P01`, a.onDSQL(a.advice()).fix, kind)
 		}
 	}

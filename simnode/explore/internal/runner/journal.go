@@ -78,7 +78,7 @@ func (j *Journal) Close() (*History, error) {
 // Begin saves the state before a request. The caller calls end after the response, and before it calls
 // Begin again. end sets the exchange's Footprint, which Close may still change.
 func (j *Journal) Begin() (end func(*traffic.Exchange)) {
-	b := &footprintBuilder{Footprint: record.Footprint{Image: j.save()}}
+	b := &footprintBuilder{Image: j.save()}
 	j.setRequest(b)
 	return func(x *traffic.Exchange) {
 		defer j.setRequest(nil)

@@ -36,7 +36,7 @@ type Service struct {
 // NewService returns the Subject for a server, which listens on the port of Env.ServiceURL until its
 // context ends. With retry, a failed request is repeated once.
 func NewService(server Program, known *profile.Profile, retry bool) *Service {
-	return &Service{supervisor: supervisor{program: server, profile: known}, retry: retry}
+	return &Service{program: server, profile: known, retry: retry}
 }
 
 // How long each request is watched after its response, in the first run and in the run that confirms a

@@ -186,8 +186,7 @@ func (p *serviceProcess) sleep(ctx context.Context, d time.Duration) error {
 		return context.Cause(ctx)
 	case <-p.exited:
 	}
-	var abort *Abort
-	if errors.As(p.exitError(), &abort) {
+	if abort, ok := errors.AsType[*Abort](p.exitError()); ok {
 		return abort
 	}
 	return fmt.Errorf("the service must keep running in the foreground, but has ended before any request: %w", p.exitError())

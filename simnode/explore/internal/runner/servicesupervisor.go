@@ -96,8 +96,7 @@ func (s *supervisor) close() error {
 	}
 	s.process = nil
 	if p.hasExited() {
-		var abort *Abort
-		if errors.As(p.exitError(), &abort) {
+		if abort, ok := errors.AsType[*Abort](p.exitError()); ok {
 			return errors.Join(abort, p.stop())
 		}
 		s.profile.Health.SawExit(p.exitError().Error(), p.recentFaults())

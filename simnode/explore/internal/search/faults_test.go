@@ -17,7 +17,7 @@ import (
 type program []record.Statement
 
 func statement(shape rune, role record.Role, tag string) record.Statement {
-	return record.Statement{Text: record.Text{Role: role, Shape: uint32(shape)}, Tag: tag}
+	return record.Statement{Role: role, Shape: uint32(shape), Tag: tag}
 }
 
 func autocommit(shape rune) record.Statement {

@@ -35,8 +35,7 @@ func (t *Txn) createRelation(ctx context.Context, rel *catalog.Relation, duplica
 		return nil
 	}
 	t.RollbackTo(mark)
-	var taken *UniqueViolation
-	if errors.As(err, &taken) {
+	if _, ok := errors.AsType[*UniqueViolation](err); ok {
 		return duplicate
 	}
 	return err

@@ -117,7 +117,7 @@ func (l *loader) update(td *tableData) error {
 	deleteBelow := func(key txlog.Key) { // "": all
 		for ; len(present) > 0 && (key == "" || present[0] <= key); present = present[1:] {
 			if present[0] != key {
-				changes = append(changes, checkpoint.Row{Write: txlog.Write{Table: td.table.Place(), Key: present[0]}, LSN: l.lsn})
+				changes = append(changes, checkpoint.Row{Table: td.table.Place(), Key: present[0], LSN: l.lsn})
 			}
 		}
 	}

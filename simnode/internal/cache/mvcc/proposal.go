@@ -20,7 +20,7 @@ func (t *Txn) Proposal() (keys []txlog.KeyRef, writes []txlog.Write) {
 
 // ProposalKeys returns the keys of Proposal, and encodes no row.
 func (t *Txn) ProposalKeys() []txlog.KeyRef {
-	p := proposer{Txn: t, maxKeys: math.MaxInt, keysOnly: true, watch: watch{ctx: context.Background()}}
+	p := proposer{Txn: t, maxKeys: math.MaxInt, keysOnly: true, ctx: context.Background()}
 	keys, _, _ := p.run()
 	return keys
 }
@@ -31,7 +31,7 @@ func (t *Txn) ProposalKeys() []txlog.KeyRef {
 func (t *Txn) ProposalInParts(
 	ctx context.Context, maxKeys, maxWrites int, send func([]txlog.KeyRef, []txlog.Write) error,
 ) ([]txlog.KeyRef, []txlog.Write, error) {
-	p := proposer{Txn: t, maxKeys: maxKeys, maxWrites: maxWrites, send: send, watch: watch{ctx: ctx}}
+	p := proposer{Txn: t, maxKeys: maxKeys, maxWrites: maxWrites, send: send, ctx: ctx}
 	return p.run()
 }
 

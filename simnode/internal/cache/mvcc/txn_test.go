@@ -317,7 +317,7 @@ func TestStatementDoesNotSeeItsOwnWrites(t *testing.T) {
 func TestLongScansInBothDirections(t *testing.T) {
 	f := newFixture(t)
 	var rows []types.Row
-	for id := int32(0); id < 3000; id++ {
+	for id := range int32(3000) {
 		rows = append(rows, types.Row{id, id * 2, fmt.Sprint(id % 7)})
 	}
 	f.remote(rows...)

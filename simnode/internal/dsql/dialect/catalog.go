@@ -22,7 +22,7 @@ type checked struct {
 
 // Run implements dml.Statement. A limit is checked after the change, which the error's rollback undoes.
 func (p *checked) Run(ctx context.Context, env *dml.Env, tx *mvcc.Txn, params []types.Datum, emit func(types.Row) error) (string, error) {
-	c := inspection{verdict: verdict{sql: p.stmt.Text}, Context: env.Meaning(tx)}
+	c := inspection{sql: p.stmt.Text, Context: env.Meaning(tx)}
 	if c.before(p.stmt.Node); c.refusal != nil {
 		return "", c.refusal
 	}

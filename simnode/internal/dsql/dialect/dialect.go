@@ -19,7 +19,7 @@ func Parse(text string) ([]ast.Statement, error) {
 		return nil, err
 	}
 	stmts, err := parse.Screened(m.text, func(n *pgquery.Node, begin, end int) *sqlerr.Error {
-		s := screen{verdict: verdict{sql: text[begin:end]}, query: text, form: m.form(begin, end)}
+		s := screen{sql: text[begin:end], query: text, form: m.form(begin, end)}
 		s.walk(n.ProtoReflect())
 		return s.refusal
 	})

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"slices"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
@@ -70,10 +71,8 @@ func (l *leases) take(g message.LeaseGrant, now time.Duration) bool {
 }
 
 func (r *request) take(g message.LeaseGrant, now time.Duration) bool {
-	for _, id := range r.granted {
-		if id == g.Storage {
-			return false
-		}
+	if slices.Contains(r.granted, g.Storage) {
+		return false
 	}
 	if r.valid {
 		return false // three grants decide; a later one could only raise the tail

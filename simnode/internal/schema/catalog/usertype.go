@@ -183,9 +183,9 @@ func (u *UserTypes) find(oid types.OID) *types.UserType {
 		if !ok {
 			return nil
 		}
-		return &types.UserType{Info: types.Info{
+		return &types.UserType{
 			OID: oid, Name: rel.Name, SQLName: elem.SQLName + "[]", Length: -1, Category: types.CategoryArray, Kind: 'b', Elem: elem.OID,
-		}}
+		}
 	case KindType:
 		return u.describe(rel.Type)
 	}
@@ -194,9 +194,7 @@ func (u *UserTypes) find(oid types.OID) *types.UserType {
 
 func (u *UserTypes) describe(t *Type) *types.UserType {
 	out := &types.UserType{
-		Info: types.Info{
-			OID: t.OID, Name: t.Name, SQLName: u.path.TypeName(u.reader, t), Length: -1, Category: types.CategoryUser, Kind: t.Kind, Array: t.Array,
-		},
+		OID: t.OID, Name: t.Name, SQLName: u.path.TypeName(u.reader, t), Length: -1, Category: types.CategoryUser, Kind: t.Kind, Array: t.Array,
 		Labels: t.Labels, Base: t.Base, TypMod: t.TypMod, Fields: t.Fields,
 	}
 	switch t.Kind {

@@ -96,9 +96,9 @@ func (s *Store) mockCredentials(user string) *scram.StoredCredentials {
 		return mac.Sum(nil)
 	}
 	return &scram.StoredCredentials{
-		KeyFactors: scram.KeyFactors{Salt: string(derived("salt")[:saltBytes]), Iters: s.iterations},
-		StoredKey:  derived("stored"),
-		ServerKey:  derived("server"),
+		Salt: string(derived("salt")[:saltBytes]), Iters: s.iterations,
+		StoredKey: derived("stored"),
+		ServerKey: derived("server"),
 	}
 }
 

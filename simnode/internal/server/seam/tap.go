@@ -180,8 +180,7 @@ func (t *Tap) AfterCommit(commit hook.Commit, err error) error {
 
 // describe gives the SQLSTATE and the text of an error.
 func describe(err error) (code, message string) {
-	var e *sqlerr.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*sqlerr.Error](err); ok {
 		return e.Code, e.Message
 	}
 	return "08006", "connection to client lost" // other errors are those of the connection

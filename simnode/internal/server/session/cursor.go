@@ -10,7 +10,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/cursor"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
-	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -53,10 +52,10 @@ func (s *Session) declareCommand(ctx context.Context, node *ast.Declare, x execu
 	if x.portal != nil {
 		params = x.portal.params
 	}
-	c := &cursor.Cursor{Cursor: core.Cursor{
+	c := &cursor.Cursor{
 		Name: node.Name, Text: p.source, Made: p.made, Hold: node.Hold, Binary: node.Binary,
 		Scroll: node.Scroll || !node.NoScroll && query.Traits().Backward,
-	}}
+	}
 	if err := query.Open(ctx, &s.env.Env, s.tx.txn(), params, c); err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ type explaining struct {
 }
 
 func explainOptions(list []ast.Option) (explaining, error) {
-	o := explaining{Options: explain.Options{Costs: true, Timing: true, Summary: true}}
+	o := explaining{Costs: true, Timing: true, Summary: true}
 	for _, option := range list {
 		on := true
 		switch option.Value {

@@ -108,7 +108,7 @@ func (m *txManager) enterFunction() (leave func()) {
 func (m *txManager) startTransaction() {
 	v := &m.settings.Cached
 	m.current = transaction{
-		txModes:  txModes{isolation: m.policy.begin(), readOnly: v.ReadOnly || m.cfg.readOnly(), deferrable: v.Deferrable},
+		isolation: m.policy.begin(), readOnly: v.ReadOnly || m.cfg.readOnly(), deferrable: v.Deferrable,
 		began:    m.cfg.now(),
 		settings: m.settings.Mark(),
 	}

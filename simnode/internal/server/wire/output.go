@@ -209,8 +209,7 @@ func (o *output) response(e *sqlerr.Error) *pgproto3.ErrorResponse {
 // asError gives any error the form that a client sees. What is not a SQL error is
 // a defect of the server or a broken connection, and becomes XX000 with its text.
 func asError(err error) *sqlerr.Error {
-	var e *sqlerr.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*sqlerr.Error](err); ok {
 		return e
 	}
 	return sqlerr.New("XX000", "internal error: %v", err)

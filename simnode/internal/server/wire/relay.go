@@ -28,8 +28,7 @@ func (c *conn) relay(start *startup) error {
 			c.server.opened(c, pid)
 		},
 	})
-	var cut *relay.CutError
-	if errors.As(err, &cut) {
+	if cut, ok := errors.AsType[*relay.CutError](err); ok {
 		c.disconnect(cut.Mode)
 	} else if f := c.intr.terminated(); f != nil {
 		return f

@@ -41,8 +41,7 @@ func one[T any](t testing.TB, conn *pgx.Conn, sql string, args ...any) T {
 }
 
 func code(err error) string {
-	var e *pgconn.PgError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return e.Code
 	}
 	return ""

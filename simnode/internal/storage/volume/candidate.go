@@ -168,7 +168,7 @@ func (c *Candidate) standing(now time.Duration, m message.Standing) {
 	}
 	*c.used = c.seen
 	c.failures++
-	c.bid = &bid{gathering: gathering{log: new(Log)}, epoch: c.seen, volume: m.Volume}
+	c.bid = &bid{log: new(Log), epoch: c.seen, volume: m.Volume}
 	c.bid.log.use(c.cfg)
 	c.prepare(now)
 }

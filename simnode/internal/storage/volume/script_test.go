@@ -166,7 +166,7 @@ func num(t *testing.T, s string) int64 {
 }
 
 func nodes(t *testing.T, s string) (out []txlog.NodeID) {
-	for _, part := range strings.Split(s, ",") {
+	for part := range strings.SplitSeq(s, ",") {
 		out = append(out, txlog.NodeID(num(t, part)))
 	}
 	return out
@@ -183,7 +183,7 @@ func votes(t *testing.T, s string) (out []message.VoteRef) {
 	if s == "" {
 		return nil
 	}
-	for _, part := range strings.Split(s, ",") {
+	for part := range strings.SplitSeq(s, ",") {
 		v := message.VoteRef{ConfigEpoch: FirstConfigEpoch}
 		part, epoch, ok := strings.Cut(part, "@")
 		if ok {
@@ -199,7 +199,7 @@ func votes(t *testing.T, s string) (out []message.VoteRef) {
 
 // parties reads "head,1-3,6": the numbers are storage nodes.
 func parties(t *testing.T, s string) (out []Party) {
-	for _, part := range strings.Split(s, ",") {
+	for part := range strings.SplitSeq(s, ",") {
 		if part == "head" {
 			out = append(out, Party{})
 			continue

@@ -46,7 +46,7 @@ func checkDepth(text string) error {
 	if len(text) <= maxFlatBytes {
 		return nil
 	}
-	m := depthMeter{skipper: skipper{text: text}, levels: make([]level, 1, 16)}
+	m := depthMeter{text: text, levels: make([]level, 1, 16)}
 	for m.at < len(text) {
 		m.token()
 		if m.sum > maxDepth {

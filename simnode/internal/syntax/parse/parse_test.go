@@ -54,7 +54,7 @@ func corpus(t testing.TB) []string {
 	for _, f := range files {
 		b, err := os.ReadFile(f)
 		require.NoError(t, err)
-		for _, block := range strings.Split(string(b), "\n\n") {
+		for block := range strings.SplitSeq(string(b), "\n\n") {
 			lines, _, ok := strings.Cut(block, "\n----")
 			_, sql, ok2 := strings.Cut(lines, "\n")
 			if ok && ok2 {

@@ -1,6 +1,7 @@
 package plpgsql
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/syntax/grammar"
@@ -20,10 +21,8 @@ func (p *parser) statements(stops ...string) []Stmt {
 		if p.end() {
 			p.unexpected()
 		}
-		for _, stop := range stops {
-			if p.isWord(stop) {
-				return out
-			}
+		if slices.ContainsFunc(stops, p.isWord) {
+			return out
 		}
 		out = append(out, p.one())
 	}

@@ -177,10 +177,10 @@ var words = sync.OnceValue(func() map[string]Word {
 		"at": {WordIgnored, 0}, "on": {WordIgnored, 0}, "t": {WordThen, 0}, "dst": {WordShift, 3600},
 		"sept": {WordMonth, 9}, "tues": {WordWeekday, 2}, "weds": {WordWeekday, 3}, "thur": {WordWeekday, 4}, "thurs": {WordWeekday, 4},
 	}
-	for _, w := range strings.Fields("now today tomorrow yesterday epoch infinity +infinity -infinity allballs") {
+	for w := range strings.FieldsSeq("now today tomorrow yesterday epoch infinity +infinity -infinity allballs") {
 		out[w] = Word{WordSpecial, 0}
 	}
-	for _, w := range strings.Fields("y m d h mm s j jd julian dow doy isodow isoyear") {
+	for w := range strings.FieldsSeq("y m d h mm s j jd julian dow doy isodow isoyear") {
 		out[w] = Word{WordLabel, 0}
 	}
 	for i, name := range strings.Fields("january february march april may june july august september october november december") {

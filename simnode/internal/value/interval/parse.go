@@ -115,7 +115,7 @@ var units = sync.OnceValue(func() map[string]Unit {
 		Years: "y year years yr yrs", Decades: "dec decade decades decs", Centuries: "c cent centuries century",
 		Millennia: "mil millennia millennium mils", Zone: "timezone", ZoneHours: "timezone_h", ZoneMinutes: "timezone_m", ago: "ago",
 	} {
-		for _, name := range strings.Fields(names) {
+		for name := range strings.FieldsSeq(names) {
 			out[name] = u
 		}
 	}

@@ -28,7 +28,7 @@ type parser struct {
 
 // Parse reads a path. Errors are 42601, 22P02, 22P05, and 2201B for a pattern.
 func Parse(s string) (*Path, error) {
-	p := &parser{lexer: lexer{text: s}}
+	p := &parser{text: s}
 	if err := p.advance(); err != nil {
 		return nil, err
 	}

@@ -90,7 +90,7 @@ func address(text string) []token {
 // hyphenated is a word such as up-to-date: it counts as a whole and by its parts.
 func hyphenated(text string) []token {
 	out := []token{{text, byLetters(text, "asciihword", "hword", "numhword"), whole}}
-	for _, part := range strings.Split(text, "-") {
+	for part := range strings.SplitSeq(text, "-") {
 		kind := byLetters(part, "hword_asciipart", "hword_part", "hword_numpart")
 		out = append(out, token{part, kind, ordinary}, token{text: "-", kind: "blank", role: blank})
 	}

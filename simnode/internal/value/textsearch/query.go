@@ -185,7 +185,7 @@ func ParseQuery(text string) (*Query, error) {
 }
 
 func parseQuery(text string, word func(string, uint8, bool) *Node) (*Query, error) {
-	r := &reading{scanner: scanner{whole: text, what: "tsquery", ends: ":&|!()<"}, word: word}
+	r := &reading{whole: text, what: "tsquery", ends: ":&|!()<", word: word}
 	if r.blanks(); !r.more() {
 		return &Query{}, nil
 	}

@@ -115,7 +115,7 @@ func separates(c byte) bool {
 // withSmall lists the names, each followed by itself in small letters.
 func withSmall(names string) []string {
 	var out []string
-	for _, name := range strings.Fields(names) {
+	for name := range strings.FieldsSeq(names) {
 		out = append(out, name)
 		if small := strings.ToLower(name); small != name {
 			out = append(out, small)

@@ -158,7 +158,7 @@ func appendVector(buf []byte, a *Array) []byte {
 
 func parseVector(elem OID, s string, env Env) (Datum, error) {
 	var items []Datum
-	for _, word := range strings.Fields(s) {
+	for word := range strings.FieldsSeq(s) {
 		d, err := parseText(elem, word, env)
 		if err != nil {
 			return nil, err

@@ -175,7 +175,7 @@ func (c *command) publication(n *ast.Publication) error {
 		if o.Name != "publish" && o.Name != "publish_via_partition_root" {
 			return sqlerr.New("42601", "unrecognized publication parameter: \"%s\"", o.Name).ForOption("PUBLICATION", o.Name)
 		}
-		for _, word := range strings.Fields(strings.ReplaceAll(strings.ToLower(o.Value), ",", " ")) {
+		for word := range strings.FieldsSeq(strings.ReplaceAll(strings.ToLower(o.Value), ",", " ")) {
 			if o.Name == "publish" && !slices.Contains([]string{"insert", "update", "delete", "truncate"}, word) {
 				return sqlerr.New("42601", "unrecognized value for publication option \"publish\": \"%s\"", word)
 			}

@@ -7,7 +7,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define/relation"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
@@ -65,7 +64,7 @@ func (databaseUpdate) Columns() []dml.Column { return nil }
 func (databaseUpdate) ReadOnly() bool        { return false }
 
 func (u databaseUpdate) Run(ctx context.Context, env *dml.Env, tx *mvcc.Txn, params []types.Datum, _ func(types.Row) error) (string, error) {
-	c := &command{Command: relation.Command{Ctx: ctx, Env: env, Tx: tx}}
+	c := &command{Ctx: ctx, Env: env, Tx: tx}
 	if c.User() != nil {
 		return "", sqlerr.New("42501", "permission denied for table pg_database")
 	}

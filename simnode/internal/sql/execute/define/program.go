@@ -101,7 +101,7 @@ func (d *definition) Run(ctx context.Context, env *dml.Env, tx *mvcc.Txn, _ []ty
 
 func (d *definition) carryOut(ctx context.Context, env *dml.Env, tx *mvcc.Txn, run func(*command) error) (string, error) {
 	mark := tx.Savepoint()
-	c := &command{Command: relation.Command{Ctx: ctx, Env: env, Tx: tx}}
+	c := &command{Ctx: ctx, Env: env, Tx: tx}
 	defer env.Enter(ctx, tx)()
 	if err := c.locking(d.node, func() error {
 		tx.NextCommand()

@@ -97,7 +97,7 @@ func countsRowsOf(n *ast.Maintenance, t *catalog.Table) bool {
 // StoreCounts writes counts for pg_class. They have descriptors of their own, since a change of
 // the table's would conflict with its writers.
 func StoreCounts(ctx context.Context, env *dml.Env, tx *mvcc.Txn, counts []RowCount) error {
-	c := &command{Command: relation.Command{Ctx: ctx, Env: env, Tx: tx}}
+	c := &command{Ctx: ctx, Env: env, Tx: tx}
 	for _, n := range counts {
 		e := catalog.FindEntry(tx, catalog.ClassRowCount, "", n.Table)
 		options := n.Count.Options()

@@ -23,7 +23,7 @@ func TestMutatedStatements(t *testing.T) {
 	for _, f := range files {
 		b, err := os.ReadFile(f)
 		require.NoError(t, err)
-		for _, block := range strings.Split(string(b), "\n\n") {
+		for block := range strings.SplitSeq(string(b), "\n\n") {
 			head, _, _ := strings.Cut(block, "\n----")
 			if _, sql, ok := strings.Cut(head, "\n"); ok && !strings.Contains(sql, "pg_sleep") {
 				texts = append(texts, sql)

@@ -176,7 +176,7 @@ func (s *schema) statement() string {
 }
 
 func drawScript(t *rapid.T) []string {
-	s := &schema{queries: queries{T: t}}
+	s := &schema{T: t}
 	for _, i := range rapid.SliceOfN(rapid.IntRange(0, len(columnTypes)-1), 1, 3).Draw(t, "types") {
 		s.columns = append(s.columns, columnTypes[i])
 	}

@@ -31,7 +31,7 @@ type outline struct {
 }
 
 func (r *reader) schema(objects []*catalog.Relation) ([]string, error) {
-	o := &outline{Source: pgcatalog.Source{Classes: r.env.Classes(r.tx), Session: &r.env.Context}, members: r.members}
+	o := &outline{Classes: r.env.Classes(r.tx), Session: &r.env.Context, members: r.members}
 	for _, rel := range objects {
 		name := nameOf(rel.Schema, rel.Name)
 		switch rel.Kind {

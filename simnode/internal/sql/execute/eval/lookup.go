@@ -28,7 +28,7 @@ type lookupTable struct {
 
 func (c *Compiler) lookup(n *plan.Lookup) source {
 	l := &lookup{
-		scan: scan{rel: n.Rel, filter: c.Expr(n.Filter)}, input: c.node(n.Input), budget: int(min(n.Budget, math.MaxInt32)),
+		rel: n.Rel, filter: c.Expr(n.Filter), input: c.node(n.Input), budget: int(min(n.Budget, math.MaxInt32)),
 	}
 	if n.Direct != nil {
 		l.direct = c.node(n.Direct)

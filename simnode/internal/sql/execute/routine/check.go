@@ -2,6 +2,7 @@ package routine
 
 import (
 	"context"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
@@ -21,11 +22,9 @@ func checkSQL(env *dml.Env, tx *mvcc.Txn, f *catalog.Function) error {
 		return nil
 	}
 	call := core.Call{Args: f.Args, Result: f.Result}
-	for _, oid := range append([]types.OID{f.Result}, f.Args...) {
-		if convert.IsPolymorphic(oid) { // what it means depends on the call
-			_, err := env.Parse(env.Strings.Standard(f.Body))
-			return err
-		}
+	if slices.ContainsFunc(append([]types.OID{f.Result}, f.Args...), convert.IsPolymorphic) { // what it means depends on the call
+		_, err := env.Parse(env.Strings.Standard(f.Body))
+		return err
 	}
 	fn, err := r.compile(context.Background(), tx, f, call)
 	if err != nil {

@@ -3,7 +3,6 @@ package routine
 import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/cursor"
-	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/plpgsql"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -16,7 +15,7 @@ func (a *activation) openQuery(name string, src plpgsql.Source, scroll plpgsql.S
 		if s.several {
 			return nil
 		}
-		c = &cursor.Cursor{Cursor: core.Cursor{Name: name, Text: s.text, Made: a.env.StmtTime, Scroll: scroll.Yes}}
+		c = &cursor.Cursor{Name: name, Text: s.text, Made: a.env.StmtTime, Scroll: scroll.Yes}
 		query := s.pausable()
 		if query == nil {
 			return a.fill(c, s, params)

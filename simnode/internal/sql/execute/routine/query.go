@@ -165,7 +165,7 @@ func (a *activation) compileDynamic(s *statement, using []types.Datum, oids []ty
 		s.program, err = a.env.Prepare(a.env, a.tx, s.node, oids)
 		return using, err
 	}
-	b, before := &dynamicBinder{binder: binder{activation: a, of: s}, using: using, oids: oids, numbers: map[string]int{}}, a.env.Variables
+	b, before := &dynamicBinder{activation: a, of: s, using: using, oids: oids, numbers: map[string]int{}}, a.env.Variables
 	a.env.Variables = b
 	s.program, err = a.env.Prepare(a.env, a.tx, s.node, nil)
 	a.env.Variables = before

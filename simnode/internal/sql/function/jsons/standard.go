@@ -74,9 +74,9 @@ func (o Options) bindAggregate(call core.Call) core.NewAccumulator {
 		case o.Binary:
 			a.inner, a.empty = &treeAgg{c: c, of: call.Args}, jsonb.NewArray(nil)
 		case o.Object:
-			a.inner, a.empty = &textAgg{writer: writer{c: c}, of: call.Args, end: " }"}, jsonb.Text("{  }")
+			a.inner, a.empty = &textAgg{c: c, of: call.Args, end: " }"}, jsonb.Text("{  }")
 		default:
-			a.inner, a.empty = &textAgg{writer: writer{c: c}, of: call.Args, end: "]"}, jsonb.Text("[]")
+			a.inner, a.empty = &textAgg{c: c, of: call.Args, end: "]"}, jsonb.Text("[]")
 		}
 		return a
 	}

@@ -95,7 +95,7 @@ func dotted(names ...string) string {
 // add appends an address and returns it, until the next one is added.
 func (a *addresses) add(class, oid uint32, kind, part, identity string, names ...string) *Address {
 	a.all = append(a.all, Address{
-		ObjectID: ObjectID{Class: class, OID: oid}, Place: Place{a.rel.OID, part}, Type: kind, Schema: a.schema, Identity: identity, Names: names,
+		Class: class, OID: oid, Place: Place{a.rel.OID, part}, Type: kind, Schema: a.schema, Identity: identity, Names: names,
 	})
 	return &a.all[len(a.all)-1]
 }

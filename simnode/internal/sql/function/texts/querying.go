@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
@@ -29,7 +28,7 @@ func addQuerying(out map[string]core.Code) {
 var queryRunner = sync.OnceValue(func() *core.Routine {
 	call := core.Call{Args: []types.OID{types.Text}, Result: types.RecordOID}
 	return core.UserRoutine(&catalog.Function{
-		Proc:     pgdata.Proc{Name: "query", Kind: 'f', Volatility: 's', Args: call.Args, Result: call.Result, ReturnsSet: true},
+		Name: "query", Kind: 'f', Volatility: 's', Args: call.Args, Result: call.Result, ReturnsSet: true,
 		Schema:   catalog.SchemaCatalog,
 		Language: "plpgsql",
 		Body:     "declare r record; begin for r in execute $1 loop return next r; end loop; end",

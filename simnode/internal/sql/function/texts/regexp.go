@@ -299,7 +299,7 @@ func regexps() map[string]core.Code {
 		if name == "textregexreplace_extended" {
 			table[name] = core.Code{Fn: replaceNth}
 		}
-		for _, m := range strings.Fields(missing) {
+		for m := range strings.FieldsSeq(missing) {
 			table[name+"_no_"+m] = table[name]
 		}
 	}

@@ -204,10 +204,8 @@ func (p *formula) narrows(wanted *formula) bool {
 		return false
 	}
 	for _, given := range []comparison{given, given.commuted()} {
-		for _, want := range []comparison{want, want.commuted()} {
-			if given.implies(want) {
-				return true
-			}
+		if slices.ContainsFunc([]comparison{want, want.commuted()}, given.implies) {
+			return true
 		}
 	}
 	return false

@@ -147,7 +147,7 @@ func (s *scope) sampleRows(count ast.Expr, r *tree.Rel) error {
 	if err != nil {
 		return err
 	}
-	size := &core.Routine{Name: "system_rows", Volatility: core.Stable, Code: core.Code{Fn: sampleSize}}
+	size := &core.Routine{Name: "system_rows", Volatility: core.Stable, Fn: sampleSize}
 	q.Limit = &tree.Call{T: types.Int8, Fn: size, Args: []tree.Expr{rewrite.Shift(n, 1, 0)}}
 	r.Table, r.View, r.Query = nil, t, q
 	return nil

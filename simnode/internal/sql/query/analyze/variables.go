@@ -150,7 +150,7 @@ func (s *scope) transitionRel(name string) *tree.Rel {
 	}
 	call := &tree.Call{
 		T: types.RecordOID, Sets: true, Fields: v.Fields, Args: []tree.Expr{s.read(v)},
-		Fn: &core.Routine{Name: name, Code: core.Code{Rows: rows}},
+		Fn: &core.Routine{Name: name, Rows: rows},
 	}
 	out := &tree.Rel{Name: name, Calls: []*tree.FromCall{{Call: call, Width: len(v.Fields), Spread: true}}}
 	for _, f := range v.Fields {

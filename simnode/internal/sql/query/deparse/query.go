@@ -45,10 +45,8 @@ func (w *writer) enter(q *tree.Query) {
 
 func (w *writer) taken(name string) bool {
 	for _, l := range w.levels {
-		for _, n := range l.names {
-			if n == name {
-				return true
-			}
+		if slices.Contains(l.names, name) {
+			return true
 		}
 	}
 	return false

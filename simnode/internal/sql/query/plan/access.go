@@ -78,7 +78,7 @@ func (p *search) tableScan(rel int, quals []qual, known Set, g goal) *Scan {
 	conjuncts := exprsOf(quals)
 	t := &table{Table: p.q.Rels[rel].Table, p: p, rel: rel, known: known}
 	if rel == 0 && p.q.CurrentOf != nil {
-		return &Scan{Table: t.Table, Path: Path{Cursor: p.q.CurrentOf}, Filter: tree.And(conjuncts), Estimated: Estimated{Rows: 1, Cost: getCost}}
+		return &Scan{Table: t.Table, Path: Path{Cursor: p.q.CurrentOf}, Filter: tree.And(conjuncts), Rows: 1, Cost: getCost}
 	}
 	t.keys = t.keysOf(conjuncts)
 	conds := t.conditions(conjuncts...)

@@ -120,7 +120,7 @@ func (p *search) merge(j pair, inside, between []qual, rows float64) Node {
 		if c, ok := bare(l).(*tree.Column); len(between) > 1 && (!ok || !p.tableOf(lead).unique(c.Attr)) {
 			continue
 		}
-		wanted := &order{rel: j.inner.rel, keys: []orderKey{{SortExpr: tree.SortExpr{Expr: r}}}, limited: true}
+		wanted := &order{rel: j.inner.rel, keys: []orderKey{{Expr: r}}, limited: true}
 		inner := p.tableScan(j.inner.rel, inside, 0, goal{wanted, 1})
 		if inner.Path.Sorted == 0 {
 			continue
@@ -130,7 +130,7 @@ func (p *search) merge(j pair, inside, between []qual, rows float64) Node {
 			Kind: j.kind, Outer: j.outer, Inner: inner, OuterKey: l, InnerKey: r, Filter: j.filter,
 			On: filterOf(slices.Concat(between[:n], between[n+1:])),
 			// The first partner may be the last inner row.
-			Estimated: Estimated{Rows: rows, Cost: o.Cost + read + mergeCost*o.Rows, Startup: o.Startup + read},
+			Rows: rows, Cost: o.Cost + read + mergeCost*o.Rows, Startup: o.Startup + read,
 		}
 	}
 	return nil
@@ -149,6 +149,6 @@ func (p *search) ascends(s *Scan, e tree.Expr) bool {
 		return false
 	}
 	path := s.Path
-	used := p.tableOf(s).direction(&path, []orderKey{{SortExpr: tree.SortExpr{Expr: e}}}, nil)
+	used := p.tableOf(s).direction(&path, []orderKey{{Expr: e}}, nil)
 	return used != nil && path.Reverse == s.Path.Reverse
 }

@@ -112,7 +112,7 @@ func (t *table) choose(conds []condition, g goal) candidate {
 		}
 		return c
 	}
-	all := []candidate{{Estimate: Estimate{Rows: t.size(), Cost: t.size()}}}
+	all := []candidate{{Rows: t.size(), Cost: t.size()}}
 	for i := range t.Indexes {
 		all = t.match(all, &t.Indexes[i], conds, g.order != nil && g.order.limited)
 	}

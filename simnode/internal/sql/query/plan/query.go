@@ -43,7 +43,7 @@ func (pl *Planner) plan(given *tree.Query) *Plan {
 		return &Plan{Query: given, Root: &Result{}}
 	}
 	q := rewrite.BalanceSets(rewrite.Query(given, pl.stopped))
-	out := &Plan{Query: q, Root: &Result{Filter: q.Where}, Estimated: Estimated{Rows: 1, Cost: 1}}
+	out := &Plan{Query: q, Root: &Result{Filter: q.Where}, Rows: 1, Cost: 1}
 	out.Having = filterOf(pl.sequence(qualsOf(tree.Conjuncts(q.Having))))
 	if err := cmp.Or(rewrite.CheckLocks(given), rewrite.CheckOuterLocks(q)); err != nil {
 		pl.err = err
@@ -181,7 +181,7 @@ func (p *search) ends(where []qual) *Ends {
 			return nil
 		}
 		quals := append(slices.Clip(p.sequence(where)), qual{expr: &tree.IsNull{Arg: arg, Not: true}, rels: setOf(item.Rel)})
-		key := orderKey{SortExpr: tree.SortExpr{Expr: arg, Desc: a.Name == "max"}}
+		key := orderKey{Expr: arg, Desc: a.Name == "max"}
 		g := goal{order: &order{rel: item.Rel, keys: []orderKey{key}, limited: true}, fraction: 1}
 		n := p.scan(item.Rel, quals, 0, g)
 		if sorted(n) == 0 {
