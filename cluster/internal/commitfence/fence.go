@@ -2,11 +2,11 @@ package commitfence
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
+	"uuid"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -60,20 +60,12 @@ func (f *Fence) ShouldWarn() bool { return !f.warned.Load() && !f.warned.Swap(tr
 // random bits (a version 4 UUID, RFC 9562 section 5.4). They don't come from the driver's
 // seed, which several processes may share. Random keys also spread the inserts over the whole
 // index.
-type ID [16]byte
+type ID uuid.UUID
 
-func newID() ID {
-	var id ID
-	_, _ = rand.Read(id[:]) // never fails: see crypto/rand
-	id[6] = id[6]&0x0f | 0x40
-	id[8] = id[8]&0x3f | 0x80
-	return id
-}
+func newID() ID { return ID(uuid.NewV4()) }
 
 // String returns the UUID as text.
-func (id ID) String() string {
-	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
-}
+func (id ID) String() string { return uuid.UUID(id).String() }
 
 // param is the only parameter of the fence's statements.
 type param struct {
