@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/require"
@@ -55,6 +56,7 @@ func TestCopiesShareNothing(t *testing.T) {
 			[]byte{},
 			(*int)(nil),
 			[16]byte{1},
+			&uuid.UUID{1},
 			json.RawMessage("1"),
 			[]any{nil, uint8(0)},
 			sql.NullTime{Time: now},

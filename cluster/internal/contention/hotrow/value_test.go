@@ -10,15 +10,16 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/assert"
 )
 
-type uuid [16]byte
+type ownUUID [16]byte
 
-func (u uuid) Value() (driver.Value, error) { return u[:], nil }
+func (u ownUUID) Value() (driver.Value, error) { return u[:], nil }
 
 type flatID struct {
 	n     int64
@@ -45,11 +46,12 @@ func compositesOf(n int64) []any {
 		pgtype.Timestamptz{Time: at},
 		sql.Null[int64]{V: n},
 		big.NewInt(n),
-		uuid{15: byte(n)},
+		ownUUID{15: byte(n)},
+		&uuid.UUID{15: byte(n)},
 		flatID{n: n},
 		[]any{flatID{text: text}},
 		sql.Null[flatID]{V: flatID{parts: [2]int64{1: n}}},
-		[]uuid{{15: byte(n)}},
+		[]ownUUID{{15: byte(n)}},
 		pgtype.FlatArray[int64]{n},
 		netip.AddrFrom4([4]byte{3: byte(n)}),
 		pgx.NamedArgs{"id": n, "other": 7},

@@ -10,7 +10,7 @@ import (
 // such a type may still hold one that does, as sql.Null can.
 func IsKnown(t reflect.Type) bool {
 	switch t.PkgPath() {
-	case "time", "database/sql", "encoding/json", "encoding/json/jsontext", "math/big", "net", "net/netip",
+	case "time", "database/sql", "encoding/json", "encoding/json/jsontext", "math/big", "net", "net/netip", "uuid",
 		"github.com/jackc/pgx/v5", "github.com/jackc/pgx/v5/pgtype", "github.com/jackc/pgx/v5/pgtype/zeronull",
 		"github.com/google/uuid", "github.com/lib/pq":
 		return true
