@@ -424,6 +424,11 @@ func (s smallProcess) Read(b []byte) (int, error) {
 	return n, err
 }
 
+func dialWithSmallProcessID(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+	return smallProcess{conn}, err
+}
+
 // TestPoolerWithSmallProcessID: one in a thousand of a pooler's random numbers looks like a
 // process ID. The pooler is recognised even if that happens at the first login.
 func TestPoolerWithSmallProcessID(t *testing.T) {
@@ -434,15 +439,7 @@ func TestPoolerWithSmallProcessID(t *testing.T) {
 		defer neighbour.Close()
 		_, err = neighbour.Exec("prepare theirs as select 1")
 		require.NoError(t, err)
-		db := drivertest.OpenWith(t, b.DSN(), func(c *driver.Config) {
-			c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
-				conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-				if err != nil {
-					return nil, err
-				}
-				return smallProcess{conn}, nil
-			}
-		})
+		db := drivertest.OpenWith(t, b.DSN(), func(c *driver.Config) { c.DialFunc = dialWithSmallProcessID })
 		_, err = db.Exec("prepare ours as select 1")
 		require.NoError(t, err)
 		drivertest.CheckIdle(t, db) // after the session's reset

@@ -123,20 +123,25 @@ const (
 		current_setting('track_counts'), current_setting('app.tenant'), current_setting('transaction_isolation'))`
 )
 
+// The engines' resets use different protocols. The server also refuses YugabyteDB's query for its identity, as an
+// old version does. A pooler with a small process ID must be recognised without that query.
 func TestResetKeepsTheLoginsUnreportedSettings(t *testing.T) {
-	for _, engine := range []string{"postgres", "yugabyte"} { // their resets use different protocols
-		t.Run(engine, func(t *testing.T) {
-			b := startSettingPooler(t, unreportedCommands)
-			drivertest.WithShared(t, func(t *testing.T) {
-				db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), oneQuietConn, unreportedLogin, "engine="+engine))
-				const want = "app, public|pg_monitor|90s|off|acme|repeatable read"
-				require.Equal(t, want, valueIn[string](t, db, unreportedSettings))
-				for _, text := range []string{"set work_mem = '1MB'", "set search_path = other", "reset role", "select pg_advisory_lock_shared(89)", "discard all"} {
-					onConn(t, db, text)
-					require.Equal(t, want, valueIn[string](t, db, unreportedSettings), text)
-				}
+	for _, engine := range []string{"postgres", "yugabyte"} {
+		for name, dial := range map[string]cluster.DialFunc{"large process ID": dialWithLargeProcessID, "small process ID": dialWithSmallProcessID} {
+			t.Run(engine+"/"+name, func(t *testing.T) {
+				b := startSettingPooler(t, unreportedCommands)
+				drivertest.WithShared(t, func(t *testing.T) {
+					dsn := drivertest.WithParams(b.DSN(), oneQuietConn, unreportedLogin, "engine="+engine)
+					db := drivertest.OpenWith(t, dsn, func(c *driver.Config) { c.DialFunc = dial })
+					const want = "app, public|pg_monitor|90s|off|acme|repeatable read"
+					require.Equal(t, want, valueIn[string](t, db, unreportedSettings))
+					for _, text := range []string{"set work_mem = '1MB'", "set search_path = other", "reset role", "select pg_advisory_lock_shared(89)", "discard all"} {
+						onConn(t, db, text)
+						require.Equal(t, want, valueIn[string](t, db, unreportedSettings), text)
+					}
+				})
 			})
-		})
+		}
 	}
 }
 
@@ -260,12 +265,7 @@ func TestRawUseKeepsTheConnectQuery(t *testing.T) {
 		dsn := drivertest.WithParams(b.DSN(), oneQuietConn)
 		db, neighbour := drivertest.OpenDSN(t, dsn), drivertest.OpenDSN(t, dsn)
 		// One in a thousand of PgBouncer's logins names a process ID that could be Pgpool-II's.
-		withSmallPID := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
-			c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
-				conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-				return smallProcess{conn}, err
-			}
-		})
+		withSmallPID := drivertest.OpenWith(t, dsn, func(c *driver.Config) { c.DialFunc = dialWithSmallProcessID })
 		const leftovers = `select (select count(*) from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()) +
 			(select count(*) from pg_class where relnamespace = pg_my_temp_schema()) +
 			(select count(*) from pg_cursors where is_holdable) + (select count(*) from pg_listening_channels())`
