@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
@@ -33,15 +34,16 @@ func TestExecWithoutArgumentsInATransactionIsASimpleQuery(t *testing.T) {
 	b := startBouncer(t, "transaction")
 	for name, c := range map[string]struct {
 		dsn, addr string
+		dial      cluster.DialFunc
 		first     sent
 	}{
-		"direct": {drivertest.SharedDSN(t), drivertest.Shared(t).Addr(), withBeginAndEmpty},
-		"pooler": {b.DSN(), b.Addr(), afterBegin},
+		"direct": {drivertest.SharedDSN(t), drivertest.Shared(t).Addr(), nil, withBeginAndEmpty},
+		"pooler": {b.DSN(), b.Addr(), dialWithLargeProcessID, afterBegin},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dsn, proxy := proxyTo(t, c.dsn, c.addr)
 			drivertest.WithShared(t, func(t *testing.T) {
-				db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, oneQuietConn))
+				db := drivertest.OpenWith(t, drivertest.WithParams(dsn, oneQuietConn), func(config *driver.Config) { config.DialFunc = c.dial })
 				execOK(t, db, `drop table if exists simple_rows; create table simple_rows (n int, s text);
 					create or replace procedure simple_out(inout n int) language sql as 'select 1'`)
 				for text, want := range map[string][2]sent{

@@ -442,6 +442,7 @@ func TestRawUseThatSendsNothingCostsNothingBehindAPooler(t *testing.T) {
 }
 
 // largeProcess is the opposite of smallProcess: no login names a process ID that could be Pgpool-II's.
+// A test that counts the messages to PgBouncer needs it, or it fails at one login in a thousand.
 type largeProcess struct{ net.Conn }
 
 func (l largeProcess) Read(b []byte) (int, error) {
