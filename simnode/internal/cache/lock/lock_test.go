@@ -217,7 +217,7 @@ func TestRandomOwners(t *testing.T) {
 							mu.Unlock()
 							break
 						}
-						if len(mine) == 0 || !contains(mine, i) {
+						if len(mine) == 0 || !slices.Contains(mine, i) {
 							holders[i]++
 							assert.Equal(t, 1, holders[i])
 							mine = append(mine, i)
@@ -234,10 +234,6 @@ func TestRandomOwners(t *testing.T) {
 		require.Zero(t, m.Len())
 		t.Logf("%d waits ended in a deadlock or a timeout", deadlocks)
 	})
-}
-
-func contains(list []int, v int) bool {
-	return slices.Contains(list, v)
 }
 
 func BenchmarkAcquireRelease(b *testing.B) {
