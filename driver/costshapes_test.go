@@ -217,7 +217,8 @@ func processorShapes() (shapes []shape) {
 // benchShapes measures the shapes against PostgreSQL. Only server-ratio counts the processor time of its sessions.
 // It misses that of a session which ends meanwhile, as the first ones of a DB do:
 //
-//	go test ./driver -run '^$' -bench 'Cost$/shapes/(Conn|Raw|Prepare|callers|Ping|1000_)' -benchtime 60x
+//	go test ./driver -run '^$' -bench 'Cost$/shapes/(Conn|Raw|Prepare|callers|1000_)' -benchtime 60x
+//	go test ./driver -run '^$' -bench 'Cost$/shapes/Ping' -benchtime 600x
 //	go test ./driver -run '^$' -bench 'Cost$/shapes/(batch_of|large)' -benchtime 1x
 func benchShapes(b *testing.B) {
 	server := drivertest.Shared(b)
