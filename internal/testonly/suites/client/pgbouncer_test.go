@@ -448,6 +448,29 @@ func TestPoolerWithSmallProcessID(t *testing.T) {
 	})
 }
 
+// A server that only imitates PostgreSQL refuses the query for its identity, and may have a stub for the process ID.
+func TestStubForTheProcessIDShowsNoPooler(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "alter function pg_postmaster_start_time rename to gone")
+	drivertest.Control(t, server, "alter function pg_backend_pid rename to real_pid")
+	for name, body := range map[string]string{
+		"negative": "return -1",
+		"null":     "return null",
+		"error":    "raise exception 'unsupported' using errcode = 'XX000'",
+	} {
+		t.Run(name, func(t *testing.T) {
+			drivertest.Control(t, server, "create or replace function pg_catalog.pg_backend_pid() returns int language plpgsql as $$ begin "+body+"; end $$")
+			synctest.Test(t, func(t *testing.T) {
+				db := drivertest.OpenDSN(t, server.DSN())
+				require.Equal(t, 1, valueIn[int](t, db, "select 1"))
+				require.False(t, drivertest.ClusterOf(t, db).Stats().Nodes[0].Pooler)
+			})
+		})
+	}
+}
+
 // PgBouncer gives a statement up while it waits for a server connection.
 func TestPoolerWaitTimeout(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
