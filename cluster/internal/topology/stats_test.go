@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/health"
 )
 
@@ -30,5 +31,13 @@ func TestStatsShowTheStateThatRoutesFollow(t *testing.T) {
 
 		defer top.view.Store(top.view.Swap(earlier))
 		require.Equal(t, health.Unknown, top.Stats().Nodes[0].State)
+
+		// A node gets its new state before the view is stored.
+		node := top.all()[0]
+		next := *node.state()
+		next.Role.Role, next.Lagging, next.SameAs = role.Writer, true, "other:5432"
+		defer node.current.Store(node.current.Swap(&next))
+		stats := top.Stats().Nodes[0]
+		require.Equal(t, []any{role.Unknown, false, ""}, []any{stats.Role, stats.Lagging, stats.SameAs})
 	})
 }
