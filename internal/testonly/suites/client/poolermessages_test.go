@@ -33,12 +33,13 @@ func TestExecWithoutArgumentsInATransactionIsASimpleQuery(t *testing.T) {
 	afterBegin := sent{queries: 2}
 	b := startBouncer(t, "transaction")
 	for name, c := range map[string]struct {
-		dsn, addr string
-		dial      cluster.DialFunc
-		first     sent
+		dsn, addr         string
+		dial              cluster.DialFunc
+		first, autocommit sent
 	}{
-		"direct": {drivertest.SharedDSN(t), drivertest.Shared(t).Addr(), nil, withBeginAndEmpty},
-		"pooler": {b.DSN(), b.Addr(), dialWithLargeProcessID, afterBegin},
+		"direct":                       {drivertest.SharedDSN(t), drivertest.Shared(t).Addr(), nil, withBeginAndEmpty, extended},
+		"pooler":                       {b.DSN(), b.Addr(), dialWithLargeProcessID, afterBegin, extended},
+		"pooler that may be Pgpool-II": {b.DSN(), b.Addr(), dialWithSmallProcessID, afterBegin, simple},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dsn, proxy := proxyTo(t, c.dsn, c.addr)
@@ -69,7 +70,7 @@ func TestExecWithoutArgumentsInATransactionIsASimpleQuery(t *testing.T) {
 				}), "BEGIN, the statement and COMMIT")
 				require.NoError(t, tx.Commit())
 
-				require.Equal(t, extended, sentBy(proxy, func() { execOK(t, db, "insert into simple_rows values (1)") }), "autocommit")
+				require.Equal(t, c.autocommit, sentBy(proxy, func() { execOK(t, db, "insert into simple_rows values (1)") }), "autocommit")
 			})
 		})
 	}
