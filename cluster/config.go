@@ -69,8 +69,8 @@ type Config struct {
 	DialFunc DialFunc
 	// BeforeConnect, if set, is called before each connection to a node is opened, including those
 	// for probes. It gets a copy of the configuration, in which it may change the password, TLS or
-	// run-time parameters. Another DialFunc or LookupFunc, or an address that isn't listed, fails
-	// the login. The driver ignores another listed address or DefaultQueryExecMode, and warns once.
+	// run-time parameters. Another address, DialFunc or LookupFunc fails the login. The driver
+	// ignores another DefaultQueryExecMode, and warns once.
 	//
 	// If the server refuses the credential (SQLSTATE 28xxx), the driver calls BeforeConnect again
 	// and tries to connect once more; see [RefusedCredential].

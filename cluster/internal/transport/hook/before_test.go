@@ -57,6 +57,7 @@ func TestAttemptsAfterBefore(t *testing.T) {
 	verifying := func(c *pgx.ConnConfig) { c.TLSConfig, c.Fallbacks = &tls.Config{ServerName: "hook"}, nil }
 	both := func(a, b change) change { return func(c *pgx.ConnConfig) { a(c); b(c) } }
 	const prefer, allow, verify = "host=b sslmode=prefer", "host=b sslmode=allow", "host=b sslmode=verify-full"
+	const refused = ""
 	for name, c := range map[string]struct {
 		dsn    string
 		change change
@@ -64,28 +65,33 @@ func TestAttemptsAfterBefore(t *testing.T) {
 	}{
 		"no change":                 {prefer, func(*pgx.ConnConfig) {}, "b+tls:b b"},
 		"TLS only":                  {prefer, verifying, "b+tls:hook"},
-		"TLS only, another host":    {prefer, both(verifying, moving), "b+tls:hook"},
-		"another host":              {prefer, moving, "b+tls:b b"},
-		"another host, allow":       {allow, moving, "b b+tls:b"},
-		"another host in a copy":    {prefer, both(parsing(prefer), moving), "b+tls:b b"},
+		"TLS only, another host":    {prefer, both(verifying, moving), refused},
+		"another host":              {prefer, moving, refused},
+		"another host, allow":       {allow, moving, refused},
+		"another host in a copy":    {prefer, both(parsing(prefer), moving), refused},
 		"another fallback":          {prefer, func(c *pgx.ConnConfig) { c.Fallbacks[0].Host = "x" }, "b+tls:b"},
-		"another host everywhere":   {prefer, func(c *pgx.ConnConfig) { c.Host, c.Fallbacks[0].Host = "x", "x" }, "b+tls:b b"},
+		"another host everywhere":   {prefer, func(c *pgx.ConnConfig) { c.Host, c.Fallbacks[0].Host = "x", "x" }, refused},
 		"a list":                    {prefer, parsing("host=a,b,c sslmode=prefer"), "b+tls:b b"},
 		"a stricter list":           {prefer, parsing("host=a,b,c sslmode=verify-full"), "b+tls:b"},
 		"a stricter list, allow":    {allow, parsing("host=a,b,c sslmode=verify-full"), "b+tls:b"},
 		"a list with a socket":      {prefer, parsing("host=/run,b sslmode=verify-full"), "b+tls:b"},
 		"a socket in a list":        {"host=/run", parsing("host=a,/run sslmode=verify-full"), "/run"},
-		"a list without the node":   {prefer, parsing("host=x,y sslmode=prefer"), "b+tls:x b"},
-		"a tunnel without TLS":      {verify, parsing("host=x sslmode=disable"), "b+tls:b"},
-		"a tunnel by a socket":      {verify, parsing("host=/run sslmode=verify-full"), "b+tls:b"},
-		"a laxer other host":        {verify, parsing("host=x sslmode=prefer"), "b+tls:x"},
+		"a list without the node":   {prefer, parsing("host=x,y sslmode=prefer"), refused},
+		"a tunnel without TLS":      {verify, parsing("host=x sslmode=disable"), refused},
+		"a tunnel by a socket":      {verify, parsing("host=/run sslmode=verify-full"), refused},
+		"a laxer other host":        {verify, parsing("host=x sslmode=prefer"), refused},
 		"no TLS for the node":       {verify, parsing("host=b sslmode=disable"), "b"},
 		"a nil fallback":            {prefer, func(c *pgx.ConnConfig) { c.Fallbacks[0] = nil }, "b+tls:b"},
 		"a node with several hosts": {"host=b,c sslmode=require", func(*pgx.ConnConfig) {}, "b+tls:b c+tls:c"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			config := parse(t, c.dsn)
-			require.NoError(t, prepare(t, config, c.change))
+			err := prepare(t, config, c.change)
+			if c.want == refused {
+				require.ErrorIs(t, err, errOtherAddress)
+				return
+			}
+			require.NoError(t, err)
 			require.Equal(t, c.want, describeAttempts(config))
 		})
 	}

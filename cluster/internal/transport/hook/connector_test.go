@@ -72,7 +72,6 @@ func TestConnectRefreshesOnce(t *testing.T) {
 		names := []string{"first", "second", "third", "fourth", "fifth"}
 		d := &Connector{Before: func(ctx context.Context, config *pgx.ConnConfig) error {
 			config.User = names[len(told)]
-			config.Host, config.Port = "elsewhere", 2 // isn't its business
 			told = append(told, LastAuthError(ctx))
 			return nil
 		}}

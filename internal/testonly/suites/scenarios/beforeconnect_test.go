@@ -274,30 +274,33 @@ func TestLoginFailsIfBeforeConnectLeadsElsewhere(t *testing.T) {
 	}
 }
 
-// The hook sets the first host of the present list, as one does that parses the data source name again.
-func TestBeforeConnectMaySetAnAddressOfSetNodes(t *testing.T) {
+// With pgx, all logins would go to the hook's host. So the other nodes get no work.
+func TestLoginFailsIfBeforeConnectSetsAnotherListedHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
-		var first atomic.Int64
-		first.Store(1)
-		db := drivertest.OpenWith(t, listSim(sim, "", 1), func(cfg *driver.Config) {
+		second, err := pgx.ParseConfig(listSim(sim, "", 2))
+		require.NoError(t, err)
+		db := drivertest.OpenWith(t, listSim(sim, "", 1, 2, 3), func(cfg *driver.Config) {
 			cfg.DialFunc, cfg.Events.Warned = sim.Dial, func(string) {}
-			cfg.BeforeConnect = func(ctx context.Context, c *pgx.ConnConfig) error {
-				return parsingAgain(listSim(sim, "", int(first.Load())))(ctx, c)
-			}
+			cfg.BeforeConnect = changing(func(c *pgx.ConnConfig) { c.Host, c.Port = second.Host, second.Port })
 		})
-		require.NoError(t, db.Ping())
-		first.Store(2)
-		require.NoError(t, drivertest.ClusterOf(t, db).SetNodes(within(t, time.Minute), drivertest.Config(t, drivertest.Patient(listSim(sim, "", 2, 3)))))
-		drivertest.Hold(t, db, sim.Node(3), 2)()
+		_, err = db.ExecContext(driver.WithNode(within(t, time.Minute), sim.Node(1).Addr()), "select 1")
+		require.ErrorAs(t, err, new(*cluster.HookError))
+		require.ErrorContains(t, err, "it can't change the address")
+		for range 10 {
+			conn, err := db.Conn(t.Context())
+			require.NoError(t, err)
+			defer conn.Close()
+			_, err = conn.ExecContext(within(t, time.Minute), "select 1")
+			require.NoError(t, err)
+		}
+		for _, n := range drivertest.ClusterOf(t, db).Stats().Nodes {
+			require.Equal(t, n.Addr == sim.Node(2).Addr(), n.Picks > 0, n.Addr)
+		}
 	})
 }
 
 func TestIgnoredChangesOfBeforeConnectGetOneWarning(t *testing.T) {
-	firstHost := func(dsn string) func(context.Context, *pgx.ConnConfig) error {
-		first, _ := pgx.ParseConfig(dsn)
-		return changing(func(c *pgx.ConnConfig) { c.Host, c.Port = first.Host, first.Port })
-	}
 	shuffling := func(dsn string) func(context.Context, *pgx.ConnConfig) error {
 		return func(ctx context.Context, c *pgx.ConnConfig) error {
 			return errors.Join(parsingAgain(dsn)(ctx, c), stdlib.RandomizeHostOrderFunc(ctx, c))
@@ -309,11 +312,10 @@ func TestIgnoredChangesOfBeforeConnectGetOneWarning(t *testing.T) {
 		fromDSN  func(string) func(context.Context, *pgx.ConnConfig) error
 		remedies []string
 	}{
-		"a listed host": {fromDSN: firstHost, remedies: remedies[:1]},
-		"exec mode":     {change: func(c *pgx.ConnConfig) { c.DefaultQueryExecMode = pgx.QueryExecModeExec }, remedies: remedies[1:]},
-		"password":      {change: func(c *pgx.ConnConfig) { c.Password = "secret" }},
-		"parsed again":  {fromDSN: parsingAgain},
-		"shuffled":      {fromDSN: shuffling},
+		"exec mode":    {change: func(c *pgx.ConnConfig) { c.DefaultQueryExecMode = pgx.QueryExecModeExec }, remedies: remedies[1:]},
+		"password":     {change: func(c *pgx.ConnConfig) { c.Password = "secret" }},
+		"parsed again": {fromDSN: parsingAgain},
+		"shuffled":     {fromDSN: shuffling},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
