@@ -98,6 +98,9 @@ func TestClearedSetting(t *testing.T) {
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[Settings]()) {
 		t.Run(field.Name, func(t *testing.T) {
 			config := parseEveryKey(t)
+			if field.Name == "RequireReadWrite" { // its key has another value in everyKey
+				config, _ = ParseConfig("host=a target_session_attrs=read-write")
+			}
 			want := config.Settings
 			value := reflect.ValueOf(&config.Settings).Elem().FieldByIndex(field.Index)
 			require.False(t, value.IsZero(), "add the field's key to everyKey")
@@ -116,7 +119,7 @@ func TestClearedSetting(t *testing.T) {
 
 // InstallFence resolves a configuration, and Open then resolves the result.
 func TestResolvedConfigResolvesToItself(t *testing.T) {
-	for _, name := range []string{everyKey, "postgres://u@h/db?min_idle=0"} {
+	for _, name := range []string{everyKey, "postgres://u@h/db?min_idle=0", "host=a target_session_attrs=prefer-standby"} {
 		once, _, err := Config{DSNs: []string{name}}.resolve()
 		require.NoError(t, err)
 		require.Equal(t, once.Settings, resolvedSettings(t, once))
@@ -150,6 +153,8 @@ func TestEverySettingReachesTheInternalPackages(t *testing.T) {
 		switch field := fields.Field(i); field.Kind() {
 		case reflect.String:
 			field.SetString(fmt.Sprint(i))
+		case reflect.Bool:
+			field.SetBool(true)
 		case reflect.Slice:
 			field.Set(reflect.MakeSlice(field.Type(), i, i))
 		default:

@@ -397,7 +397,7 @@ func TestParseErrors(t *testing.T) {
 		"host=a target_session_attrs=read-only;host=b target_session_attrs=primary": "different values",
 		"host=a target_session_attrs=primary read_from=any":                         "contradict",
 		"host=a read_from=any;host=b target_session_attrs=primary":                  "contradict",
-		"host=a target_session_attrs=primary;host=b read_from=any":                  "read_from is given with different values",
+		"host=a target_session_attrs=primary;host=b read_from=any":                  "contradict",
 		"host=a target_session_attrs=odd":                                           "want any, read-write",
 		"host=a,b port=1,2,3":                                                       "number of ports",
 		"host=a port=70000":                                                         "1 to 65535",

@@ -26,12 +26,12 @@ func (n Node) ImpliesMesh() bool { return n.impliesMesh }
 // for a program's own function.
 func targetOf(validate pgconn.ValidateConnectFunc) string {
 	for target, f := range map[string]pgconn.ValidateConnectFunc{
-		"any":            nil,
-		"read-write":     pgconn.ValidateConnectTargetSessionAttrsReadWrite,
-		"primary":        pgconn.ValidateConnectTargetSessionAttrsPrimary,
-		"prefer-standby": pgconn.ValidateConnectTargetSessionAttrsPreferStandby,
-		TargetStandby:    pgconn.ValidateConnectTargetSessionAttrsStandby,
-		TargetReadOnly:   pgconn.ValidateConnectTargetSessionAttrsReadOnly,
+		"any":               nil,
+		targetReadWrite:     pgconn.ValidateConnectTargetSessionAttrsReadWrite,
+		targetPrimary:       pgconn.ValidateConnectTargetSessionAttrsPrimary,
+		targetPreferStandby: pgconn.ValidateConnectTargetSessionAttrsPreferStandby,
+		TargetStandby:       pgconn.ValidateConnectTargetSessionAttrsStandby,
+		TargetReadOnly:      pgconn.ValidateConnectTargetSessionAttrsReadOnly,
 	} {
 		if sameCode(validate, f) {
 			return target
@@ -50,8 +50,8 @@ func (r routing) keys(given map[string]string) (map[string]string, error) {
 	if r.target == "" {
 		return b.given, nil
 	}
-	if former, found := b.given[targetKey]; found && former == "" {
-		delete(b.given, "read_from") // giveRole has set it
+	if readFromOf(b.given[targetKey]) != "" {
+		delete(b.given, "read_from") // it only repeats the former target
 	}
 	delete(b.given, targetKey)
 	err := b.giveRole(r.target)

@@ -10,6 +10,8 @@ import (
 type explicitKeys struct {
 	balancer, failoverDelay, maxConnsPerNode, minIdle                  bool
 	acquireTimeout, dialTimeout, retryMaxAttempts, fenceResolveTimeout bool
+	// preferStandby is the result of PrefersOneStandby. Applications see it as a value of ReadFrom.
+	preferStandby bool
 }
 
 // None stands for min_idle=0 or failover_delay=0 where zero means that the key is unset.
@@ -51,6 +53,9 @@ func (s Settings) WithFallbacks() Settings {
 	s.DialTimeout, set.dialTimeout = orFallback(s.DialTimeout, defaultDialTimeout)
 	s.RetryMaxAttempts, set.retryMaxAttempts = orFallback(s.RetryMaxAttempts, defaultRetryMaxAttempts)
 	s.FenceResolveTimeout, set.fenceResolveTimeout = orFallback(s.FenceResolveTimeout, defaultFenceResolveTimeout)
+	if s.ReadFrom == targetPreferStandby {
+		s.ReadFrom, set.preferStandby = ReadFromPreferReplicas, true
+	}
 	if s.FailoverDelay == None {
 		s.FailoverDelay = 0
 	}
@@ -77,6 +82,9 @@ func (s Settings) WithoutFallbacks() Settings {
 	s.DialTimeout = ifSet(set.dialTimeout, s.DialTimeout)
 	s.RetryMaxAttempts = ifSet(set.retryMaxAttempts, s.RetryMaxAttempts)
 	s.FenceResolveTimeout = ifSet(set.fenceResolveTimeout, s.FenceResolveTimeout)
+	if set.preferStandby {
+		s.ReadFrom = targetPreferStandby
+	}
 	return s
 }
 

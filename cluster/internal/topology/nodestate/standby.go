@@ -24,6 +24,11 @@ import (
 type StandbyPolicy struct {
 	// Target and LoadBalanceHosts are the values of dsn.Settings.TargetSessionAttrs and LoadBalanceHosts.
 	Target, LoadBalanceHosts string
+	// PrefersOne is set for target_session_attrs=prefer-standby, unless the program has also set read_from.
+	PrefersOne bool
+	// RequireReadWrite is set for target_session_attrs=read-write. An Overridable server then gets only the work
+	// that names it, because it may be a former primary.
+	RequireReadWrite bool
 	// Seed decides the order of load_balance_hosts=random.
 	Seed uint64
 	// Current is the previous Ranker.Standby that wasn't empty.
@@ -34,7 +39,7 @@ type StandbyPolicy struct {
 
 // keepsOneStandby reports whether the work of standbys must not be spread.
 func (p Policy) keepsOneStandby() bool {
-	if p.Standbys.Target != "" {
+	if p.Standbys.Target != "" || p.Standbys.PrefersOne {
 		return p.Standbys.LoadBalanceHosts != "" || !p.BalancerNamed
 	}
 	return p.Standbys.LoadBalanceHosts != "" && p.ReadFrom == dsn.ReadFromPreferReplicas

@@ -12,10 +12,12 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
@@ -155,11 +157,34 @@ func TestStandbys(t *testing.T) {
 		}
 	})
 	runWithoutStalls(t, "spreading", func(t *testing.T) {
-		for _, params := range []string{preferStandby, onlyStandbys + "&balancer=round_robin"} {
+		for _, params := range []string{
+			preferStandby + "&balancer=round_robin", preferStandby + "&read_from=prefer_replicas", "read_from=prefer_replicas",
+			onlyStandbys + "&balancer=round_robin",
+		} {
 			db := openPlain(t, "anywriter", listOf(params, primary, first, second))
 			drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleReadOnly)
 			assert.Equal(t, map[string]bool{port(first): true, port(second): true}, portsOfOpenTxs(t, db), params)
 		}
+	})
+	runWithoutStalls(t, "spreading by the Config", func(t *testing.T) {
+		for name, change := range map[string]func(*driver.Config){
+			"Balancer": func(c *driver.Config) { c.Settings.Balancer = "round_robin" },
+			"Picker":   func(c *driver.Config) { c.Picker = new(balancer.RoundRobin) },
+			"ReadFrom": func(c *driver.Config) { c.Settings.ReadFrom = "prefer_replicas" },
+		} {
+			db := drivertest.OpenWith(t, listOf(preferStandby, primary, first, second), change)
+			drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleReadOnly)
+			assert.Equal(t, map[string]bool{port(first): true, port(second): true}, portsOfOpenTxs(t, db), name)
+		}
+	})
+	t.Run("prefer-standby keeps to the first", func(t *testing.T) {
+		dsn := listOf(preferStandby, primary, second, first)
+		requireReadsOn(t, openPlain(t, "pgx", dsn), second)
+		synctest.Test(t, func(t *testing.T) {
+			db := openPlain(t, "anywriter", dsn)
+			drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleReadOnly)
+			requireReadsOn(t, db, second)
+		})
 	})
 	runWithoutStalls(t, "random", func(t *testing.T) {
 		for _, params := range []string{preferStandby, onlyStandbys} {
@@ -392,6 +417,39 @@ func TestReadOnlyTargetOnAnEngineWithoutRoles(t *testing.T) {
 		runWithoutStalls(t, params, func(t *testing.T) {
 			_, err := openPlain(t, "anywriter", listOf(onlyReadOnly+"&engine=yugabyte"+params, server)).Exec("select 1")
 			require.Equal(t, matches, err == nil, err)
+		})
+	}
+}
+
+// A former primary that was made read-only lacks the writes of its successor.
+func TestReadWriteTargetGivesAReadOnlyPrimaryNoWork(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	former := pgtest.Start(t, pgtest.Options{})
+	require.NoError(t, former.Set("default_transaction_read_only", "on"))
+	drivertest.Replicated(t, former, "show default_transaction_read_only", "on")
+	for target, serves := range map[string]bool{"read-write": false, "primary": true, "any": true} {
+		check := func(t *testing.T, driverName string) {
+			db := openPlain(t, driverName, listOf("target_session_attrs="+target, former))
+			inTx := func() error {
+				tx, err := db.Begin()
+				if err != nil {
+					return err
+				}
+				defer tx.Rollback()
+				return tx.QueryRow("select 1").Scan(new(int))
+			}
+			for _, err := range []error{db.QueryRow("select 1").Scan(new(int)), inTx(), db.Ping()} {
+				if serves {
+					assert.NoError(t, err, driverName)
+				} else {
+					assert.Regexp(t, "read.only", err, driverName)
+				}
+			}
+		}
+		t.Run(target, func(t *testing.T) {
+			check(t, "pgx")
+			synctest.Test(t, func(t *testing.T) { check(t, "anywriter") })
 		})
 	}
 }
