@@ -304,6 +304,33 @@ func TestNamedSettingsAndLocksKeepTheConnectQuery(t *testing.T) {
 	})
 }
 
+func TestLockKeepsTheConnectQueryBesideAHook(t *testing.T) {
+	execOK(t, drivertest.OpenPgx(t), `create or replace function public.set_tenant() returns text
+		language sql as $$ select set_config('app.tenant', 'secret', false) $$`)
+	b := startConnectQueryBouncer(t)
+	drivertest.WithShared(t, func(t *testing.T) {
+		const lock, unlock = "select pg_advisory_lock(89)", "select pg_advisory_unlock(89)"
+		const leftovers = `select coalesce(current_setting('app.tenant', true), '') ||
+			(select count(*) from pg_locks where locktype = 'advisory' and pid = pg_backend_pid())`
+		dsn := drivertest.WithParams(b.DSN(), oneQuietConn)
+		neighbour := drivertest.OpenDSN(t, dsn)
+		db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
+			c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+				_, err := conn.Exec(ctx, "set application_name = hooked")
+				return err
+			}
+		})
+		for _, texts := range [][]string{{lock, unlock}, {lock}} {
+			onConn(t, db, texts...)
+			require.Equal(t, connectQueryState, valueIn[string](t, neighbour, pathAndRole), texts)
+			require.Equal(t, "0", valueIn[string](t, neighbour, leftovers), texts)
+			require.Equal(t, "hooked", valueIn[string](t, db, "show application_name"), texts)
+		}
+		onConn(t, db, lock, "select public.set_tenant()", unlock)
+		require.Equal(t, "0", valueIn[string](t, neighbour, leftovers), "after a function")
+	})
+}
+
 // A reset of only the named parameters would leave these settings to the pooler's other clients.
 func TestHiddenSettingGetsTheFullResetBehindBouncer(t *testing.T) {
 	execOK(t, drivertest.OpenPgx(t), `create or replace function public.hide_setting() returns text
