@@ -5,10 +5,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
 )
 
-// idleSetups has the DB settings of a Pool, which has no handles to keep them. Each entry stands for an idle
-// connection of pgxpool, and the next checkout gets the latest, as it would there. It is safe for concurrent use.
+// idleSetups has the DB settings of a Pool, which has no handles to keep them, and of the DBs on that Pool. Each
+// entry stands for an idle connection of pgxpool, and the next checkout gets the latest, as it would there. It is
+// safe for concurrent use.
 type idleSetups struct {
 	// resets counts the calls of Cluster.Reset.
 	resets atomic.Uint64
@@ -23,30 +26,33 @@ type idleSetups struct {
 
 // setupLoan is what a checkout has got from idleSetups. The zero value is nothing.
 type setupLoan struct {
-	setup handleSetup
-	taken bool
+	commands *exchange.Setup
+	taken    bool
+	// due is set until the checkout of a DB on a Pool uses a connection. database/sql may open a handle and leave it
+	// idle, which would keep the settings from the other callers.
+	due bool
 }
 
 // take returns the latest entry whose settings haven't expired. If the pool has only one connection, all checkouts
 // would get it, so the entry also stays in the list.
-func (p *idleSetups) take(maxConns int, expired func(settingTerm) bool) setupLoan {
+func (p *idleSetups) take(maxConns int, expired func(settingTerm) bool) (latest handleSetup, found bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.setLocked(slices.DeleteFunc(p.list, func(h handleSetup) bool { return h.commands != nil && expired(h.term) }))
 	last := len(p.list) - 1
 	if last < 0 {
-		return setupLoan{}
+		return handleSetup{}, false
 	}
-	loan := setupLoan{setup: p.list[last], taken: true}
+	latest = p.list[last]
 	if maxConns > 1 {
 		p.setLocked(slices.Delete(p.list, last, last+1))
 	} else {
 		p.list[last].term.idleSince = time.Time{}
 	}
-	return loan
+	return latest, true
 }
 
-// put is called at the end of a checkout, with the result of take and the checkout's present settings.
+// put is called at the end of a checkout, with the checkout's loan and its present settings.
 func (p *idleSetups) put(maxConns int, loan setupLoan, now handleSetup) {
 	entry := handleSetup{commands: now.commands, term: now.term}
 	if now.refused {
@@ -54,7 +60,7 @@ func (p *idleSetups) put(maxConns int, loan setupLoan, now handleSetup) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if maxConns == 1 && entry.commands == loan.setup.commands { // another checkout may have changed them meanwhile
+	if maxConns == 1 && entry.commands == loan.commands { // another checkout may have changed them meanwhile
 		if len(p.list) > 0 {
 			p.list[0].beginIdleTime()
 		}
@@ -73,18 +79,20 @@ func (p *idleSetups) setLocked(list []handleSetup) {
 }
 
 // borrowSetup gives a new checkout the DB settings that an earlier call on the Pool has left.
-func (k *checkout) borrowSetup() {
-	if s := &k.session; s.cluster.idleSetups.nonEmpty.Load() {
-		k.loan = s.cluster.idleSetups.take(s.cluster.settings.MaxConnsPerNode, s.hasExpired)
-		s.handle.setup = k.loan.setup
+func (s *Session) borrowSetup() {
+	h, c := &s.handle, s.cluster
+	h.loan.due = false
+	if c.idleSetups.nonEmpty.Load() {
+		h.setup, h.loan.taken = c.idleSetups.take(c.settings.MaxConnsPerNode, s.hasExpired)
+		h.loan.commands = h.setup.commands
 	}
 }
 
 // returnSetup leaves the DB settings of a released checkout to the Pool's next one.
-func (k *checkout) returnSetup() {
-	s := &k.session
-	if k.loan.taken || s.handle.setup.commands != nil {
-		s.cluster.idleSetups.put(s.cluster.settings.MaxConnsPerNode, k.loan, s.handle.setup)
+func (s *Session) returnSetup() {
+	h, c := &s.handle, s.cluster
+	if h.loan.taken || h.setup.commands != nil {
+		c.idleSetups.put(c.settings.MaxConnsPerNode, h.loan, h.setup)
 	}
-	k.loan, s.handle.setup = setupLoan{}, handleSetup{}
+	h.loan, h.setup = setupLoan{}, handleSetup{}
 }

@@ -65,3 +65,18 @@ func TestOtelsqlBehindPgBouncerLeavesNoSetting(t *testing.T) {
 		}
 	}
 }
+
+// Without an error, the query would run as the login's role, and see the rows of all tenants.
+func TestQueryAfterARoleFailsBehindOtelsql(t *testing.T) {
+	db, err := otelsql.Open("anywriter", start(t))
+	require.NoError(t, err)
+	defer func() { require.NoError(t, db.Close()) }()
+	for _, text := range []string{"set role pg_monitor", "set app.tenant = 'a'"} {
+		_, err = db.Exec(text)
+		require.NoError(t, err, text)
+		err = db.QueryRow("select 1").Scan(new(int))
+		require.ErrorContains(t, err, "make it on the sql.Conn", text)
+		require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
+		require.NoError(t, db.QueryRow("select 1").Scan(new(int)), text)
+	}
+}

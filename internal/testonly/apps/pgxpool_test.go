@@ -43,6 +43,19 @@ func TestGooseOnPool(t *testing.T) {
 	requireOnePerson(t, pool)
 }
 
+func TestGooseFindsThePoolsSetting(t *testing.T) {
+	pool := openPool(t)
+	for _, text := range []string{"create schema app", "set search_path = app"} {
+		_, err := pool.Exec(t.Context(), text)
+		require.NoError(t, err)
+	}
+	db := driver.OpenDBFromPool(pool)
+	require.NoError(t, migrateByProvider(t.Context(), db, files(".sql", "-- +goose Up\n", "-- +goose NO TRANSACTION\n")))
+	require.NoError(t, db.Close())
+	requireOnePerson(t, pool)
+	require.NoError(t, pool.QueryRow(t.Context(), "select count(*) from app.people").Scan(new(int)))
+}
+
 func TestMigrateOnPool(t *testing.T) {
 	pool := openPool(t)
 	source, err := iofs.New(files(".up.sql", "", ""), ".")

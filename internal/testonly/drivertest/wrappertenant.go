@@ -270,8 +270,12 @@ func checkOtherParameters(t *testing.T, s wrappedSim) {
 		"begin; set local app.tenant = x; select set_config('app.tenant', 'x', true); commit", "select pg_advisory_lock(1)",
 		"set work_mem = '5MB' /* set app.tenant = x */",
 	} {
-		_, err := db.ExecContext(context.WithValue(t.Context(), tenantKey{}, string("ab"[i%2])), text)
+		ctx := context.WithValue(t.Context(), tenantKey{}, string("ab"[i%2]))
+		_, err := db.ExecContext(ctx, text)
 		require.NoError(t, err, text)
+		if _, err := db.ExecContext(ctx, "select 1"); err != nil { // a parameter with a dot can't stay on the DB
+			require.ErrorContains(t, err, "a parameter with a dot", text)
+		}
 		virtualtime.Sleep(time.Millisecond)
 	}
 	conn, err := db.Conn(t.Context())
