@@ -31,6 +31,8 @@ type setupLoan struct {
 	// due is set until the checkout of a DB on a Pool uses a connection. database/sql may open a handle and leave it
 	// idle, which would keep the settings from the other callers.
 	due bool
+	// exchangeable is set until pgxpool would have given the checkout its connection, and so its settings.
+	exchangeable bool
 }
 
 // take returns the latest entry whose settings haven't expired. If the pool has only one connection, all checkouts
@@ -81,7 +83,7 @@ func (p *idleSetups) setLocked(list []handleSetup) {
 // borrowSetup gives a new checkout the DB settings that an earlier call on the Pool has left.
 func (s *Session) borrowSetup() {
 	h, c := &s.handle, s.cluster
-	h.loan.due = false
+	h.loan.due, h.loan.exchangeable = false, true
 	if c.idleSetups.nonEmpty.Load() {
 		h.setup, h.loan.taken = c.idleSetups.take(c.settings.MaxConnsPerNode, s.hasExpired)
 		h.loan.commands = h.setup.commands
@@ -95,4 +97,20 @@ func (s *Session) returnSetup() {
 		c.idleSetups.put(c.settings.MaxConnsPerNode, h.loan, h.setup)
 	}
 	h.loan, h.setup = setupLoan{}, handleSetup{}
+}
+
+// queuedLoan implements [topology.SetupLoan] for a session. If the session kept its settings while it waits, they
+// would move to another connection with each checkout.
+type queuedLoan Session
+
+// Return implements topology.SetupLoan.
+func (q *queuedLoan) Return() {
+	(*Session)(q).returnSetup()
+	q.handle.loan.due = true
+}
+
+// Renew implements topology.SetupLoan.
+func (q *queuedLoan) Renew() string {
+	(*Session)(q).updateDBSettings()
+	return q.handle.setup.commands.Key()
 }

@@ -114,6 +114,19 @@ func queryOnConn(ctx context.Context, c client) error {
 	return c.acquire(ctx, func(conn *pgx.Conn) error { return conn.QueryRow(ctx, readOneRow, 3).Scan(new(int)) })
 }
 
+// readAsTenant is a request that makes a setting on a sql.Conn, so that its session is reset afterwards.
+func readAsTenant(ctx context.Context, c client) error {
+	conn, err := c.db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if _, err := conn.ExecContext(ctx, "select set_config('app.tenant', $1, false)", "a"); err != nil {
+		return err
+	}
+	return conn.QueryRowContext(ctx, readOneRow, 3).Scan(new(int))
+}
+
 // roundTripShapes take more round trips than with pgx, unless the driver takes care.
 var roundTripShapes = []shape{
 	{"query on Conn", 1, 20, queryOnConn},
@@ -195,6 +208,7 @@ func processorShapes() (shapes []shape) {
 			}})
 	}
 	shapes = append(shapes,
+		shape{"a tenant on a Conn, 8 callers", 8, 50, readAsTenant},
 		shape{"Ping, DB", 1, 200, func(ctx context.Context, c client) error { return c.db.PingContext(ctx) }},
 		shape{"Ping, pool", 1, 200, func(ctx context.Context, c client) error { return c.pool.Ping(ctx) }})
 	var placeholders, literals []string

@@ -47,6 +47,30 @@ func (p *Pool[T]) TryAcquire(now int64) *Conn[T] {
 	return p.tryAcquireLocked(now)
 }
 
+// TryAcquireIf is TryAcquire for the most recently used connection that matches. match must not block.
+func (p *Pool[T]) TryAcquireIf(now int64, match func(T) bool) (found *Conn[T]) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.fastPathOpen() {
+		return nil
+	}
+	var foundSince int64
+	for _, c := range p.conns {
+		// Only its owner may read a value. No other caller misses the connection meanwhile: it would wait for the mutex.
+		since := c.idleSince.Load()
+		if since <= foundSince || c.expired(now) || !c.claim(since) {
+			continue
+		}
+		if match(c.Value) {
+			c, found, since, foundSince = found, c, foundSince, since
+		}
+		if c != nil {
+			c.idleSince.Store(since)
+		}
+	}
+	return found
+}
+
 // fastPathOpen reports whether an idle connection may go to any caller.
 func (p *Pool[T]) fastPathOpen() bool { return p.queued.Load() == 0 && !p.closed.Load() }
 
