@@ -19,6 +19,8 @@ var errNilPool = errors.New("anywriter: OpenDBFromPool was given a nil pool")
 // connections. Once the pool is closed, calls on the DB return [ErrClosed]. So does a transaction
 // of the DB that had sent nothing when the pool's Close began: end the DB's work first.
 //
+// The DB and the pool share the settings that calls on either have left, such as a SET of search_path.
+//
 // A session-level advisory lock that is taken through the DB occupies a connection of the pool, and
 // stays locked after the DB is closed. Release the lock before you close the DB.
 func OpenDBFromPool[P *cluster.Cluster | *pgxpool.Pool](pool P) *sql.DB {
