@@ -336,7 +336,7 @@ func inherited(name, settings Settings) Settings {
 	if reflect.DeepEqual(overlay(required, settings), overlay(Settings{}, settings)) {
 		// The settings are complete, so the program has cleared the optional fields on purpose.
 		return Settings{
-			Balancer: name.Balancer, FailoverDelay: name.FailoverDelay, MaxConnsPerNode: name.MaxConnsPerNode, MinIdle: name.MinIdle,
+			Balancer: name.Balancer, WriterOrder: name.WriterOrder, FailoverDelay: name.FailoverDelay, MaxConnsPerNode: name.MaxConnsPerNode, MinIdle: name.MinIdle,
 			AcquireTimeout: name.AcquireTimeout, DialTimeout: name.DialTimeout, RetryMaxAttempts: name.RetryMaxAttempts,
 			FenceResolveTimeout: name.FenceResolveTimeout,
 		}

@@ -90,7 +90,7 @@ func TestZeroFailoverDelayNeedsItsName(t *testing.T) {
 
 // keysWithoutDefault are the fields that keep the value of the data source name if they are zero.
 var keysWithoutDefault = []string{
-	"Balancer", "FailoverDelay", "MaxConnsPerNode", "MinIdle", "AcquireTimeout", "DialTimeout", "RetryMaxAttempts", "FenceResolveTimeout",
+	"Balancer", "WriterOrder", "FailoverDelay", "MaxConnsPerNode", "MinIdle", "AcquireTimeout", "DialTimeout", "RetryMaxAttempts", "FenceResolveTimeout",
 }
 
 // A field that is cleared after ParseConfig stays so if zero is valid.

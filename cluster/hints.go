@@ -64,7 +64,8 @@ func WithNode(ctx context.Context, addr string) context.Context {
 // than it was, or is overloaded. A node is overloaded if it has more than 1.25 times the average
 // number of operations in flight, and at least four. Except on an asynchronous mesh, a key also
 // leaves a node on which all its operations fail with conflicts. On multimaster all writes go to
-// one node whatever their key, unless the setting balancer is given.
+// one node whatever their key, unless the setting balancer is given. So does all work on a mesh,
+// unless max_writers is above 1.
 //
 // Within one client, operations with the same key also run one at a time, in order of arrival. Each
 // operation waits for its turn, and then holds the key:

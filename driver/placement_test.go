@@ -676,11 +676,11 @@ func TestOneOfTwoCopiesGetsAllWork(t *testing.T) {
 		require.Len(t, warnings, 1)
 		assert.Contains(t, warnings[0], "engine=mesh")
 
-		samePorts, warnings := open(b.Addr()+","+a.Addr(), "engine=mesh")
+		samePorts, warnings := open(b.Addr()+","+a.Addr(), "engine=mesh", "writer_order=identity")
 		assert.Equal(t, ports, samePorts)
 		assert.Empty(t, warnings)
 
-		ports, _ = open(a.Addr()+","+b.Addr(), "balancer=round_robin")
+		ports, _ = open(a.Addr()+","+b.Addr(), "balancer=round_robin", "max_writers=2")
 		assert.Len(t, ports, 2)
 	})
 }

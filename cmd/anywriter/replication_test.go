@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -115,8 +116,10 @@ func TestTablesOutsideOfReplicationSets(t *testing.T) {
 	verifyAfterItsSQL(t, servers, drivertest.Listed(servers, "user=app"))
 }
 
+// startPglogicalMesh returns the servers in the default order of the writers.
 func startPglogicalMesh(t *testing.T) []*pgtest.Server {
 	servers := []*pgtest.Server{pgtest.StartPglogical(t, pgtest.Options{}), pgtest.StartPglogical(t, pgtest.Options{})}
+	slices.SortFunc(servers, func(a, b *pgtest.Server) int { return strings.Compare(a.Addr(), b.Addr()) })
 	for i, s := range servers {
 		runScript(t, s, fmt.Sprintf("select pglogical.create_node('n%d', '%s')", i, s.DSN()))
 	}

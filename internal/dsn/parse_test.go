@@ -260,7 +260,7 @@ func TestParseSettings(t *testing.T) {
 		RetryBase: time.Millisecond, RetryCap: 500 * time.Millisecond, KeyQueue: 9, ConflictAffinity: "on", Hedge: "p95", Prepare: "lazy", PoolerStatements: "named", CancelGrace: 50 * time.Millisecond, Errors: "pgx", SessionReset: ResetStrict, Engine: "mesh",
 		CommitFence: "table", FenceTable: "a.b", FenceOwner: "ops", FenceResolveTimeout: 500 * time.Millisecond,
 		explicit: explicitKeys{
-			balancer: true, failoverDelay: true, maxConnsPerNode: true, minIdle: true,
+			balancer: true, writerOrder: true, failoverDelay: true, maxConnsPerNode: true, minIdle: true,
 			acquireTimeout: true, dialTimeout: true, retryMaxAttempts: true, fenceResolveTimeout: true,
 		},
 	}, c.Settings)

@@ -8,7 +8,7 @@ import (
 // explicitKeys says which keys the application has set, among those that behave differently while they are
 // unset. The field of Settings for an unset key holds the value that the driver falls back on.
 type explicitKeys struct {
-	balancer, failoverDelay, maxConnsPerNode, minIdle                  bool
+	balancer, writerOrder, failoverDelay, maxConnsPerNode, minIdle     bool
 	acquireTimeout, dialTimeout, retryMaxAttempts, fenceResolveTimeout bool
 	// preferStandby is the result of PrefersOneStandby. Applications see it as a value of ReadFrom.
 	preferStandby bool
@@ -46,6 +46,7 @@ const (
 func (s Settings) WithFallbacks() Settings {
 	set := &s.explicit
 	s.Balancer, set.balancer = orFallback(s.Balancer, DefaultBalancer)
+	s.WriterOrder, set.writerOrder = orFallback(s.WriterOrder, WritersByIdentity)
 	s.FailoverDelay, set.failoverDelay = orFallback(s.FailoverDelay, defaultFailoverDelay)
 	s.MaxConnsPerNode, set.maxConnsPerNode = orFallback(s.MaxConnsPerNode, DefaultMaxConnsPerNode)
 	s.MinIdle, set.minIdle = orFallback(s.MinIdle, defaultMinIdle)
@@ -75,6 +76,7 @@ func orFallback[T comparable](value, fallback T) (_ T, isSet bool) {
 func (s Settings) WithoutFallbacks() Settings {
 	set := s.explicit
 	s.Balancer = ifSet(set.balancer, s.Balancer)
+	s.WriterOrder = ifSet(set.writerOrder, s.WriterOrder)
 	s.FailoverDelay = ifSet(set.failoverDelay, cmp.Or(s.FailoverDelay, None))
 	s.MaxConnsPerNode = ifSet(set.maxConnsPerNode, s.MaxConnsPerNode)
 	s.MinIdle = ifSet(set.minIdle, cmp.Or(s.MinIdle, None))
@@ -97,6 +99,9 @@ func ifSet[T any](isSet bool, value T) (unset T) {
 
 // BalancerNamed reports whether the application has named a balancer.
 func (s *Settings) BalancerNamed() bool { return s.explicit.balancer }
+
+// WriterOrderNamed reports whether the application has set WriterOrder, to whatever value.
+func (s *Settings) WriterOrderNamed() bool { return s.explicit.writerOrder }
 
 // FailoverDelayNamed reports whether the application has set FailoverDelay, to whatever value.
 func (s *Settings) FailoverDelayNamed() bool { return s.explicit.failoverDelay }

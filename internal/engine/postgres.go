@@ -72,11 +72,11 @@ const (
 // because of the server's configuration are the server's refusal; because of a
 // setting of the connection, the role or the database, they are what the client
 // asked for. The view of the settings, which takes a millisecond, is only read
-// where they differ from what is usual. closed is the condition on which an
-// extension refuses writes; empty if there is none. settings is the source of the settings.
+// where they differ from what is usual. closed is the condition on which
+// Spock refuses writes; empty on other engines. settings is the source of the settings.
 func postgresProbe(closed, settings string) string {
 	if closed != "" {
-		closed = "when " + closed + " then 'read-only' "
+		closed = "when " + closed + " then 'read-only by spock.readonly' "
 	}
 	return "select case when pg_catalog.pg_is_in_recovery() then 'standby' " + closed +
 		"when pg_catalog.current_setting('transaction_read_only') = 'off' then 'writer' " +

@@ -50,12 +50,13 @@ func TestSpockProbe(t *testing.T) {
 	admin := connect(t, server, "postgres")
 	_, err := admin.Exec(t.Context(), "create role spock_app login")
 	require.NoError(t, err)
+	const closed = "read-only by spock.readonly"
 	for mode, want := range map[string][2]string{ // for the superuser, and for the other
 		"":      {"writer", "writer"},
 		"off":   {"writer", "writer"},
-		"user":  {"read-only", "read-only"},
-		"local": {"writer", "read-only"},
-		"all":   {"read-only", "read-only"},
+		"user":  {closed, closed},
+		"local": {"writer", closed},
+		"all":   {closed, closed},
 	} {
 		for i, user := range []string{"postgres", "spock_app"} {
 			conn := connect(t, server, user)

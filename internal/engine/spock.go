@@ -14,8 +14,8 @@ func spock() Profile {
 		"https://github.com/pgEdge/spock/blob/main/src/spock_readonly.c",
 		"https://github.com/pgEdge/spock/blob/v5.0.11/src/spock_readonly.c",
 	)
-	p.Probe = postgresProbe(spockReadOnly, settingsView)
-	p.ProbeFallback = postgresProbe(spockReadOnly, settingsFunction)
+	p.Probe = postgresProbe(SpockReadOnly, settingsView)
+	p.ProbeFallback = postgresProbe(SpockReadOnly, settingsFunction)
 	p.Progress, p.ProgressFallback = extensionProgress()
 	p.Limits = append(p.Limits, "A node on which `spock.readonly` forbids the client to write gets no writes. "+
 		"Up to version 5 such a node refuses writes with an error that has no code of its own. The driver recognises it by the name of the server routine that raises it.")
@@ -23,8 +23,8 @@ func spock() Profile {
 	return p
 }
 
-// spockReadOnly is true on a node that is closed to this client's writes. "user" is
+// SpockReadOnly is true on a node that is closed to this client's writes. "user" is
 // what version 5 calls the mode that later ones call "local". "all" also stops the
 // replication to the node, so that superusers shouldn't write there either.
-const spockReadOnly = "pg_catalog.current_setting('spock.readonly', true) in ('user', 'all') " +
+const SpockReadOnly = "pg_catalog.current_setting('spock.readonly', true) in ('user', 'all') " +
 	"or pg_catalog.current_setting('spock.readonly', true) = 'local' and pg_catalog.current_setting('is_superuser') = 'off'"

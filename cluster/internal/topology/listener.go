@@ -178,7 +178,7 @@ func (c *ListenerConn) MissesWriters() bool {
 		return false
 	}
 	v := t.view.Load()
-	return len(v.usualWriteRoute().groups[0].nodes) > 1
+	return len(v.usualWriteRoute().groups[0].nodes) > 1 || v.gathering == nodestate.ForMeshWithoutKey
 }
 
 // notifyRoute returns the route that a search for listenWork takes.

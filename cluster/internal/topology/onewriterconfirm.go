@@ -111,6 +111,8 @@ func (s *search) describeElection() string {
 		return ""
 	case v.elected.Why != "":
 		return v.elected.Why
+	case v.elected.WouldWait != "":
+		return v.elected.WouldWait
 	case s.awaitedElection != "":
 		return "it has only just been found; before that: " + s.awaitedElection
 	case !v.elects || !s.needsElectedWriter():

@@ -38,7 +38,7 @@ func startMesh(t *testing.T) *mesh {
 	}
 	// pgx takes the first host that answers, so both drivers meet the same fault.
 	m.list()
-	port := number(t, open(t, "anywriter", dsn(m.hosts, "&engine=mesh&acquire_timeout=1m")), "select inet_server_port()")
+	port := number(t, open(t, "anywriter", dsn(m.hosts, "&engine=mesh&writer_order=identity&acquire_timeout=1m")), "select inet_server_port()")
 	writer := slices.IndexFunc(m.servers, func(s *pgtest.Server) bool { return s.Port() == port })
 	m.servers[0], m.servers[writer] = m.servers[writer], m.servers[0]
 	m.list()

@@ -18,7 +18,7 @@ import (
 func inBothModes(b *testing.B, run func(*testing.B, *fleet)) {
 	for _, mode := range []mode{withTable, withoutTable} {
 		b.Run(string(mode), func(b *testing.B) {
-			run(b, newFleet(b, startMesh(b, installedReplication(), false), mode == withTable))
+			run(b, newFleet(b, startMesh(b, installedReplication(), false), mode == withTable, returnKeys...))
 		})
 	}
 }
@@ -44,9 +44,9 @@ func (f *fleet) pauseOf(move func()) time.Duration {
 // benchmarkInterval is the resolution of a pause.
 const benchmarkInterval = 25 * time.Millisecond
 
-// BenchmarkMeshFailover measures the pause of the writes after kill -9, and at their return.
+// BenchmarkMeshFailover measures the pause of the writes after kill -9 with failover_delay=0, and at their return.
 func BenchmarkMeshFailover(b *testing.B) {
-	f := newFleet(b, startMesh(b, installedReplication(), false), true)
+	f := newFleet(b, startMesh(b, installedReplication(), false), true, "writer_order=listed", "failover_delay=0")
 	f.job.Interval = benchmarkInterval
 	f.begin(b)
 	var kills, returns durations

@@ -16,9 +16,9 @@ import (
 // TestMeshCopies shows that a copy of a server or of its record makes no second writer, and stops no writes.
 func TestMeshCopies(t *testing.T) {
 	playAll(t, []scenario{
-		{name: "dump is restored on another server", play: dumpIsListed},
-		{name: "old dump is restored on the members", play: dumpReplacesRecords, only: withTable},
-		{name: "base backup", play: backupIsListed},
+		{name: "dump is restored on another server", play: dumpIsListed, keys: failoverKeys},
+		{name: "old dump is restored on the members", play: dumpReplacesRecords, keys: returnKeys, only: withTable},
+		{name: "base backup", play: backupIsListed, keys: failoverKeys},
 	})
 }
 

@@ -62,6 +62,14 @@ type server struct {
 }
 
 func newServer(t testing.TB, started *pgtest.Server) *server {
+	s := openServer(t, started)
+	s.readIdentity(t)
+	s.authenticateBy(t, "md5")
+	return s
+}
+
+// openServer changes nothing on the server.
+func openServer(t testing.TB, started *pgtest.Server) *server {
 	admin, err := sql.Open("pgx", started.DSN()+"&statement_timeout=120000&default_transaction_read_only=off")
 	require.NoError(t, err)
 	admin.SetMaxIdleConns(0) // no session outlives a restart
@@ -73,8 +81,6 @@ func newServer(t testing.TB, started *pgtest.Server) *server {
 			t.Logf("first errors of %s:\n%s", s.Addr(), strings.Join(lines, ""))
 		}
 	})
-	s.readIdentity(t)
-	s.authenticateBy(t, "md5")
 	return s
 }
 

@@ -27,9 +27,17 @@ type scenario struct {
 	// on, if set, replaces the installed replication. It is left out where that is pglogical.
 	on        replication
 	withSpare bool
+	// keys are those of all instances.
+	keys []string
 	// size is the number of members. 0 means three.
 	size int
 }
+
+var (
+	// returnKeys return the writes to the first server, and failoverKeys also replace a missing writer.
+	returnKeys   = []string{"writer_order=listed"}
+	failoverKeys = []string{"writer_order=listed", "failover_delay=3s"}
+)
 
 // mode says whether a mesh has the table of the election.
 type mode string
@@ -59,7 +67,7 @@ func playAll(t *testing.T, scenarios []scenario) {
 					longtest.SkipBelow(t, longtest.Long)
 				}
 				t.Parallel()
-				f := newFleet(t, startMeshOf(t, cmp.Or(s.size, 3), r, s.withSpare), mode == withTable)
+				f := newFleet(t, startMeshOf(t, cmp.Or(s.size, 3), r, s.withSpare), mode == withTable, s.keys...)
 				s.play(t, f)
 				f.judge(t)
 			})
@@ -70,44 +78,43 @@ func playAll(t *testing.T, scenarios []scenario) {
 // TestMeshFaults shows that no fault loses an update while the writer's commits survive.
 func TestMeshFaults(t *testing.T) {
 	playAll(t, []scenario{
-		{name: "kill", play: writerIsKilled, isQuick: true},
-		{name: "handover", play: writerIsReadOnly},
+		{name: "kill with failover_delay", play: writerIsKilled, keys: failoverKeys, isQuick: true},
+		{name: "handover", play: writerIsReadOnly, keys: returnKeys},
 		{name: "freeze and thaw", play: writerFreezes},
-		{name: "power loss with failover_delay", play: writerLosesPower},
+		{name: "power loss with failover_delay", play: writerLosesPower, keys: failoverKeys},
 		{name: "instance is cut off", play: instanceIsCutOff},
-		{name: "instance is delayed during a return", play: instanceIsDelayed},
-		{name: "instance is paused", play: instanceIsPaused},
-		{name: "one subscription stops", play: oneSubscriptionStops},
-		{name: "reserve is down while the writes move", play: reserveMissesTheMove, only: withTable, isQuick: true},
+		{name: "instance is delayed during a return", play: instanceIsDelayed, keys: returnKeys},
+		{name: "instance is paused", play: instanceIsPaused, keys: returnKeys},
+		{name: "one subscription stops", play: oneSubscriptionStops, keys: failoverKeys},
+		{name: "reserve is down while the writes move", play: reserveMissesTheMove, keys: failoverKeys, only: withTable, isQuick: true},
 		{name: "all subscriptions stop", play: allSubscriptionsStop, isQuick: true},
 		{name: "migration stops the subscriptions", play: migrationStopsSubscriptions},
-		{name: "start during a catch-up", play: startDuringCatchUp},
-		{name: "writable again with a backlog", play: writableWithBacklog},
-		{name: "subscription is missing", play: subscriptionIsMissing},
-		{name: "subscription lacks a table", play: subscriptionLacksTable, on: subscriptions{}, only: withTable},
-		{name: "reserve lacks the election's table", play: reserveLacksTable, only: withTable},
-		{name: "election's table is published", play: tableIsPublished, only: withTable},
+		{name: "start during a catch-up", play: startDuringCatchUp, keys: returnKeys},
+		{name: "writable again with a backlog", play: writableWithBacklog, keys: returnKeys},
+		{name: "subscription is missing", play: subscriptionIsMissing, keys: failoverKeys},
+		{name: "subscription lacks a table", play: subscriptionLacksTable, keys: failoverKeys, on: subscriptions{}, only: withTable},
+		{name: "reserve lacks the election's table", play: reserveLacksTable, keys: failoverKeys, only: withTable},
+		{name: "election's table is published", play: tableIsPublished, keys: failoverKeys, only: withTable},
 		{name: "shorter list", play: listIsShorter},
 		{name: "reversed list", play: listIsReversed},
-		{name: "listed server has never joined", play: serverHasNeverJoined, withSpare: true},
-		{name: "equal slot names", play: oneSubscriptionStops, on: subscriptions{equalSlotNames: true}},
+		{name: "listed server has never joined", play: serverHasNeverJoined, keys: failoverKeys, withSpare: true},
+		{name: "equal slot names", play: oneSubscriptionStops, keys: failoverKeys, on: subscriptions{equalSlotNames: true}},
 		{name: "equal slot names and a cut-off instance", play: instanceIsCutOff, on: subscriptions{equalSlotNames: true}},
 		{name: "equal slot names and a shorter list", play: listIsShorter, on: subscriptions{equalSlotNames: true}},
-		{name: "two servers and a kill", play: writerIsKilled, size: 2},
+		{name: "two servers and a kill", play: writerIsKilled, keys: failoverKeys, size: 2},
 		{name: "two servers and a cut-off instance", play: instanceIsCutOff, size: 2},
 		{name: "subscription is created again", play: subscriptionIsRecreated, only: withTable},
 		{name: "two servers and a subscription that is created again", play: subscriptionIsRecreated, size: 2, only: withTable},
-		{name: "backend crashes", play: backendCrashes, only: withTable},
-		{name: "no key", play: noKeyIsSet, on: subscriptions{}},
-		{name: "PgBouncer", play: behindPgBouncer},
-		{name: "PgBouncer with one server connection", play: poolerHasOneConnection, only: withTable},
+		{name: "backend crashes", play: backendCrashes, keys: failoverKeys, only: withTable},
+		{name: "PgBouncer", play: behindPgBouncer, keys: failoverKeys},
+		{name: "PgBouncer with one server connection", play: poolerHasOneConnection, keys: returnKeys, only: withTable},
 		{name: "prepared transaction", play: transactionIsPrepared},
-		{name: "start behind PgBouncer while the writer is down", play: startBehindPgBouncer, only: withTable},
+		{name: "start behind PgBouncer while the writer is down", play: startBehindPgBouncer, keys: returnKeys, only: withTable},
 		{name: "start while a reserve is down", play: startWhileReserveIsDown},
 	})
 }
 
-// failOver kills the first server and starts it again. With the table, one of the successors gets the writes
+// failOver kills the first server and starts it again. It needs failoverKeys. With the table, one of the successors gets the writes
 // meanwhile. Without it, only the reads go on.
 func (f *fleet) failOver(t testing.TB, successors ...*server) {
 	t.Helper()
@@ -165,16 +172,15 @@ func writerFreezes(t testing.TB, f *fleet) {
 	f.begin(t)
 	require.NoError(t, f.first.Freeze())
 	f.awaitFailedWrites(t)
-	f.awaitReads(t)
 	f.start(t, 0, f.job.DSN)
 	f.awaitFailedWrites(t)
 	require.NoError(t, f.first.Thaw())
 	f.awaitWriter(t, f.first)
+	f.requireReadsOnlyOn(t, f.first)
 }
 
 // The frozen writer is killed before it can run the statements in its sockets.
 func writerLosesPower(t testing.TB, f *fleet) {
-	f.job.DSN += "&failover_delay=3s"
 	f.begin(t)
 	f.whileReplicated(t, f.first, f.servers, func() {
 		require.NoError(t, f.first.Freeze())
@@ -459,10 +465,11 @@ func listIsShorter(t testing.TB, f *fleet) {
 // Without the table, nothing could reconcile two orders. So only the order of the hosts differs there.
 func listIsReversed(t testing.TB, f *fleet) {
 	f.begin(t)
-	reversed := f.dsn([]*server{f.third, f.second, f.first})
+	order := "writer_order=identity"
 	if f.hasTable {
-		reversed += "&writer_order=listed"
+		order = "writer_order=listed"
 	}
+	reversed := f.dsn([]*server{f.third, f.second, f.first}, order)
 	f.start(t, 0, reversed)
 	holdFor(t, 2*noticeSeconds)
 	f.awaitWriter(t, f.first)
@@ -474,11 +481,6 @@ func listIsReversed(t testing.TB, f *fleet) {
 // The stranger comes first in the order, and lacks the table.
 func serverHasNeverJoined(t testing.TB, f *fleet) {
 	f.job.DSN = f.dsn(append([]*server{f.startSpare(t)}, f.members()...))
-	writerIsKilled(t, f)
-}
-
-func noKeyIsSet(t testing.TB, f *fleet) {
-	f.job.DSN = dsn(f.members())
 	writerIsKilled(t, f)
 }
 

@@ -26,6 +26,8 @@ type fleet struct {
 	// first, second and third are the members in the default order. With two members, third is second.
 	first, second, third *server
 	hasTable             bool
+	// keys are in the data source name of each process.
+	keys []string
 	// job is that of the next process.
 	job       job
 	processes [fleetSize]*process
@@ -45,13 +47,13 @@ type fleet struct {
 }
 
 // newFleet prepares the counter, and starts no process.
-func newFleet(t testing.TB, m *mesh, hasTable bool) *fleet {
+func newFleet(t testing.TB, m *mesh, hasTable bool, keys ...string) *fleet {
 	members := m.members()
-	f := &fleet{mesh: m, first: members[0], second: members[1], third: members[min(2, len(members)-1)], hasTable: hasTable}
+	f := &fleet{mesh: m, first: members[0], second: members[1], third: members[min(2, len(members)-1)], hasTable: hasTable, keys: keys}
 	if hasTable {
 		m.install(t)
 	}
-	f.job = job{DSN: m.dsn(members), Run: m.newWorkload(t).(counter).run, Interval: counter{}.interval(), Timeout: 3 * time.Second}
+	f.job = job{DSN: f.dsn(members), Run: m.newWorkload(t).(counter).run, Interval: counter{}.interval(), Timeout: 3 * time.Second}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the order is %d, %d, %d; the calls:\n%s\nthe logs:\n%s", f.first.Port(), f.second.Port(), f.third.Port(), f.timeline(), f.logged())
@@ -60,9 +62,9 @@ func newFleet(t testing.TB, m *mesh, hasTable bool) *fleet {
 	return f
 }
 
-// dsn lists servers with the key of the mesh's product.
-func (m *mesh) dsn(servers []*server, keys ...string) string {
-	return dsn(servers, append(keys, m.key())...)
+// dsn lists servers with the fleet's keys, and that of the mesh's product.
+func (f *fleet) dsn(servers []*server, keys ...string) string {
+	return dsn(servers, slices.Concat(f.keys, keys, []string{f.key()})...)
 }
 
 // Write takes the log of a process.
@@ -195,7 +197,7 @@ func (f *fleet) counterOn(t require.TestingT, s *server) int {
 }
 
 // whileReplicated calls fault at a moment when the receivers have all commits of the writer. The writes wait
-// for a lock meanwhile. A dead writer's unsent commits are a limit of every mesh, and have their own test.
+// for a lock meanwhile. A failover would lose the writer's unsent commits.
 func (f *fleet) whileReplicated(t testing.TB, writer *server, receivers []*server, fault func()) {
 	lock, err := writer.admin.Begin()
 	require.NoError(t, err)

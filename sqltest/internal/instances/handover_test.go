@@ -103,7 +103,7 @@ func TestMeshHandoverBesideOpenTransactions(t *testing.T) {
 }
 
 func TestMeshReturnBesideARawConnection(t *testing.T) {
-	playAll(t, []scenario{{name: "former writer gets nothing", play: func(t testing.TB, f *fleet) {
+	playAll(t, []scenario{{name: "former writer gets nothing", keys: returnKeys, play: func(t testing.TB, f *fleet) {
 		f.begin(t)
 		f.leaveFirst(t)
 		db := drivertest.OpenDSN(t, drivertest.Patient(f.job.DSN))

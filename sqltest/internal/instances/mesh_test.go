@@ -80,8 +80,14 @@ func (m *mesh) prepare(t testing.TB, started *pgtest.Server) *server {
 // install creates the table of the election on the members, and on other servers.
 func (m *mesh) install(t testing.TB, others ...*server) {
 	t.Helper()
+	m.installListed(t, append(m.members(), others...))
+}
+
+// installListed is install with the order of the command's list.
+func (*mesh) installListed(t testing.TB, servers []*server) {
+	t.Helper()
 	var listed []*pgtest.Server
-	for _, s := range append(others, m.servers...) {
+	for _, s := range servers {
 		listed = append(listed, s.Server)
 	}
 	drivertest.InstallMesh(t, listed, "app")

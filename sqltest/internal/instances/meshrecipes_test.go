@@ -1,7 +1,6 @@
 package instances
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -13,10 +12,10 @@ import (
 // TestMeshRecipes follows docs/guides/one-writer.md under load.
 func TestMeshRecipes(t *testing.T) {
 	playAll(t, []scenario{
-		{name: "install", play: installUnderLoad, only: withoutTable, isQuick: true},
-		{name: "install with another order", play: installWithAnotherOrder, only: withoutTable},
-		{name: "migrate", play: migrateSchema},
-		{name: "restart", play: restartAll},
+		{name: "install", play: installUnderLoad, keys: returnKeys, only: withoutTable, isQuick: true},
+		{name: "install with another order", play: installWithAnotherOrder, only: withoutTable, isQuick: true},
+		{name: "migrate", play: migrateSchema, keys: failoverKeys},
+		{name: "restart", play: restartAll, keys: returnKeys},
 		{name: "add a server", play: addServer, withSpare: true},
 		{name: "replace a lost writer", play: replaceLostWriter},
 	})
@@ -32,12 +31,11 @@ func installUnderLoad(t testing.TB, f *fleet) {
 	f.handOverAndBack(t)
 }
 
-// The programs write to the third server, and the command's data source name would choose the first.
+// The programs write to the first server, and the command lists the third one first.
 func installWithAnotherOrder(t testing.TB, f *fleet) {
-	f.job.DSN = f.dsn([]*server{f.third, f.second, f.first}, "writer_order=listed")
-	f.startAll(t)
-	f.awaitWriter(t, f.third)
-	f.install(t)
+	f.begin(t)
+	f.installListed(t, []*server{f.third, f.second, f.first})
+	f.hasTable = true
 	holdFor(t, noticeSeconds)
 	f.awaitWriter(t, f.third)
 }
@@ -115,19 +113,11 @@ func replaceLostWriter(t testing.TB, f *fleet) {
 	path := drivertest.StartProxy(t, inner.Addr().String())
 	f.job.DSN = strings.Replace(f.job.DSN, lost.Addr(), path.Addr().String(), 1)
 	f.begin(t)
-	var sent int
-	f.whileReplicated(t, lost, survivors, func() {
-		sent = f.counterOn(t, lost)
-		signal(t, "STOP", value[string](t, lost, "select string_agg(active_pid::text, ' ') from pg_replication_slots"))
-	})
-	lost.await(t, "select n > $1 from counters where run = $2", sent+fleetSize, f.job.Run)
+	_, sent := f.makeUnsentCommits(t)
 	powerOn := path.Freeze()
 	require.NoError(t, lost.Kill())
 	f.awaitFailedWrites(t)
-	f.awaitReads(t)
-	f.mu.Lock()
-	f.calls = slices.DeleteFunc(f.calls, func(c call) bool { return c.Port == lost.Port() && c.N > sent })
-	f.mu.Unlock()
+	f.forgetCommits(lost, sent)
 
 	for _, s := range survivors {
 		f.unsubscribe(t, s, lost)

@@ -27,6 +27,8 @@ const jobVariable = "ANYWRITER_TEST_INSTANCE"
 // job is the work of an instance in a process of its own: it raises a counter, and reads it.
 type job struct {
 	DSN string
+	// UsesPgx replaces the driver by pgx's stdlib.
+	UsesPgx bool
 	// Run is the counter's key, and Instance is unique among its processes.
 	Run, Instance int
 	// Interval is the length of a round. All instances write at the start of each round, so that writes on
@@ -66,6 +68,9 @@ func runProcess(text string) int {
 	}
 	config.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	db := sql.OpenDB(driver.NewConnector(config))
+	if j.UsesPgx {
+		db, _ = sql.Open("pgx", j.DSN) // the driver is registered, and the first call reports a wrong name
+	}
 	defer db.Close()
 
 	running, stop := context.WithCancel(context.Background())

@@ -122,7 +122,7 @@ func TestChangingWriterOrder(t *testing.T) {
 		slices.Reverse(listed)
 		change(dsn(listed, c.advisedKey(), "writer_order=listed"), listed[0])
 		change(dsn(listed, c.advisedKey(), uptimeOrder), byUptime(t, listed)[0])
-		change(dsn(listed, c.advisedKey()), c.members()[0])
+		change(dsn(listed, c.advisedKey(), "writer_order=identity"), c.members()[0])
 		s.finish(t).assertUnharmed(t)
 	})
 }

@@ -20,7 +20,7 @@ func TestWriterReturnsBehind(t *testing.T) {
 	m.install(t)
 	setReadOnly(t, m.members()[2]) // or it may win the election, if it has confirmed more
 	first, second := m.members()[0], m.members()[1]
-	s := startService(t, m, first, dsn(m.members()))
+	s := startService(t, m, first, dsn(m.members(), failoverKeys...))
 	m.delayApply(t, first, lag)
 	s.move(t, second, func() { require.NoError(t, first.Stop()) })
 	longtest.Elapse(t, lag)

@@ -50,9 +50,9 @@ func silenceDSN(t *testing.T, c deployment) string {
 	servers := c.members()
 	slices.Reverse(servers)
 	if longtest.AtLeast(t, longtest.Long) {
-		return dsn(servers)
+		return dsn(servers, "writer_order=identity")
 	}
-	return dsn(servers, "failover_delay=30s")
+	return dsn(servers, "writer_order=identity", "failover_delay=30s")
 }
 
 // proxyFor starts a proxy for one server, and puts it in that server's place in a DSN.

@@ -62,7 +62,7 @@ func TestThawedWriter(t *testing.T) {
 			s := newService(t, m, second) // the last case has left the writes there
 			work := &pausableCounter{counter: s.workload.(counter), inTransaction: c.inTransaction}
 			s.workload = work
-			s.move(t, first, func() { s.startAll(t, dsn(m.members(), "failover_delay=3s")) })
+			s.move(t, first, func() { s.startAll(t, dsn(m.members(), failoverKeys...)) })
 			s.move(t, second, func() {
 				func() {
 					work.pause.Lock()

@@ -32,9 +32,9 @@ type client struct {
 	warnings sync.Map
 }
 
-// open connects with a named balancer, so that all servers get work.
+// open connects with a named balancer and max_writers, so that all servers get work.
 func open(t *testing.T, hosts, keys string) *client {
-	return connect(t, hosts, "&balancer=round_robin"+keys)
+	return connect(t, hosts, "&balancer=round_robin&max_writers=3"+keys)
 }
 
 // connect connects with rare probes, so that a stalled machine isn't taken for a frozen node.

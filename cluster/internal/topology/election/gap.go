@@ -21,10 +21,14 @@ func (s *Server) mayHaveGap(writer *Server) bool {
 	return s.record().SubscribedToAll && !s.subscribesTo(writer)
 }
 
-// hasGap reports whether the writer has answered since mayHaveGap began to hold. An earlier report may lack a new
-// slot, or be the last of a writer that an operator has given up.
-func (s *Server) hasGap(writer *Server) bool {
-	return s.mayHaveGap(writer) && writer.last.AskedAt.After(s.unsubscribedAt)
+// hasGap reports whether the writer and all servers that answer have reported since mayHaveGap began to hold. An
+// earlier report of the writer may lack a new slot, or be the last of a writer that an operator has given up. An earlier
+// report of a reserve may hide that the writer is deserted.
+func (m mesh) hasGap(s, writer *Server, now time.Time) bool {
+	isOutdated := func(o *Server) bool {
+		return (o == writer || o.answers(now)) && !o.last.AskedAt.After(s.unsubscribedAt)
+	}
+	return s.mayHaveGap(writer) && !m.any(isOutdated)
 }
 
 // watchSubscription sets unsubscribedAt.

@@ -65,7 +65,7 @@ func TestReserveThatHasSkippedCommitsGetsNoWrites(t *testing.T) {
 	for name, skip := range gaps {
 		for _, equalSlotNames := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", ", equalSlotNames), func(t *testing.T) {
-				s := newScript(t, setup{hasTable: true, equalSlotNames: equalSlotNames})
+				s := newScript(t, setup{hasTable: true, ordersAsListed: true, equalSlotNames: equalSlotNames})
 				skip(s)
 				s.run(2 * handBackTime)
 				s.restartAll(nil, 0)
@@ -80,7 +80,7 @@ func TestReserveThatHasSkippedCommitsGetsNoWrites(t *testing.T) {
 }
 
 func TestFirstWriterThatHasLostItsSlotGetsNoWritesBack(t *testing.T) {
-	s := newScript(t, withTable)
+	s := newScript(t, withFailover)
 	s.a.kill()
 	s.writesGoTo(s.b, 2*failoverTime)
 	s.after(3*time.Second, s.drop(s.a, s.b))

@@ -14,7 +14,7 @@ import (
 
 func TestServerThatHasNeverJoinedBlocksNothing(t *testing.T) {
 	for _, access := range []meshrecord.Access{meshrecord.Absent, meshrecord.Writable} {
-		s := newScript(t, withTable)
+		s := newScript(t, withFailover)
 		s.unlink(s.b)
 		s.b.record, s.b.access = meshrecord.Record{}, access
 		s.restartAll(nil, 0)
@@ -84,7 +84,7 @@ func TestFormerMemberThatReturnsBlocksNothing(t *testing.T) {
 
 // A published row would stop that member's subscriptions.
 func TestNoRecordChangesWhileAMemberLacksTheTable(t *testing.T) {
-	s := newScript(t, withTable)
+	s := newScript(t, withFailover)
 	s.c.record, s.c.access = meshrecord.Record{}, meshrecord.Absent
 	s.run(time.Second)
 	before := s.records()
@@ -113,7 +113,7 @@ func TestReversedListDoesNotMoveTheWrites(t *testing.T) {
 }
 
 func TestChangeDataCaptureIsNoSignOfADeadWritersLife(t *testing.T) {
-	s := newScript(t, withTable)
+	s := newScript(t, withFailover)
 	s.b.leftovers.Slots = map[string]meshrecord.Slot{"capture": {Active: true}}
 	s.a.kill()
 	s.restartAll(nil, 0)
@@ -131,7 +131,7 @@ func TestEqualSlotNamesHideNoWriter(t *testing.T) {
 }
 
 func TestSubscriptionFromOutsideIsNoMember(t *testing.T) {
-	s := newScript(t, withTable)
+	s := newScript(t, withReturn)
 	s.b.leftovers.Feeds, s.c.leftovers.Feeds = []string{"outside"}, []string{"outside"}
 	s.a.setReadOnly(true)
 	s.writesGoTo(s.b, 2*failoverTime)

@@ -39,14 +39,15 @@ func (s *Server) isOvertaken(latest meshrecord.Move) bool {
 
 // whyOvertaken returns why an overtaken candidate can't be elected, or "". The last writer's rows are the ones that count.
 func (e *Election) whyOvertaken(candidate *Server) string {
-	if candidate == e.mesh.lastWriter() || !candidate.isOvertaken(e.mesh.latestMove()) {
+	if candidate == e.mesh.lastWriter() || !candidate.isOvertaken(e.mesh.latestMove()) && !e.mesh.hasResubscribed(candidate) {
 		return ""
 	}
 	return candidate.Addr + " was down or behind when the writes moved, or has lost its subscription to the writer, so it may keep older rows; " +
 		"start another server or make it writable, and then rebuild " + candidate.Addr + ", or compare its rows and run anywriter mesh accept"
 }
 
-// recordMove lets each record that answers account for the latest move, together with the change that is due anyway.
+// recordMove lets each record that answers account for the latest move, or for hasResubscribed, together with the
+// change that is due anyway.
 func (e *Election) recordMove(now time.Time) {
 	latest := e.mesh.latestMove()
 	for _, s := range e.mesh {
@@ -54,8 +55,9 @@ func (e *Election) recordMove(now time.Time) {
 		if s.Swap != nil {
 			next = s.Swap.Next
 		}
-		if s.answers(now) && next.Version > 0 && next.Move.To < latest.To {
-			next.Move, next.Overtaken = latest, s.isOvertaken(latest)
+		hasResubscribed := e.mesh.hasResubscribed(s)
+		if s.answers(now) && next.Version > 0 && (next.Move.To < latest.To || hasResubscribed) {
+			next.Move, next.Overtaken = latest, s.isOvertaken(latest) || hasResubscribed
 			s.propose(next)
 		}
 	}
@@ -124,12 +126,12 @@ func (m mesh) whyOthersLag(former *Server, now time.Time) string {
 }
 
 // returnWouldOvertake reports whether a return of the writes to a target must wait for another member. Programs
-// on pgx write to the first listed server that runs, so by that order the return waits for no later one.
+// on pgx write to the first listed server that runs, so the return waits for no later one.
 func (e *Election) returnWouldOvertake(target, writer *Server, now time.Time) bool {
 	m, latest := e.mesh, e.mesh.latestMove()
 	return m.any(func(s *Server) bool {
 		switch {
-		case s == target, s == writer, s.isOvertaken(latest), e.OrdersAsListed && m.precedes(target, s):
+		case s == target, s == writer, s.isOvertaken(latest), m.precedes(target, s):
 			return false
 		case m.isBlind():
 			return !s.answers(now)

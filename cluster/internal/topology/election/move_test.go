@@ -1,6 +1,7 @@
 package election
 
 import (
+	"cmp"
 	"fmt"
 	"testing"
 	"time"
@@ -23,6 +24,9 @@ var departures = map[string]func(*script) (end func()){
 	"handover": func(s *script) func() { s.a.setReadOnly(true); return func() { s.a.setReadOnly(false) } },
 }
 
+// departureSetups has the keys with which each departure moves the writes, and they return.
+var departureSetups = map[string]setup{"crash": withFailover, "handover": withReturn}
+
 // overtake lets c get the commits of b before the last ones of a, and returns the writes to a.
 func (s *script) overtake(absence, departure string) {
 	endAbsence := absences[absence](s)
@@ -43,7 +47,7 @@ func TestOvertakenReserveGetsNoWritesUntilItIsAccepted(t *testing.T) {
 	for absence := range absences {
 		for departure := range departures {
 			t.Run(absence+", "+departure, func(t *testing.T) {
-				s := newScript(t, withTable)
+				s := newScript(t, departureSetups[departure])
 				s.overtake(absence, departure)
 				s.c.kill()
 				s.c.start()
@@ -67,7 +71,7 @@ func TestOvertakenReserveGetsNoWritesUntilItIsAccepted(t *testing.T) {
 
 // No instance has had a writer since c returned, and so none has brought the reserves' records up to date.
 func TestOvertakenReserveIsRecordedWhileTheWritesWait(t *testing.T) {
-	s := newScript(t, withTable)
+	s := newScript(t, withFailover)
 	s.c.kill()
 	s.run(time.Second)
 	s.a.kill()
@@ -118,7 +122,7 @@ func TestCrashOvertakesAReserveThatIsKnownToBeBehind(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newScript(t, withTable)
+			s := newScript(t, withFailover)
 			absences["stalled"](s)
 			fallBehind(s)
 			s.a.kill()
@@ -132,7 +136,7 @@ func TestCrashOvertakesAReserveThatIsKnownToBeBehind(t *testing.T) {
 // It will get a copy of the writer's rows.
 func TestServerThatHasYetToJoinIsNotOvertaken(t *testing.T) {
 	for _, list := range [][]int{{0, 1, 2}, {0, 1}} {
-		s := newScript(t, withTable)
+		s := newScript(t, withFailover)
 		s.unlink(s.c)
 		s.c.record = meshrecord.Record{}
 		s.c.start()
@@ -149,7 +153,7 @@ func TestServerThatHasYetToJoinIsNotOvertaken(t *testing.T) {
 }
 
 func TestNothingWaitsForAReserveThatIsOvertakenAlready(t *testing.T) {
-	s := newScript(t, withTable)
+	s := newScript(t, withReturn)
 	s.overtake("down", "handover")
 	s.run(time.Second)
 	absences["stalled"](s)
@@ -161,7 +165,7 @@ func TestNothingWaitsForAReserveThatIsOvertakenAlready(t *testing.T) {
 }
 
 func TestFormerWriterIsOvertakenIfTheWritesMoveTwiceWithoutIt(t *testing.T) {
-	s := newScript(t, withTable)
+	s := newScript(t, withFailover)
 	s.a.kill()
 	s.writesGoTo(s.b, 2*failoverTime)
 	s.run(2 * lagTolerance)
@@ -193,7 +197,7 @@ func TestOneFaultOvertakesNoServer(t *testing.T) {
 	for name, begin := range faults {
 		for seed := range uint64(5) {
 			t.Run(fmt.Sprint(name, ", ", seed), func(t *testing.T) {
-				s := newSeededScript(t, withTable, seed+1)
+				s := newSeededScript(t, cmp.Or(departureSetups[name], withReturn), seed+1)
 				end := begin(s)
 				s.run(2 * lagTolerance)
 				end()
@@ -223,30 +227,36 @@ func TestHandoverWaitsForAReserveThatLagsALittle(t *testing.T) {
 	}
 }
 
+// handOverToLast moves the writes to c, and leaves a and b read-only.
+func (s *script) handOverToLast() {
+	s.b.setReadOnly(true)
+	s.run(time.Second)
+	s.a.setReadOnly(true)
+	s.writesGoTo(s.c, 2*failoverTime)
+	s.run(time.Second)
+}
+
 func TestReturnWaitsForAReserveThatItWouldOvertake(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
-		s := newScript(t, withTable)
-		s.a.setReadOnly(true)
-		s.writesGoTo(s.b, 2*failoverTime)
-		s.run(time.Second)
-		s.c.kill()
+		s := newScript(t, withReturn)
+		s.handOverToLast()
+		s.a.kill()
 		if restarts {
 			s.restartAll(nil, 0)
 		}
-		s.a.setReadOnly(false)
+		s.b.setReadOnly(false)
 		s.run(3 * handBackTime)
-		require.Same(t, s.b, s.lastWriter)
-		s.c.start()
-		s.writesGoTo(s.a, handBackTime)
+		require.Same(t, s.c, s.lastWriter)
+		s.a.start()
+		s.writesGoTo(s.b, handBackTime)
 		s.run(time.Second)
-		require.False(t, s.c.record.Overtaken)
+		require.False(t, s.a.record.Overtaken)
 	}
 }
 
 // Programs on pgx write to the first listed server that runs.
 func TestReturnByTheListWaitsOnlyForEarlierServers(t *testing.T) {
-	listed := setup{hasTable: true, ordersAsListed: true}
-	s := newScript(t, listed)
+	s := newScript(t, withReturn)
 	s.a.setReadOnly(true)
 	s.writesGoTo(s.b, 2*failoverTime)
 	s.run(time.Second)
@@ -254,7 +264,7 @@ func TestReturnByTheListWaitsOnlyForEarlierServers(t *testing.T) {
 	s.a.setReadOnly(false)
 	s.writesGoTo(s.a, handBackTime)
 
-	s = newScript(t, listed)
+	s = newScript(t, withFailover)
 	s.b.setReadOnly(true)
 	s.run(time.Second)
 	s.a.kill()
@@ -286,13 +296,12 @@ func TestHandoverGivesTheOtherReservesTimeAfterTheSuccessor(t *testing.T) {
 }
 
 func TestReturnIsCanceledIfAReserveStopsMeanwhile(t *testing.T) {
-	s := newScript(t, withTable)
-	s.a.setReadOnly(true)
-	s.writesGoTo(s.b, 2*failoverTime)
-	s.a.setReadOnly(false)
-	require.True(t, s.runUntil(handBackTime, func() bool { return s.b.record.State == meshrecord.HandingBack }))
-	s.c.kill()
-	s.writesGoTo(s.b, 2*handoverLimit)
+	s := newScript(t, withReturn)
+	s.handOverToLast()
+	s.b.setReadOnly(false)
+	require.True(t, s.runUntil(handBackTime, func() bool { return s.c.record.State == meshrecord.HandingBack }))
+	s.a.kill()
+	s.writesGoTo(s.c, 2*handoverLimit)
 }
 
 func TestOvertakenReserveHidesNoOtherCause(t *testing.T) {
@@ -318,7 +327,7 @@ func TestHandoverOnAMeshByTriggersOvertakesAServerThatIsDown(t *testing.T) {
 }
 
 func TestSecondBallotKeepsAReadyReserveReady(t *testing.T) {
-	s := newScript(t, withTable)
+	s := newScript(t, withFailover)
 	absences["stalled"](s)
 	s.run(time.Second)
 	s.a.kill()
@@ -333,7 +342,7 @@ func TestSecondBallotKeepsAReadyReserveReady(t *testing.T) {
 
 // As by the restore of a dump, the record is lost while no instance runs.
 func TestWriterThatHasLostItsRecordIsNotOvertaken(t *testing.T) {
-	s := newScript(t, withTable)
+	s := newScript(t, withReturn)
 	s.a.record = meshrecord.Record{}
 	s.restartAll(nil, 0)
 	s.writesGoTo(s.b, 2*failoverTime)

@@ -44,7 +44,12 @@ func newSeededScript(t *testing.T, s setup, seed uint64) *script {
 	return sc
 }
 
-var withTable = setup{hasTable: true}
+var (
+	withTable = setup{hasTable: true}
+	// withReturn is writer_order=listed, and withFailover adds failover_delay=0.
+	withReturn   = setup{hasTable: true, ordersAsListed: true}
+	withFailover = setup{hasTable: true, ordersAsListed: true, replacesSilent: true, replacesAtOnce: true}
+)
 
 // writesGoTo requires that all instances commit on a server within a time.
 func (s *script) writesGoTo(server *modelServer, within time.Duration) {
@@ -70,6 +75,14 @@ func (s *script) records() []meshrecord.Record {
 }
 
 func (s *script) hasNominee() bool { return s.b.record.Nominee || s.c.record.Nominee }
+
+// restartWithoutDelay replaces the instances by ones without failover_delay. The model still excuses the failovers so far.
+func (s *script) restartWithoutDelay() {
+	s.restartAll(nil, 0)
+	for _, in := range s.instances {
+		in.election.ReplacesSilent, in.election.FailoverDelay = false, failoverDelay
+	}
+}
 
 // cutOff keeps all instances from some servers, as by closed ports.
 func (s *script) cutOff(servers ...*modelServer) {

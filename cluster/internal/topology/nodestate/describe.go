@@ -10,6 +10,8 @@ import (
 // WhyReadOnly completes "takes no writes: ...". It is empty if the node takes writes.
 func (s *State) WhyReadOnly() string {
 	switch r := s.Role; {
+	case r.Reason == role.ReasonDefault && s.SelfReport.SpockReadOnly:
+		return "spock.readonly is on in its configuration"
 	case r.Role != role.Superseded:
 		return r.Reason.String()
 	case s.SupersededBy == "":

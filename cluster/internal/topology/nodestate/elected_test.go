@@ -19,7 +19,9 @@ func TestWhereTheWriterIsElected(t *testing.T) {
 	}{
 		"engine=mesh":                       {engine: "postgres", policy: declared, want: true},
 		"engine=mesh with max_writers=1":    {engine: "postgres", policy: Policy{Engine: "mesh", DeclaresMesh: true, MaxWriters: 1}, want: true},
-		"engine=mesh with a balancer":       {engine: "postgres", policy: Policy{Engine: "mesh", DeclaresMesh: true, BalancerNamed: true}},
+		"engine=mesh with a balancer":       {engine: "postgres", policy: Policy{Engine: "mesh", DeclaresMesh: true, BalancerNamed: true}, want: true},
+		"engine=mesh with max_writers=2":    {engine: "postgres", policy: Policy{Engine: "mesh", DeclaresMesh: true, MaxWriters: 2}, want: true},
+		"engine=mesh with both":             {engine: "postgres", policy: Policy{Engine: "mesh", DeclaresMesh: true, MaxWriters: 2, BalancerNamed: true}},
 		"engine=mesh on the simulator":      {engine: "simnode", policy: declared},
 		"engine=mesh on multimaster":        {engine: "multimaster", policy: declared},
 		"fallbacks imply engine=mesh":       {engine: "postgres", policy: Policy{Engine: "mesh"}},
@@ -64,6 +66,7 @@ func TestRankFollowsTheElection(t *testing.T) {
 		"a later server is the writer":      {"W W W", Elected{Writer: "b", Ready: true}, "b", "b"},
 		"only the reads go on":              {"W W W", Elected{Writer: "a", Reader: "c"}, "", "c"},
 		"the writer is silent":              {"W- W W", Elected{Writer: "a", Ready: true, Why: "no answer", Reader: "b"}, "", "b"},
+		"the reads wait for the writer":     {"W- W W", Elected{Writer: "a", Reader: "a"}, "", ""},
 		"nothing is known":                  {"W W W", Elected{}, "", ""},
 		"this program can't use the writer": {"W- W W", Elected{Writer: "a", Ready: true}, "", ""},
 		"the writer exceeds max_lag":        {"W~ W W", Elected{Writer: "a", Ready: true}, "a", "a"},

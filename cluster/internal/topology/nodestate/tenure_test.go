@@ -115,8 +115,8 @@ func TestTenureAppliesOnlyToOneWriterOfAMesh(t *testing.T) {
 	for want, policy := range map[string]Policy{
 		"a":   {Engine: "mesh", MaxWriters: 1, BalancerNamed: true},
 		"b":   {MaxWriters: 1},
-		"bc":  {Engine: "mesh", MaxWriters: 2},
-		"abc": {Engine: "mesh", BalancerNamed: true},
+		"bc":  {Engine: "mesh", MaxWriters: 2, BalancerNamed: true},
+		"abc": {Engine: "mesh", MaxWriters: 3, BalancerNamed: true},
 	} {
 		policy.FailoverDelay = testDelay
 		c := clusterOf(t, "W W W", policy)

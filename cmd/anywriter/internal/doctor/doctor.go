@@ -281,7 +281,7 @@ func (e *examination) node(ctx context.Context, n status.Node) []Finding {
 	if _, n.Stats.Err = e.observer.Ask(ctx, n.Addr, "select 1"); n.Stats.Err != nil {
 		return []Finding{e.failure(ctx, n.Stats)}
 	}
-	return slices.Concat(out, record(n), e.privileges(ctx, n), e.replication(ctx, n), e.keepalives(ctx, n), e.pooler(n), e.stateOnDB(n), e.settings(ctx, n))
+	return slices.Concat(out, record(n), e.replicatedRecords(ctx, n), e.privileges(ctx, n), e.replication(ctx, n), e.keepalives(ctx, n), e.pooler(n), e.stateOnDB(n), e.settings(ctx, n))
 }
 
 // pooler mentions the key with which the server behind a pooler can reuse its plans.

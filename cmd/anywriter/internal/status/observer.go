@@ -207,6 +207,7 @@ func (o *Observer) reportOf(ctx context.Context, stats cluster.Stats, limit time
 	}
 	all.Wait()
 	r.addRecords(records)
+	r.add(r.checkSpock(records))
 	r.add(replication.CheckLinks(r.members(records)))
 	r.markIdleSlots(records)
 	r.add(o.recentTables(ctx, r.cluster()))

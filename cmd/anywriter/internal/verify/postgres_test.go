@@ -156,8 +156,8 @@ func TestMeshWithoutLag(t *testing.T) {
 	require.Zero(t, r.Nodes[1].Operations, "%v", r)
 	requireNoSchema(t, servers...)
 
-	// With a balancer, a child and the DELETE of its parent meet on different nodes.
-	r = runOn(t, drivertest.Listed(servers, "engine=mesh", "balancer=round_robin"), timeout, nil)
+	// With a balancer and max_writers, a child and the DELETE of its parent meet on different nodes.
+	r = runOn(t, drivertest.Listed(servers, "engine=mesh", "balancer=round_robin", "max_writers=2"), timeout, nil)
 	require.Equal(t, Broken, promise(r, foreignKey).Result, "%v", r)
 	require.Contains(t, promise(r, foreignKey).Advice, "max_writers=1")
 	requireNoSchema(t, servers...)

@@ -541,12 +541,14 @@ func TestListenerSaysWhyItCannotListen(t *testing.T) {
 // A trigger notifies on the node that gets the write.
 func TestListenerWarnsOfOtherWriters(t *testing.T) {
 	for params, warnings := range map[string]int{
-		"balancer=p2c":                     0, // the simulator tells all nodes
-		"engine=mesh":                      0,
-		"engine=mesh&balancer=p2c":         1,
-		"engine=synchronous":               1,
-		"engine=synchronous&max_writers=1": 0,
-		"engine=synchronous&max_writers=2": 1,
+		"balancer=p2c":                           0, // the simulator tells all nodes
+		"engine=mesh":                            0,
+		"engine=mesh&balancer=p2c":               0,
+		"engine=mesh&max_writers=3":              1,
+		"engine=mesh&balancer=p2c&max_writers=3": 1,
+		"engine=synchronous":                     1,
+		"engine=synchronous&max_writers=1":       0,
+		"engine=synchronous&max_writers=2":       1,
 	} {
 		inListenerFixture(t, params, simnode.Config{}, func(t *testing.T, f *listenerFixture) {
 			f.open(t, f.sim.DSN()+"&"+params)

@@ -126,11 +126,12 @@ func TestPickerChoosesTheNode(t *testing.T) {
 	}
 }
 
-// Without a named balancer, one node of a mesh gets all work.
+// Without max_writers, one node of a mesh gets all work.
 func TestPickerIsOfferedAllNodesOfAMesh(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
-		nodes := openWithPicker(t, sim, balancer.RoundRobin{}, "engine=mesh").nodes(9)
+		nodes := openWithPicker(t, sim, balancer.RoundRobin{}, "engine=mesh", "max_writers=3").nodes(9)
+		require.Equal(t, "111", openWithPicker(t, sim, balancer.RoundRobin{}, "engine=mesh").nodes(3))
 		for _, node := range []string{"1", "2", "3"} {
 			require.Equal(t, 3, strings.Count(nodes, node), nodes)
 		}

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -27,6 +29,9 @@ type meshProgram struct {
 	db     *sql.DB
 	lastID int64
 }
+
+// withReturn is the key with which the writes return to db0.
+const withReturn = "writer_order=listed "
 
 func onMesh(t *testing.T, keys string, test func(*meshProgram)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -88,7 +93,7 @@ func (p *meshProgram) records() (records []string) {
 func TestHeldConnFollowsTheElectedWriter(t *testing.T) {
 	for _, keys := range []string{"", "max_writers=1"} {
 		t.Run(keys, func(t *testing.T) {
-			onMesh(t, keys, func(p *meshProgram) {
+			onMesh(t, withReturn+keys, func(p *meshProgram) {
 				held := p.holdOnSecond()
 				p.setFirstReadOnly(false)
 				virtualtime.Sleep(handBackTime)
@@ -111,7 +116,7 @@ func TestWriteReadsAStaleRecordAnew(t *testing.T) {
 
 func TestConnWithStateDoesNotWriteOnAFormerWriter(t *testing.T) {
 	for _, keys := range []string{"", "max_writers=1"} {
-		onMesh(t, keys, func(p *meshProgram) {
+		onMesh(t, withReturn+keys, func(p *meshProgram) {
 			held := p.holdOnSecond()
 			_, err := held.ExecContext(p.t.Context(), setPathSQL)
 			require.NoError(p.t, err)
@@ -128,7 +133,7 @@ func TestConnWithStateDoesNotWriteOnAFormerWriter(t *testing.T) {
 }
 
 func TestWriteThatWaitsForAHandoverSaysSo(t *testing.T) {
-	onMesh(t, "", func(p *meshProgram) {
+	onMesh(t, withReturn, func(p *meshProgram) {
 		held := p.holdOnSecond()
 		tx, err := p.db.Begin()
 		require.NoError(p.t, err)
@@ -216,7 +221,7 @@ func TestReadsElectNoWriter(t *testing.T) {
 }
 
 func TestRawConnIsOnTheElectedWriter(t *testing.T) {
-	onMesh(t, "", func(p *meshProgram) {
+	onMesh(t, withReturn, func(p *meshProgram) {
 		held := p.holdOnSecond()
 		p.setFirstReadOnly(false)
 		virtualtime.Sleep(handBackTime)
@@ -230,7 +235,7 @@ func TestRawConnIsOnTheElectedWriter(t *testing.T) {
 }
 
 func TestAcquiredConnIsOnTheElectedWriter(t *testing.T) {
-	onMesh(t, "", func(p *meshProgram) {
+	onMesh(t, withReturn, func(p *meshProgram) {
 		p.writesGoTo(0, p.db)
 		p.setFirstReadOnly(true)
 		p.writesGoTo(1, p.db)
@@ -246,17 +251,105 @@ func TestAcquiredConnIsOnTheElectedWriter(t *testing.T) {
 	})
 }
 
-func TestReadsLeaveASilentWriter(t *testing.T) {
-	onMesh(t, "", func(p *meshProgram) {
-		p.writesGoTo(0, p.db)
-		p.env.apply(func(e *environment) { e.addresses[0].stall(time.Minute) })
-		defer virtualtime.Sleep(time.Minute)
-		ctx, cancel := context.WithTimeout(p.t.Context(), defaultFailoverDelay+2*silenceDetectionTime)
-		defer cancel()
-		var count int
-		require.NoError(p.t, p.db.QueryRowContext(ctx, readSQL, 100, 1).Scan(&count))
-		require.Equal(p.t, 1, p.env.sessionOf(100).serverNumber)
-		_, err := p.write(p.db, 10*time.Second)
-		require.ErrorContains(p.t, err, "set failover_delay")
+// read returns the number of the server that has answered a read.
+func (p *meshProgram) read(timeout time.Duration) (server int, err error) {
+	ctx, cancel := context.WithTimeout(p.t.Context(), timeout)
+	defer cancel()
+	p.lastID++
+	err = p.db.QueryRowContext(ctx, readSQL, p.lastID, 1).Scan(new(int))
+	return p.env.sessionOf(p.lastID).serverNumber, err
+}
+
+func (p *meshProgram) ping(timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(p.t.Context(), timeout)
+	defer cancel()
+	return p.db.PingContext(ctx)
+}
+
+// onMeshWithoutWriter runs a test in the first minute of each outage of db0, for a program that has written and for one that
+// has only read.
+func onMeshWithoutWriter(t *testing.T, keys string, test func(*meshProgram)) {
+	for name, outage := range map[string]func(*environment){
+		"silent": func(e *environment) { e.addresses[0].stall(time.Minute) },
+		"killed": func(e *environment) { sharedIncident(0, "is killed", period{}).begin(e.servers[0], e.addresses[:1]) },
+	} {
+		for _, writes := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s, %s, writes %t", keys, name, writes), func(t *testing.T) {
+				onMesh(t, keys, func(p *meshProgram) {
+					if writes {
+						p.writesGoTo(0, p.db)
+					}
+					_, err := p.read(time.Second)
+					require.NoError(p.t, err)
+					p.env.apply(outage)
+					defer virtualtime.Sleep(time.Minute)
+					test(p)
+				})
+			})
+		}
+	}
+}
+
+func TestAllWorkWaitsForAMissingWriter(t *testing.T) {
+	onMeshWithoutWriter(t, "", func(p *meshProgram) {
+		_, ofRead := p.read(10 * time.Second)
+		_, ofNextRead := p.read(5 * time.Second)
+		require.Error(p.t, ofRead)
+		require.Error(p.t, p.ping(5*time.Second))
+		_, ofWrite := p.write(p.db, 5*time.Second)
+		for _, err := range []error{ofNextRead, ofWrite} {
+			require.ErrorIs(p.t, err, cluster.ErrNoNode)
+			require.Regexp(p.t, "the one writer: .*db0:5432.*set failover_delay", err.Error())
+		}
 	})
+}
+
+func TestReadsLeaveAMissingWriterAfterTheDelay(t *testing.T) {
+	const delay = 5 * time.Second
+	onMeshWithoutWriter(t, "failover_delay="+delay.String(), func(p *meshProgram) {
+		began := time.Now()
+		server, err := p.read(delay + 2*silenceDetectionTime)
+		require.NoError(p.t, err)
+		require.Equal(p.t, 1, server)
+		require.GreaterOrEqual(p.t, time.Since(began), delay-probeInterval)
+	})
+}
+
+func TestReadsAndPingGoOnWithReadFrom(t *testing.T) {
+	for _, keys := range []string{"read_from=any", "read_from=prefer_replicas", "target_session_attrs=prefer-standby"} {
+		onMeshWithoutWriter(t, keys, func(p *meshProgram) {
+			for range 3 {
+				require.NoError(p.t, p.ping(2*silenceDetectionTime))
+				server, err := p.read(2 * silenceDetectionTime)
+				require.NoError(p.t, err)
+				require.Equal(p.t, 1, server)
+				_, err = p.write(p.db, 5*time.Second)
+				require.Error(p.t, err)
+			}
+		})
+	}
+}
+
+func TestKeysAndBalancersAloneSpreadNoMesh(t *testing.T) {
+	for keys, want := range map[string]struct{ withKey, without []int }{
+		"":                                   {[]int{0}, []int{0}},
+		"balancer=round_robin":               {[]int{0}, []int{0}},
+		"max_writers=2":                      {[]int{0, 1}, []int{0}},
+		"max_writers=2 balancer=round_robin": {[]int{0, 1}, []int{0, 1}},
+	} {
+		onMesh(t, keys, func(p *meshProgram) {
+			serversOf := func(key func(int) string) (servers []int) {
+				for i := range 20 {
+					p.lastID++
+					_, err := p.db.ExecContext(driver.WithKey(p.t.Context(), key(i)), insertSQL, p.lastID)
+					require.NoError(p.t, err)
+					servers = append(servers, p.env.sessionOf(p.lastID).serverNumber)
+				}
+				slices.Sort(servers)
+				return slices.Compact(servers)
+			}
+			require.Equal(p.t, want.withKey, serversOf(strconv.Itoa), keys)
+			require.Equal(p.t, want.without, serversOf(func(int) string { return "" }), keys)
+		})
+	}
 }

@@ -75,7 +75,7 @@ func (s *fakeSession) meshReport(q meshrecord.Request) []any {
 	return []any{
 		feeds, slots, streams, "", open, "f", record,
 		fmt.Sprint(time.Now().UnixMilli()), fmt.Sprint(run), fmt.Sprint(server.startedAt.UnixMilli()), access,
-		walPosition(time.Now()), walPosition(time.Now()),
+		"f", "f", walPosition(time.Now()), walPosition(time.Now()),
 	}
 }
 
@@ -94,7 +94,8 @@ func (e *environment) recordWriter(writer int) {
 		const termStep = 1 << 24 // the lower bits are random
 		old := meshrecord.Parse([]byte(server.record))
 		r := meshrecord.Record{
-			Version: meshrecord.Version, Serial: old.Serial + 1, Term: old.Term + termStep, Run: report.Run, Links: report.Links, HadSubscription: true,
+			Version: meshrecord.Version, Serial: old.Serial + 1, Term: old.Term + termStep, Run: report.Run, Links: report.Links,
+			FeedsHash: report.FeedsHash, HadSubscription: true,
 		}
 		if server.number == writer {
 			r.State = meshrecord.Writer

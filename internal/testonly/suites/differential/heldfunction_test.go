@@ -13,7 +13,7 @@ import (
 // On the new writer's connection, the write would run without its tenant, or with that of an earlier user.
 func TestConnThatHasCalledAFunctionDoesNotFollowTheWriter(t *testing.T) {
 	for _, call := range []string{callSQL, writingCallSQL} {
-		onMesh(t, "", func(p *meshProgram) {
+		onMesh(t, withReturn, func(p *meshProgram) {
 			held := p.holdOnSecond()
 			_, err := held.ExecContext(p.t.Context(), call)
 			require.NoError(p.t, err)

@@ -320,7 +320,7 @@ func TestTransactionOutlastsFailingDials(t *testing.T) {
 		"a primary that shares reads": {setup{servers: 2}, "read_from=any"},
 		"three synchronous writers":   {setup{servers: 3, engine: "synchronous"}, ""},
 		"independent servers":         {setup{servers: 3, engine: "independent"}, ""},
-		"a mesh that spreads writes":  {setup{servers: 3, replication: pglogicalMesh}, "balancer=p2c"},
+		"a mesh that spreads writes":  {setup{servers: 3, replication: pglogicalMesh}, "balancer=p2c max_writers=3"},
 	} {
 		for how, fault := range faults {
 			t.Run(name+", "+how, func(t *testing.T) {

@@ -124,6 +124,9 @@ func TestLaggingWriter(t *testing.T) {
 				seed: 1, replication: pglogicalMesh, byIdentity: servers, byUptime: servers, incidents: c.incidents, lags: c.lags,
 				order: cmp.Or(c.order, identityOrder), failoverDelay: defaultFailoverDelay, limitsLag: c.limitsLag, reconnectDelays: c.reconnectDelays,
 			}
+			if len(c.incidents) > 0 && c.incidents[0].server == 0 { // the writes must leave db0, and may return
+				mesh.order, mesh.failoverDelay = cmp.Or(c.order, listedOrder), 0
+			}
 			for p := range c.writers {
 				mesh.length = max(mesh.length, p.to)
 			}

@@ -60,7 +60,7 @@ func (o *serviceOracle) checkMeshWrite(w sentWrite, earlier []sentWrite) {
 	var rule string
 	if n := len(earlier); n > 0 && earlier[n-1].server != w.server && w.at-earlier[n-1].at < conflictWindow {
 		rule = "two nodes get writes"
-	} else if !mayMove && w.server != s.orderAt(w.at)[0] && s.order != uptimeOrder {
+	} else if !mayMove && !s.isSettledWriter(w, earlier) {
 		rule = "a write runs beside the one writer"
 	}
 	if rule != "" && !(maySplit && o.use(partialPartition)) {
@@ -68,11 +68,36 @@ func (o *serviceOracle) checkMeshWrite(w sentWrite, earlier []sentWrite) {
 	}
 }
 
+// isSettledWriter reports whether a write runs on the server that has the writes while no incident may move them.
+// They return to the first server only with writer_order=listed.
+func (s *service) isSettledWriter(w sentWrite, earlier []sentWrite) bool {
+	var lastMoveEnd time.Duration
+	for _, i := range s.incidents {
+		if s.mayMoveWrites(i) && i.from < w.at {
+			lastMoveEnd = max(lastMoveEnd, s.afterElection(i).to)
+		}
+	}
+	switch n := len(earlier); {
+	case s.order == listedOrder || lastMoveEnd == 0:
+		return w.server == s.orderAt(0)[0]
+	case n > 0 && earlier[n-1].at > lastMoveEnd:
+		return w.server == earlier[n-1].server
+	default:
+		return true // the writes may have moved since the last one
+	}
+}
+
+// mayBeWriter reports whether an incident's server may have the writes when the incident begins.
+func (s *service) mayBeWriter(i incident) bool {
+	mayHaveMoved := slices.ContainsFunc(s.incidents, func(earlier incident) bool { return earlier.from < i.from && s.mayMoveWrites(earlier) })
+	return i.server == s.orderAt(0)[0] || mayHaveMoved && s.order != listedOrder
+}
+
 func (s *service) setsFailoverDelay() bool { return s.failoverDelay != defaultFailoverDelay }
 
 // mayMoveWrites reports whether an incident of the writer may give the writes to another server.
 func (s *service) mayMoveWrites(i incident) bool {
-	return i.kind.restarts || i.kind.readOnly || s.setsFailoverDelay() && i.kind.evidence != serverAnswers
+	return i.kind.readOnly || s.setsFailoverDelay() && i.kind.evidence != serverAnswers
 }
 
 // afterElection is when an incident's server may be without the writes.
@@ -92,8 +117,10 @@ func (s *service) meshHoldUps(i incident, in instance) []holdUp {
 	switch {
 	case !s.mayMoveWrites(i) && !i.hits(in):
 		return nil
-	case i.server != x.order[0] && s.order != uptimeOrder && !x.mayLackSession():
+	case !s.mayBeWriter(i) && !x.mayLackSession():
 		return nil
+	case !s.mayMoveWrites(i) && i.kind.restarts: // the writer is elected again
+		return []holdUp{wait(i.from, x.recoveredAt()+electionTime+in.roundTrips(electionRoundTrips))}
 	case !s.mayMoveWrites(i):
 		return []holdUp{wait(i.from, x.recoveredAt())}
 	case i.victim != allInstances || i.kind.affectsOnlyLogins() || x.mayLackSession() || x.overlapsAnother():
@@ -102,6 +129,8 @@ func (s *service) meshHoldUps(i incident, in instance) []holdUp {
 		detection := goneDetectionTime
 		if i.kind.evidence == serverSilent {
 			detection = max(s.failoverDelay, silentApplyTime) + silenceDetectionTime
+		} else if i.kind.restarts {
+			detection += max(s.failoverDelay-time.Second, 0) // electionTime has its last second
 		}
 		movedAt := i.from + detection + electionTime + settledAt - x.to - x.catchUpTime - handBackTime
 		return []holdUp{wait(i.from, movedAt), wait(i.to, settledAt)}
@@ -113,7 +142,7 @@ func TestMeshOracleFindsPlantedFaults(t *testing.T) {
 	const second = time.Second
 	s := &service{
 		seed: 1, replication: pglogicalMesh, byIdentity: []int{0, 1}, byUptime: []int{0, 1},
-		order: identityOrder, failoverDelay: defaultFailoverDelay, length: 20 * second,
+		order: listedOrder, failoverDelay: 0, length: 20 * second,
 		incidents: []incident{sharedIncident(0, "is killed", period{2 * second, 10 * second})},
 	}
 	s.instances = []instance{s.plainInstance(0, second/10), s.plainInstance(1, second/10)}
@@ -135,4 +164,6 @@ func TestMeshOracleFindsPlantedFaults(t *testing.T) {
 		h.sortWrites()
 		require.Contains(t, judgeService(h).broken, planted.rule+": the writer is killed", name)
 	}
+	s.failoverDelay = defaultFailoverDelay
+	require.Contains(t, judgeService(correct).broken, "a write runs beside the one writer: the writer is killed", "a failover without the key")
 }

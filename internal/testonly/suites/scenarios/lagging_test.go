@@ -102,7 +102,7 @@ func logicalMesh(t *testing.T, n int) (servers []*pgtest.Server) {
 func TestMeshNodeLags(t *testing.T) {
 	t.Parallel()
 	servers := logicalMesh(t, 2)
-	db := drivertest.OpenDSN(t, drivertest.Listed(servers, "engine=mesh", "balancer=round_robin", "max_lag=3s", "probe_interval=50ms"))
+	db := drivertest.OpenDSN(t, drivertest.Listed(servers, "engine=mesh", "balancer=round_robin", "max_writers=2", "max_lag=3s", "probe_interval=50ms"))
 	c := drivertest.ClusterOf(t, db)
 	healthy := func(t *assert.CollectT) {
 		for _, n := range c.Stats().Nodes {
@@ -138,11 +138,13 @@ func TestMeshHasOneWriter(t *testing.T) {
 		require.Equal(t, writer, readPorts(t, open(reversed, "engine=mesh")))
 		require.Equal(t, writer, readPorts(t, open(reversed)), "copies with subscriptions are a mesh without a key")
 
-		require.Len(t, readPorts(t, open(servers, "engine=mesh", "balancer=round_robin")), 3)
+		require.Equal(t, writer, readPorts(t, open(servers, "engine=mesh", "balancer=round_robin")))
 		require.Len(t, readPorts(t, open(servers, "engine=mesh", "balancer=round_robin", "max_writers=2")), 2)
-		require.Len(t, ports(t, func(i int) *sql.Row {
-			return db.QueryRowContext(driver.WithKey(t.Context(), fmt.Sprint(i)), whichPort)
-		}), 3)
+		portsByKey := func(db *sql.DB) []int {
+			return ports(t, func(i int) *sql.Row { return db.QueryRowContext(driver.WithKey(t.Context(), fmt.Sprint(i)), whichPort) })
+		}
+		require.Equal(t, writer, portsByKey(db))
+		require.Len(t, portsByKey(open(servers, "engine=mesh", "max_writers=3")), 3)
 		require.Len(t, ports(t, func(i int) *sql.Row {
 			return db.QueryRowContext(driver.WithNode(t.Context(), servers[i%3].Addr()), "insert into t0 values (1) returning inet_server_port()")
 		}), 3)

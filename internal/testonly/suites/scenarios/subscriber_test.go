@@ -137,7 +137,7 @@ func TestSubscriberTopologies(t *testing.T) {
 	const writer, readOnly = cluster.RoleWriter, cluster.RoleReadOnly
 	servers := logicalServers(t, 3)
 	a, b, c := servers[0], servers[1], servers[2]
-	list := drivertest.Listed(servers, "engine=mesh", "balancer=round_robin", "probe_interval=50ms")
+	list := drivertest.Listed(servers, "engine=mesh", "balancer=round_robin", "max_writers=3", "probe_interval=50ms")
 	db := drivertest.OpenDSN(t, list)
 
 	subscribe(t, b, a)

@@ -181,7 +181,7 @@ func TestRivalsThatCannotBeCheckedGetNoWrites(t *testing.T) {
 			require.ErrorContains(t, err, "the role lacks a privilege")
 
 			require.Equal(t, []int{promoted.Port()}, writePorts(t, drivertest.OpenDSN(t, listOf("user=app", promoted))), "one server")
-			require.NotEmpty(t, writePorts(t, drivertest.OpenDSN(t, list+"&engine=mesh")), "a named mesh")
+			require.NotEmpty(t, writePorts(t, drivertest.OpenDSN(t, list+"&engine=mesh&writer_order=identity")), "a named mesh")
 		})
 		execBoth("grant execute on function " + function + " to public")
 	}

@@ -1,0 +1,31 @@
+package election
+
+// An operator who removes the writer from a mesh drops the subscriptions to it, and stops it some time later. Its
+// commits reach no other server meanwhile, so it gets no writes. The reserves then lack only the commits that the
+// operator has given up, and one of them is elected once the writer has stopped. If they subscribe to the writer
+// again instead, they have skipped those commits, and are overtaken.
+
+// isDeserted reports whether all reserves have dropped their subscriptions to the writer, and two of them still
+// subscribe to each other. A reserve that an operator has given up while it was down still has its subscription.
+func (m mesh) isDeserted(writer *Server) bool {
+	if m.any(func(s *Server) bool { return s.subscribesTo(writer) }) || m.unknownPeers(writer) > 0 {
+		return false
+	}
+	isRunningReserve := func(s *Server) bool { return s != writer && s.record().HadSubscription && !s.contact.stopped }
+	return m.any(func(s *Server) bool {
+		isItsPeer := func(o *Server) bool { return isRunningReserve(o) && s.subscribesTo(o) && o.subscribesTo(s) }
+		return isRunningReserve(s) && len(m.strayFeeds(s)) == 0 && m.any(isItsPeer)
+	})
+}
+
+// hasResubscribed reports whether a reserve subscribes again to a writer that it had deserted.
+func (m mesh) hasResubscribed(s *Server) bool {
+	last := m.lastWriter()
+	hasElectedLast := s.record().Ballot == m.term()
+	return s.record().Deserted && !hasElectedLast && last != nil && s.subscribesTo(last)
+}
+
+func whyDeserted(writer *Server) string {
+	return "the other servers have dropped their subscriptions to " + writer.Addr + ", so its commits would reach none of them; " +
+		"stop it to move the writes to them, or take them off the list"
+}
