@@ -26,16 +26,7 @@ func (m mesh) latestMove() (latest meshrecord.Move) {
 	return latest
 }
 
-// isOvertaken reports whether the server is overtaken, by its record or by a move that its record has yet to account for.
-func (s *Server) isOvertaken(latest meshrecord.Move) bool {
-	r := s.record()
-	hadNotJoined := !r.HadSubscription && (r.Term == 0 || r.Lacks == meshrecord.LacksWriterCommits)
-	isNew := hadNotJoined && !r.Behind // or its record has been deleted, which nothing shows
-	isAccountedFor := isNew || max(r.Term, r.Move.To) >= latest.To
-	votedInTime := r.Ballot == latest.To && !r.Behind
-	wasFormerWriter := r.State != meshrecord.Reserve && r.Term >= latest.From
-	return r.Overtaken || !(isAccountedFor || votedInTime || wasFormerWriter)
-}
+func (s *Server) isOvertaken(latest meshrecord.Move) bool { return s.record().IsOvertaken(latest) }
 
 // whyOvertaken returns why an overtaken candidate can't be elected, or "". The last writer's rows are the ones that count.
 func (e *Election) whyOvertaken(candidate *Server) string {
