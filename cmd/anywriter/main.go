@@ -33,7 +33,7 @@ commands:
           statements, and report what goes wrong
   fence   install, inspect or purge the table of the commit fence
   mesh    install the table in which the servers of a mesh record their writer,
-          or accept an overtaken reserve
+          hand the writes over, or check that the servers have the same rows
   version print the version
 
 Run "anywriter help <command>" for the flags of a command.
@@ -104,7 +104,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		err = runMesh(ctx, args[1:], stdout, stderr)
 	case "help", "-h", "-help", "--help":
 		if len(args) > 1 && args[1] != "help" && !strings.HasPrefix(args[1], "-") {
-			return run(ctx, []string{args[1], "-h"}, stdout, stderr)
+			return run(ctx, helpArgs(args[1:]), stdout, stderr)
 		}
 		_, _ = io.WriteString(stdout, usage)
 	default:
@@ -133,6 +133,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		_, _ = fmt.Fprintln(stderr, "anywriter:", textOf(err))
 		return exitFailed
 	}
+}
+
+// helpArgs returns the command line that prints the help of a command. The commands below mesh have their own.
+func helpArgs(words []string) []string {
+	if words[0] == "mesh" && len(words) > 1 {
+		return []string{words[0], words[1], "-h"}
+	}
+	return []string{words[0], "-h"}
 }
 
 // interruptible calls a function that takes no context and may block, as a read from a pipe does. If ctx

@@ -1,0 +1,332 @@
+package main
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
+)
+
+func TestHandoverInARollingRestart(t *testing.T) {
+	m := startShop(t, 3)
+	n1, n2, n3 := m.servers[0], m.servers[1], m.servers[2]
+	load := m.startCustomers()
+	m.restart(n3)
+	m.restart(n2)
+	assert.Contains(t, m.succeeds("mesh handover"), n2.Addr()+" is the writer")
+	assert.Equal(t, "reserve read-only, writer, reserve", m.states())
+	m.restart(n1)
+	load.awaitRequests()
+	m.succeeds("mesh handover --keep-writable --to " + n1.Addr())
+	assert.Equal(t, "writer, reserve, reserve", m.states())
+	load.awaitRequests()
+
+	// A program on pgx would write to the second server, if that were writable.
+	m.succeeds("mesh handover --to " + n3.Addr())
+	assert.Equal(t, "reserve read-only, reserve read-only, writer", m.states())
+	load.finish()
+}
+
+func TestHandoverAdvancesSequences(t *testing.T) {
+	m := startShop(t, 2)
+	n1, n2 := m.servers[0], m.servers[1]
+	for i, s := range m.servers {
+		m.exec(s, `create sequence unused; create sequence restarted; create sequence falling increment -1; create sequence ahead;
+			alter sequence orders_id_seq increment 50`,
+			fmt.Sprintf("create sequence offsets increment 10; alter sequence offsets restart %d", i+1),
+			fmt.Sprintf("create sequence ranges minvalue %d maxvalue %d", 1000-i*1000+1, 2000-i*1000))
+	}
+	m.exec(n2, "select setval('ahead', 900)")
+	// The imported orders leave the writer's sequence with another remainder than the reserve's, but that is no offset.
+	m.exec(n1, `insert into orders (id) select generate_series(1, 1234); select setval('orders_id_seq', 1234); alter sequence restarted restart 500;
+		insert into "Order's ""Lines""" (code) values ('a'), ('b');
+		select nextval('falling'), nextval('ahead'), nextval('offsets'), nextval('ranges') from generate_series(1, 7)`)
+
+	assert.Regexp(t, `(?s)would.*orders_id_seq`, m.succeeds("mesh handover --dry-run"))
+	assert.Equal(t, "writer, reserve", m.states())
+	assert.Equal(t, "1", m.exec(n2, "select last_value from orders_id_seq"))
+
+	m.succeeds("mesh handover") // no program runs
+	assert.Equal(t, "reserve read-only, writer", m.states())
+	assert.Equal(t, "1 500 -8 901 2 1 1301", m.exec(n2, `select concat_ws(' ', nextval('unused'), nextval('restarted'), nextval('falling'),
+		nextval('ahead'), nextval('offsets'), nextval('ranges'), nextval('orders_id_seq'))`))
+	assert.Equal(t, "3", m.exec(n2, `insert into "Order's ""Lines""" (code) values ('c') returning "the id"`))
+	assert.Contains(t, m.succeeds("mesh handover --to "+n2.Addr()), "is the writer already")
+	m.succeeds("mesh check")
+}
+
+func TestHandoverRefuses(t *testing.T) {
+	m := startShop(t, 3)
+	n1, n2, n3 := m.servers[0], m.servers[1], m.servers[2]
+	toSecond := "mesh handover --to " + n2.Addr()
+	refuses := func(line, cause string, keys ...string) {
+		t.Helper()
+		before := m.states()
+		m.fails(line, "(?s)nothing was changed: .*"+cause, keys...)
+		require.Equal(t, before, m.states())
+	}
+	for _, c := range []struct{ change, undo, cause string }{
+		{"create table extra (id int primary key)", "drop table extra", "lacks the table public.extra"},
+		{`alter table "Order's ""Lines""" add extra int`, `alter table "Order's ""Lines""" drop extra`, "lacks the column extra"},
+		{"create unique index extra on orders (note)", "drop index extra", `lacks the unique index btree \(note\) of public.orders`},
+		{"create sequence extra", "drop sequence extra", "lacks the sequence public.extra"},
+		{"alter database postgres set default_transaction_read_only = off", "alter database postgres reset all", "ALTER DATABASE postgres RESET"},
+	} {
+		m.exec(n1, c.change)
+		refuses(toSecond, c.cause)
+		m.exec(n1, c.undo)
+	}
+
+	m.exec(n1, "alter role app set default_transaction_read_only = off")
+	load := m.startCustomers()
+	refuses(toSecond, "ALTER ROLE app RESET")
+	load.stop()
+	m.exec(n1, "alter role app reset all")
+
+	refuses("mesh handover --to nowhere", "doesn't list nowhere")
+	refuses(toSecond+" --keep-writable", "would return", "writer_order=listed")
+	refuses("mesh handover --lost "+n1.Addr(), "still answers")
+	pair := *m
+	pair.servers = m.servers[:2]
+	pair.fails("mesh handover", "list all servers")
+
+	m.alter(n2, n3, "disable")
+	refuses(toSecond, m.link(n2, n3)+".* is disabled")
+	m.alter(n2, n3, "enable")
+	m.await(n3, "select count(*) from pg_replication_slots where not active", "0")
+	if m.isPglogical {
+		m.exec(n2, "select pglogical.drop_subscription('"+m.link(n2, n3)+"')")
+	} else {
+		m.exec(n2, "drop subscription "+m.link(n2, n3))
+	}
+	refuses(toSecond, n2.Addr()+" has no subscription to "+n3.Addr())
+
+	require.NoError(t, n3.Stop())
+	refuses(toSecond, n3.Addr())
+}
+
+func TestMeshCommandsNameTheirGrants(t *testing.T) {
+	m := startShop(t, 2)
+	for _, s := range m.servers {
+		m.exec(s, `create role "the admin" login`)
+	}
+	const admin = "user=the%20admin"
+	for _, line := range []string{"mesh check", "mesh handover"} {
+		code, output := m.command(line, admin)
+		require.Equal(t, exitFailed, code, output)
+		for rounds := 0; code != exitOK; rounds++ { // an extension's catalog comes first
+			require.Less(t, rounds, 2, output)
+			require.Contains(t, output, `TO "the admin";`)
+			m.runPrinted(output)
+			code, output = m.command(line, admin)
+		}
+	}
+	assert.Equal(t, "reserve read-only, writer", m.states())
+}
+
+// runPrinted runs the statements that a command has printed below lines such as "-- On n1:5432:".
+func (m *shop) runPrinted(output string) {
+	var on *pgtest.Server
+	for line := range strings.Lines(output) {
+		line = strings.TrimSpace(line)
+		for _, s := range m.servers {
+			if line == "-- On "+s.Addr()+":" {
+				on = s
+			}
+		}
+		if on != nil && strings.HasSuffix(line, ";") {
+			m.exec(on, line)
+		}
+	}
+}
+
+func TestHandoverThatDoesNotFinish(t *testing.T) {
+	m := startShop(t, 3)
+	n1, n3 := m.servers[0], m.servers[2]
+	load := m.startCustomers()
+	open := m.connect(n1)
+	require.NoError(t, open.Exec(t.Context(), `begin; insert into "Order's ""Lines""" (code) values ('slow')`).Close())
+	process := fmt.Sprintf("process %d", open.PID())
+
+	interrupted := m.start("mesh handover --timeout 1m")
+	m.awaitOutput(interrupted, process)
+	assert.Equal(t, "reserve read-only, reserve read-only, reserve read-only", m.states())
+	m.fails("mesh handover", "another mesh handover is running")
+	interrupted.interrupt()
+	assert.Equal(t, exitFailed, <-interrupted.code)
+	assert.Equal(t, "writer, reserve, reserve", m.states(), interrupted)
+	load.awaitRequests()
+
+	m.fails("mesh handover --timeout 2s", "gave up waiting")
+	assert.Equal(t, "writer, reserve, reserve", m.states())
+	load.awaitRequests()
+
+	// A killed run undoes nothing. The next one knows its successor, and which servers were writable.
+	m.kill("mesh handover --timeout 1m --to "+n3.Addr(), process)
+	assert.Equal(t, "reserve read-only, reserve read-only, reserve read-only", m.states())
+	require.NoError(t, open.Exec(t.Context(), `insert into "Order's ""Lines""" (code) values ('late'); commit`).Close())
+	m.succeeds("mesh handover --keep-writable")
+	assert.Equal(t, "reserve, reserve, writer", m.states())
+	assert.Equal(t, "3", m.exec(n3, `insert into "Order's ""Lines""" (code) values ('next') returning "the id"`))
+
+	// A second run doesn't move the writes again if the killed one has recorded its successor.
+	m.kill("mesh handover", "recorded")
+	m.succeeds("mesh handover")
+	assert.Equal(t, "writer, reserve, reserve read-only", m.states())
+	load.finish()
+}
+
+// fatalOutput ends the goroutine of its command at a line that has a text.
+type fatalOutput struct {
+	strings.Builder
+	text string
+}
+
+func (o *fatalOutput) Write(p []byte) (int, error) {
+	o.Builder.Write(p)
+	if strings.Contains(string(p), o.text) {
+		runtime.Goexit()
+	}
+	return len(p), nil
+}
+
+// kill has the effect of kill -9 on a command that has just printed a text: it takes no further step, and its sessions end.
+func (m *shop) kill(line, text string) {
+	m.t.Helper()
+	output := &fatalOutput{text: text}
+	var process sync.WaitGroup
+	process.Go(func() { run(m.t.Context(), append(strings.Fields(line), m.dsn()), output, output) }) // ends at the text, or with the command
+	process.Wait()
+	require.Contains(m.t, output.String(), text)
+	for _, s := range m.servers {
+		if s.Running() {
+			m.await(s, "select count(*) from pg_locks where locktype = 'advisory'", "0")
+		}
+	}
+}
+
+// ALTER SYSTEM concerns all databases of a server, so their writes move together.
+func TestHandoverOfTwoDatabases(t *testing.T) {
+	m := startShop(t, 2)
+	for _, s := range m.servers {
+		m.exec(s, "create database other")
+	}
+	other := &shop{t: t, servers: m.servers, isPglogical: m.isPglogical, database: "other"}
+	other.setUp()
+	load := other.startCustomers()
+	m.succeeds("mesh handover")
+	assert.Equal(t, "reserve read-only, writer", other.states())
+	load.finish()
+}
+
+func TestHandoverFromALostWriter(t *testing.T) {
+	m := startShop(t, 3)
+	n1, n2, n3 := m.servers[0], m.servers[1], m.servers[2]
+	for _, s := range m.servers {
+		m.exec(s, "create sequence tickets")
+	}
+	m.exec(n3, "select 1 from pg_create_physical_replication_slot('backup')")
+	load := m.startCustomers()
+	m.alter(n2, n1, "disable")
+	m.await(n1, "select count(*) from pg_replication_slots where not active", "1")
+	load.awaitRequests()
+	load.stop()
+	orders := fmt.Sprint(load.requests.Load())
+	m.await(n3, "select count(*) from orders", orders)
+	require.NoError(t, n1.Kill())
+	m.alter(n2, n1, "enable")
+	waiting := drivertest.OpenDSN(t, m.dsn("user=app", "acquire_timeout=1m"))
+	ordered := make(chan error, 1)
+	go func() { _, err := orderInAStatement(waiting); ordered <- err }() // ends with acquire_timeout
+
+	lost := "mesh handover --lost " + n1.Addr()
+	m.fails("mesh handover", "nothing was changed.*--lost")
+	m.fails(lost+" --to "+n2.Addr(), n3.Addr()+" has applied more")
+	assert.Regexp(t, "would.*"+n3.Addr(), m.succeeds(lost+" --dry-run"))
+	assert.Equal(t, "down, reserve, reserve", m.states())
+
+	m.kill(lost, "dropped the subscription")
+	output := m.succeeds(lost)
+	assert.Contains(t, output, "public.tickets")
+	assert.Regexp(t, n1.Addr()+" must be rebuilt", output)
+	assert.Equal(t, "down, overtaken read-only, writer", m.states())
+	require.NoError(t, <-ordered)
+	assert.Equal(t, fmt.Sprint(load.requests.Load()+1), m.exec(n3, "select n from counter"))
+	assert.Equal(t, "1", m.exec(n2, "select count(*) from pg_replication_slots"))
+	assert.Equal(t, "2", m.exec(n3, "select count(*) from pg_replication_slots"))
+
+	m.servers = m.servers[1:]
+	m.fails("mesh handover", "overtaken")
+	m.fails("mesh accept", "(?s)public.orders.*differs")
+	assert.Equal(t, "overtaken read-only, writer", m.states())
+	rows := m.exec(n3, "select replace(json_agg(o)::text, '''', '') from orders o")
+	m.execLocally(n2, "insert into orders select * from json_populate_recordset(null::orders, '"+rows+"') on conflict do nothing")
+	assert.Contains(t, m.succeeds("mesh accept"), n2.Addr()+": accepted")
+	m.succeeds("mesh handover")
+	m.succeeds("mesh check")
+}
+
+// The writer is silent, as after a loss of power. A new server then takes its place, as the guide says.
+func TestHandoverFromASilentWriterUnderLoad(t *testing.T) {
+	m := startShop(t, 2)
+	n1, n2 := m.servers[0], m.servers[1]
+	// The slot of another tool must stay.
+	plugin := m.exec(n2, "select plugin from pg_replication_slots")
+	if !m.isPglogical {
+		m.exec(n2, "select 1 from pg_create_logical_replication_slot('capture', '"+plugin+"')")
+	}
+	load := m.startCustomers()
+	require.NoError(t, n1.Freeze())
+	replacing := m.start("mesh handover --lost " + n1.Addr())
+	m.awaitOutput(replacing, "recorded")
+	require.NoError(t, n1.Kill()) // or pglogical's drop would wait for half a minute
+	require.Equal(t, exitOK, <-replacing.code, replacing)
+	load.awaitRequests()
+	load.stop()
+	for _, err := range load.errors {
+		assert.NotContains(t, err.Error(), "duplicate key")
+	}
+	if !m.isPglogical {
+		assert.Contains(t, replacing.String(), "pg_drop_replication_slot")
+		m.exec(n2, "select pg_drop_replication_slot('capture')", "select pg_drop_replication_slot('"+m.link(n1, n2)+"')")
+	}
+	assert.Equal(t, "0", m.exec(n2, "select count(*) from pg_replication_slots"))
+
+	added := m.startServer()
+	m.publish(added)
+	m.servers = []*pgtest.Server{n2, added}
+	m.subscribe(added, n2, true)
+	m.subscribe(n2, added, false)
+	m.succeeds("mesh install --grant app")
+	m.exec(n2, "delete from orders; update counter set n = 0")
+	load = m.startCustomers()
+	m.succeeds("mesh handover")
+	load.finish()
+}
+
+// TestHandoverPauses produces the figures of docs/benchmarks.md.
+func TestHandoverPauses(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Long)
+	m := startShop(t, 3)
+	load := m.startCustomers()
+	var pauses []time.Duration
+	for round := range 9 {
+		load.takeLongest()
+		m.succeeds("mesh handover --to " + m.servers[(round+1)%3].Addr())
+		load.awaitRequests()
+		pauses = append(pauses, load.takeLongest().Round(10*time.Millisecond))
+	}
+	slices.Sort(pauses)
+	t.Logf("the slowest request of each handover: %v", pauses)
+	load.finish()
+}
