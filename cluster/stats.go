@@ -104,6 +104,9 @@ type NodeStats struct {
 	//   - The node is a worker of a Citus cluster.
 	//   - The driver sends all writes to another node; see [Stats.Placement].
 	Reserve bool
+	// Overtaken is true if the node is a reserve of a mesh that may keep older rows than the writer. It
+	// gets no writes until it is rebuilt, or anywriter mesh accept has compared its rows.
+	Overtaken bool
 	// Far is true if the driver prefers nearer nodes to this node, for reads or for writes. A far
 	// node still gets the work that needs this node, such as operations whose key of [WithKey]
 	// belongs to it, and the work that the nearer nodes can't take.
@@ -301,7 +304,7 @@ func (c *Cluster) Stats() Stats {
 			Version: n.Version, Zone: n.Zone, Pooler: n.Pooler, SameAs: n.SameAs,
 			GetsWrites: n.GetsWrites, GetsReads: n.GetsReads, Err: nodeError(n.Err),
 			Lag: n.Lag.Age, LagKnown: n.Lag.Known, ReplicationStopped: n.Lag.Stopped, Lagging: n.Lagging,
-			Reserve: n.Reserve, Far: n.Far, Coordinator: n.Coordinator,
+			Reserve: n.Reserve, Overtaken: n.Overtaken, Far: n.Far, Coordinator: n.Coordinator,
 		})
 	}
 	return out

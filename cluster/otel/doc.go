@@ -55,7 +55,7 @@
 //   - db.client.connection.count, .max and .wait_time describe each node's pool, which is named
 //     NAME/ADDRESS.
 //   - db.client.connection.pending_requests and .timeouts describe the cluster.
-//   - anywriter.node.up, .retries, .replication_lag, .replication_stopped, .lagging and .reserve
+//   - anywriter.node.up, .retries, .replication_lag, .replication_stopped, .lagging, .reserve and .overtaken
 //     describe each node. They mean the same as the Prometheus metrics in the [monitoring guide].
 //   - anywriter.node.graces_kept and .graces_expired count each node's calls that waited for cancel_grace.
 //   - anywriter.writes_waiting is 1 while the writes of a mesh wait; see [cluster.Placement].

@@ -278,7 +278,7 @@ func TestMetrics(t *testing.T) {
 			"db.client.operation.duration": 3, "db.client.connection.wait_time": 1, "db.client.connection.count": 1,
 			"db.client.connection.max": 1, "db.client.connection.pending_requests": 0, "db.client.connection.timeouts": 0,
 			"anywriter.attempt.duration": 3, "anywriter.node.up": 1, "anywriter.node.retries": 0,
-			"anywriter.node.replication_stopped": 0, "anywriter.node.lagging": 0, "anywriter.node.reserve": 0,
+			"anywriter.node.replication_stopped": 0, "anywriter.node.lagging": 0, "anywriter.node.reserve": 0, "anywriter.node.overtaken": 0,
 			"anywriter.node.graces_kept": 0, "anywriter.node.graces_expired": 0, "anywriter.writes_waiting": 0,
 		}
 		for _, total := range totalsOf(cluster.Stats{}) {

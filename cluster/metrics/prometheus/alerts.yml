@@ -62,6 +62,14 @@ groups:
           summary: "{{ $labels.node }} receives or applies no changes."
           description: A failover to this node would lose commits. Run anywriter doctor.
 
+      - alert: AnywriterOvertakenReserve
+        expr: anywriter_node_overtaken == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} may keep older rows than the writer, and can't get the writes."
+          description: Run anywriter mesh accept, which compares its rows, or rebuild it.
+
       - alert: AnywriterReplicationLags
         expr: anywriter_node_lagging == 1 or anywriter_node_replication_lag_seconds > 60
         for: 5m

@@ -69,11 +69,12 @@ func TestScrape(t *testing.T) {
 func TestLag(t *testing.T) {
 	text := scrape(t, NewCollector(fixed{Nodes: []cluster.NodeStats{
 		{Addr: "a", Lag: 2500 * time.Millisecond, LagKnown: true, Lagging: true, ReplicationStopped: true},
-		{Addr: "b", Reserve: true},
+		{Addr: "b", Reserve: true, Overtaken: true},
 	}}, "x"))
 	for _, line := range []string{
 		`replication_lag_seconds{cluster="x",node="a"} 2.5`, `replication_stopped{cluster="x",node="a"} 1`,
 		`lagging{cluster="x",node="a"} 1`, `lagging{cluster="x",node="b"} 0`, `reserve{cluster="x",node="b"} 1`,
+		`overtaken{cluster="x",node="a"} 0`, `overtaken{cluster="x",node="b"} 1`,
 	} {
 		require.Contains(t, text, "\nanywriter_node_"+line+"\n")
 	}

@@ -72,6 +72,7 @@ func nodeSamples(n cluster.NodeStats) []sample {
 		one("replication_stopped", "1 if the node receives or applies no changes.", bit(n.ReplicationStopped)),
 		one("lagging", "1 if max_lag has taken the node out.", bit(n.Lagging)),
 		one("reserve", "1 if the node takes writes, but they go to other nodes.", bit(n.Reserve)),
+		one("overtaken", "1 if the node is a mesh's reserve that may keep older rows, and gets no writes.", bit(n.Overtaken)),
 		by("connections", "Connections of the node's pool.", "state", map[string]int64{
 			"idle": int64(n.Idle), "used": int64(n.InFlight),
 		}),

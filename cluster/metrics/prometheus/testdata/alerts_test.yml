@@ -104,6 +104,17 @@ tests:
           - {labels: '{alertname="AnywriterReplicationStopped"}', value: 1}
           - {labels: '{alertname="AnywriterReplicationLags"}', value: 1}
 
+  - name: an overtaken reserve
+    interval: 30s
+    input_series:
+      - {series: 'anywriter_node_overtaken{node="a"}', values: '0x10'}
+      - {series: 'anywriter_node_overtaken{node="b"}', values: '1x10'}
+    promql_expr_test:
+      - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="AnywriterOvertakenReserve", node="b"}', value: 1}
+
   - name: a starved program
     interval: 30s
     input_series:
