@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -134,18 +135,20 @@ func TestMeshCommandsNameTheirGrants(t *testing.T) {
 	assert.Equal(t, "reserve read-only, writer", m.states())
 }
 
-// runPrinted runs the statements that a command has printed below lines such as "-- On n1:5432:".
+// runPrinted runs the statements that a command has printed below lines such as "-- On n1:5432:", each group in
+// a session with the server's defaults.
 func (m *shop) runPrinted(output string) {
-	var on *pgtest.Server
+	var session *pgconn.PgConn
 	for line := range strings.Lines(output) {
 		line = strings.TrimSpace(line)
-		for _, s := range m.servers {
-			if line == "-- On "+s.Addr()+":" {
-				on = s
-			}
+		if i := slices.IndexFunc(m.servers, func(s *pgtest.Server) bool { return line == "-- On "+s.Addr()+":" }); i >= 0 {
+			var err error
+			session, err = pgconn.Connect(m.t.Context(), m.dsnOf(m.servers[i]))
+			require.NoError(m.t, err)
+			defer session.Close(m.t.Context())
 		}
-		if on != nil && strings.HasSuffix(line, ";") {
-			m.exec(on, line)
+		if session != nil && strings.HasSuffix(line, ";") {
+			require.NoError(m.t, session.Exec(m.t.Context(), line).Close(), line)
 		}
 	}
 }

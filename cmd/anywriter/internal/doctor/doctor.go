@@ -61,7 +61,8 @@ func Examine(ctx context.Context, config cluster.Config, limit time.Duration) Di
 	}
 	rivals := e.rivals(ctx, report)
 	all.Wait()
-	return append(d, Section{"cluster", slices.Concat(rivals, e.whole(report), meshWarnings(report), placement(report), e.foreignKeys(ctx, report), limits(report, config.Settings))})
+	return append(d, Section{"cluster", slices.Concat(rivals, e.whole(report), meshWarnings(report), e.failover(report), e.sequences(ctx, report),
+		placement(report), e.foreignKeys(ctx, report), limits(report, config.Settings))})
 }
 
 // placement says which work the driver keeps on one writer, how to spread it, and how to choose that writer.
@@ -244,6 +245,7 @@ func (e *examination) whole(r status.Report) []Finding {
 	for _, message := range e.warnings {
 		quoted := func(n status.Node) bool {
 			return n.Stats.Err != nil && strings.HasSuffix(message, n.Stats.Err.Error()) ||
+				n.Stats.Overtaken && strings.HasPrefix(message, "node "+n.Addr+" is an overtaken reserve") ||
 				n.Stats.Lagging && strings.HasPrefix(message, "node "+n.Addr+" lags") ||
 				n.Stats.SameAs != "" && strings.Contains(message, n.Addr) && strings.Contains(message, "are the same server")
 		}

@@ -22,6 +22,8 @@ const (
 type Finding struct {
 	Level                Level
 	What, Detail, Remedy string
+	// Script has the lines of SQL that Remedy refers to, if any.
+	Script []string
 }
 
 func problem(what, remedy string) Finding { return Finding{Level: Problem, What: what, Remedy: remedy} }
@@ -71,6 +73,9 @@ func (d Diagnosis) String() string {
 			line(string(f.Level), f.What)
 			line("  error", f.Detail)
 			line("  remedy", f.Remedy)
+			for _, statement := range f.Script {
+				line("", statement)
+			}
 		}
 		b.WriteString("\n")
 	}

@@ -22,12 +22,12 @@ const idleSubscriptions = `select nullif(count(*), 0) from pg_catalog.pg_subscri
 func reported(r status.Report, n status.Node) (out []Finding) {
 	for _, f := range r.Problems {
 		if f.Node == n.Addr {
-			out = append(out, problem(f.What, f.Remedy))
+			out = append(out, Finding{Level: Problem, What: f.What, Remedy: f.Remedy, Script: f.Script()})
 		}
 	}
 	for _, f := range r.Warnings {
 		if f.Node == n.Addr {
-			out = append(out, warning(f.What, f.Remedy))
+			out = append(out, Finding{Level: Warning, What: f.What, Remedy: f.Remedy, Script: f.Script()})
 		}
 	}
 	return out

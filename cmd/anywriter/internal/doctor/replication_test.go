@@ -87,7 +87,7 @@ func TestFailingTableCopyIsNamed(t *testing.T) {
 	execOn(t, subscriber, "create role app login; create table t (id int constraint refuses check (id <> 1))")
 	execOn(t, subscriber, "create subscription s connection '"+provider.DSN()+"' publication p")
 	drivertest.Replicated(t, subscriber, "select (sync_error_count > 0)::text from pg_stat_subscription_stats", "true")
-	const failing = "PROBLEM +The initial copy of 1 of its tables keeps failing"
+	const failing = "PROBLEM +The initial copy of these tables keeps failing: public.t\\."
 	assert.Regexp(t, failing, diagnoseServers(t, provider.DSN()+patient+"&max_lag=1s", subscriber.DSN()))
 	assert.Regexp(t, failing, diagnoseServers(t, subscriber.DSN()+patient+"&user=app"))
 	// PostgreSQL 19's release notes give the column this name.
@@ -106,8 +106,8 @@ func TestUnfinishedCopyOfExtensionIsNamed(t *testing.T) {
 	t.Parallel()
 	longtest.SkipBelow(t, longtest.Full)
 	s := pgtest.Start(t, pgtest.Options{})
-	execOn(t, s, "update pg_extension set extname = 'spock'; create schema spock; create table spock.local_sync_status as select 'd' as sync_status")
-	require.Contains(t, diagnoseServers(t, s.DSN()+patient), "The initial copy of its data isn't finished")
+	execOn(t, s, "update pg_extension set extname = 'spock'; create schema spock; create table spock.local_sync_status as select 'd' as sync_status, 'public'::name as sync_nspname, 't'::name as sync_relname")
+	require.Contains(t, diagnoseServers(t, s.DSN()+patient), "The initial copy of public.t isn't finished")
 }
 
 // The test imitates multimaster's catalog.

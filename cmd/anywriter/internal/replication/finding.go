@@ -36,6 +36,8 @@ type Finding struct {
 	Node   string `json:"node"`
 	What   string `json:"what"`
 	Remedy string `json:"remedy"`
+	// SQL has the statements that Remedy refers to, for one session on the node.
+	SQL []string `json:"sql,omitempty"`
 	// LacksRows is set if the node misses changes that its lag doesn't show.
 	LacksRows bool `json:"-"`
 	// isGuess is set for a problem that the role can only infer.
@@ -44,6 +46,17 @@ type Finding struct {
 
 // String returns the finding in one line.
 func (f Finding) String() string { return f.Node + ": " + f.What + " " + f.Remedy }
+
+// Script returns the lines that show SQL to a person, or nil.
+func (f Finding) Script() []string { return Script(f.Node, f.SQL) }
+
+// Script returns some statements below a comment that names their server, or nil if there are none.
+func Script(addr string, statements []string) []string {
+	if len(statements) == 0 {
+		return nil
+	}
+	return append([]string{"-- On " + addr + ":"}, statements...)
+}
 
 // Findings is the result of a check. A warning may be intended, or says what couldn't be checked.
 type Findings struct{ Problems, Warnings []Finding }

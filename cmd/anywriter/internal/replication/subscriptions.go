@@ -37,6 +37,8 @@ type Catalog struct {
 	LeftOut map[string][]string
 	// HasEventTrigger is set if the database has a trigger that might copy DDL to other servers.
 	HasEventTrigger bool
+	// LocalTables has the tables of a mesh's server that no other gets, as far as the role can tell.
+	LocalTables []string `json:"-"`
 }
 
 // Subscription is a row of pg_subscription, with the tables that it applies.
@@ -60,6 +62,21 @@ func readCatalogs(ctx context.Context, query Query, c Cluster) (all Catalogs, f 
 		}
 	}
 	return all, f
+}
+
+// Members returns the servers that provide changes, those that get writes first.
+func (all Catalogs) Members() Catalogs {
+	var writers, reserves Catalogs
+	for _, c := range all {
+		switch {
+		case len(c.Slots) == 0:
+		case c.Server.GetsWrites:
+			writers = append(writers, c)
+		default:
+			reserves = append(reserves, c)
+		}
+	}
+	return append(writers, reserves...)
 }
 
 // ProvidersOf returns the listed servers from which a subscription may read. There are several if slots

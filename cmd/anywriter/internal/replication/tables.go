@@ -107,16 +107,18 @@ func CheckTables(ctx context.Context, query Query, c Cluster) (Catalogs, Finding
 		offers[provider.Server] = offer
 		f.addRestricted(provider.Server.Addr, offer, c.IsMesh)
 	}
-	for _, provider := range all {
+	for i, provider := range all {
 		if _, known := offers[provider.Server]; known && c.IsMesh && len(provider.Slots) > 0 {
-			f.addUnpublished(provider, all, offers)
+			all[i].LocalTables = f.addUnpublished(provider, all, offers)
 		}
 	}
 	for _, subscriber := range all {
 		for _, s := range subscriber.Subscriptions {
 			providers := all.ProvidersOf(subscriber, s)
 			f.addMissingPublications(subscriber.Server.Addr, s, providers)
-			f.addUnsubscribed(subscriber.Server.Addr, s, lackedTables(s, providers, offers), c.IsMesh)
+			if lacked := lackedTables(s, providers, offers); len(lacked) > 0 {
+				f.Problems = append(f.Problems, unsubscribed(subscriber, s, lacked, all, c.IsMesh))
+			}
 		}
 		f.addUncopied(ctx, query, subscriber)
 	}
@@ -142,43 +144,47 @@ func lackedTables(s Subscription, providers Catalogs, offers map[Server]publishi
 	return lacked
 }
 
-func (f *Findings) addUnsubscribed(addr string, s Subscription, lacked []string, isMesh bool) {
-	if len(lacked) == 0 {
-		return
+// unsubscribed returns the problem of a subscription that lacks some tables.
+func unsubscribed(subscriber Catalog, s Subscription, lacked []string, all Catalogs, isMesh bool) Finding {
+	f := Finding{
+		Node: subscriber.Server.Addr, What: fmt.Sprintf("Its subscription %s gets no changes of these published tables: %s.", s.Name, ListOf(lacked)),
+		Remedy: "Create them here if they are missing, and run: ALTER SUBSCRIPTION " + s.Name + " REFRESH PUBLICATION.", LacksRows: true,
 	}
-	remedy := "Create them here if they are missing, and run: ALTER SUBSCRIPTION " + s.Name + " REFRESH PUBLICATION"
-	if isMesh { // each of the server's subscriptions would copy the same rows
-		remedy += " WITH (copy_data = false); then copy the rows that were written so far"
+	if isMesh {
+		f.Remedy, f.SQL = refreshAdvice(s, all.ProvidersOf(subscriber, s), all)
 	}
-	f.Problems = append(f.Problems, Finding{
-		Node: addr, What: fmt.Sprintf("Its subscription %s gets no changes of these published tables: %s.", s.Name, listOf(lacked)),
-		Remedy: remedy + ".", LacksRows: true,
-	})
+	return f
 }
 
-// addUnpublished finds a provider's tables that are in no publication or replication set with a subscriber.
+// addUnpublished finds and returns a provider's tables that are in no publication or replication set with a subscriber.
 // It only warns if other tables are, because a mesh keeps some tables local on purpose, such as a migration tool's.
-func (f *Findings) addUnpublished(provider Catalog, all Catalogs, offers map[Server]publishing) {
+func (f *Findings) addUnpublished(provider Catalog, all Catalogs, offers map[Server]publishing) (local []string) {
 	offer, inUse := offers[provider.Server], slices.Concat(all.PublicationsInUse(provider)...)
 	f.addPartial(provider, inUse)
-	remedy := "Add them with ALTER PUBLICATION, and then run ALTER SUBSCRIPTION … REFRESH PUBLICATION on the other servers."
-	if len(inUse) == 0 {
-		remedy = "Add them to a replication set that the other servers subscribe to, as with pglogical's replication_set_add_table."
-		for server, other := range offers {
-			if server != provider.Server {
-				inUse = append(inUse, other.SubscribedSets...)
-			}
+	usesSets := len(inUse) == 0
+	for server, other := range offers {
+		if usesSets && server != provider.Server {
+			inUse = append(inUse, other.SubscribedSets...)
 		}
 	}
 	local, sendsAny := offer.localTables(inUse)
-	what := "It publishes no changes of these tables: " + listOf(local) + "."
-	switch {
-	case len(local) == 0, len(inUse) == 0: // no subscriber has told its sets
-	case sendsAny:
-		f.warn(provider.Server.Addr, what, "Ignore this if they should stay on their server. "+remedy)
-	default:
-		f.problem(provider.Server.Addr, what, remedy)
+	if len(local) == 0 || len(inUse) == 0 { // no subscriber has told its sets
+		return nil
 	}
+	finding := Finding{
+		Node: provider.Server.Addr, What: "It publishes no changes of these tables: " + ListOf(local) + ".",
+		Remedy: "Add them with ALTER PUBLICATION, and run this command again, which then prints the statements that copy their rows.",
+	}
+	if usesSets {
+		finding.Remedy, finding.SQL = addToSetAdvice(provider, all, local, inUse)
+	}
+	if sendsAny {
+		finding.Remedy = "Ignore this if they should stay on their server. " + finding.Remedy
+		f.Warnings = append(f.Warnings, finding)
+	} else {
+		f.Problems = append(f.Problems, finding)
+	}
+	return local
 }
 
 // addPartial only warns of a publication that sends some changes, because a table without a key can be
@@ -201,11 +207,11 @@ func (f *Findings) addPartial(provider Catalog, inUse []string) {
 // addRestricted finds the published tables of which only some changes can replicate.
 func (f *Findings) addRestricted(addr string, offer publishing, isMesh bool) {
 	if len(offer.Keyless) > 0 {
-		f.warn(addr, "UPDATE and DELETE fail on these published tables, which have no replica identity: "+listOf(offer.Keyless)+".",
+		f.warn(addr, "UPDATE and DELETE fail on these published tables, which have no replica identity: "+ListOf(offer.Keyless)+".",
 			"Unless they only get inserts, give them a primary key, or set their REPLICA IDENTITY.")
 	}
 	if len(offer.Filtered) > 0 && isMesh {
-		f.warn(addr, "It publishes only some rows of these tables: "+listOf(offer.Filtered)+".",
+		f.warn(addr, "It publishes only some rows of these tables: "+ListOf(offer.Filtered)+".",
 			"Remove the publication's WHERE clause, unless the other rows should stay on their server.")
 	}
 }
@@ -223,8 +229,8 @@ func (f *Findings) addMissingPublications(addr string, s Subscription, providers
 	}
 }
 
-// listOf returns the first names in order, and counts the others.
-func listOf(names []string) string {
+// ListOf returns the first names in order, and counts the others.
+func ListOf(names []string) string {
 	const shown = 10 // a line that can still be read
 	names = slices.Sorted(slices.Values(names))
 	if len(names) > shown {
@@ -234,14 +240,16 @@ func listOf(names []string) string {
 }
 
 const (
-	// uncopiedTables counts the tables whose initial copy isn't finished.
-	uncopiedTables = "select count(*) from pg_catalog.pg_subscription_rel where srsubstate not in ('s', 'r')"
-	// failedCopies counts those of them whose subscription has had copy errors. It needs PostgreSQL 15.
+	// uncopiedTables returns the tables whose initial copy isn't finished.
+	uncopiedTables = "select distinct " + tableName + " from pg_catalog.pg_subscription_rel join " + tablesWithSchemas + " on c.oid = srrelid where srsubstate not in ('s', 'r')"
+	// failedCopies returns those of them whose subscription has had copy errors. It needs PostgreSQL 15.
 	// Version 19 renames the column, so the query finds it in the row's JSON.
 	failedCopies = uncopiedTables + " and srsubid in (select s.subid from pg_catalog.pg_stat_subscription_stats s, pg_catalog.to_jsonb(s) j " +
 		"where coalesce(j ->> 'sync_table_error_count', j ->> 'sync_error_count') <> '0')"
-	// unfinishedSyncs counts the unfinished copies in the schema of pglogical or Spock.
-	unfinishedSyncs = "select count(*) from %s.local_sync_status where sync_status not in ('y', 'r')"
+	// unfinishedSyncs is uncopiedTables for pglogical and Spock. @ stands for the extension's schema. A row without
+	// a table is for a whole subscription.
+	unfinishedSyncs = "select distinct coalesce(pg_catalog.quote_ident(sync_nspname) || '.' || pg_catalog.quote_ident(sync_relname), 'its data') " +
+		"from @.local_sync_status where sync_status not in ('y', 'r')"
 )
 
 // addUncopied finds tables that a subscriber hasn't copied yet.
@@ -249,24 +257,24 @@ func (f *Findings) addUncopied(ctx context.Context, query Query, subscriber Cata
 	const remedy = "Look in this server's log for the copy's error, such as a duplicate key, a violated constraint or a missing column. " +
 		"Until the copy succeeds, reads on this node miss rows."
 	addr := subscriber.Server.Addr
-	count := func(sql string) (n int64) {
-		_ = query(ctx, addr, sql, &n) // the server's version or the role may lack the view
-		return n
+	list := func(sql string) (names []string) {
+		_ = query(ctx, addr, "select array("+sql+")", &names) // the server's version or the role may lack the view
+		return names
 	}
-	var uncopied int64
+	var uncopied []string
 	if len(subscriber.Subscriptions) > 0 {
-		uncopied = count(uncopiedTables)
+		uncopied = list(uncopiedTables)
 	}
-	if uncopied > 0 {
-		if failed := count(failedCopies); failed > 0 {
-			what := fmt.Sprintf("The initial copy of %d of its tables keeps failing.", failed)
+	if len(uncopied) > 0 {
+		if failed := list(failedCopies); len(failed) > 0 {
+			what := "The initial copy of these tables keeps failing: " + ListOf(failed) + "."
 			f.Problems = append(f.Problems, Finding{Node: addr, What: what, Remedy: remedy, LacksRows: true})
 			return
 		}
 	} else if extension := subscriber.Server.Extension(); extension != "" {
-		uncopied = count(fmt.Sprintf(unfinishedSyncs, extension))
+		uncopied = list(strings.ReplaceAll(unfinishedSyncs, "@", extension))
 	}
-	if uncopied > 0 {
-		f.warn(addr, "The initial copy of its data isn't finished: it is still running, or has failed.", remedy)
+	if len(uncopied) > 0 {
+		f.warn(addr, "The initial copy of "+ListOf(uncopied)+" isn't finished: it is still running, or has failed.", remedy)
 	}
 }

@@ -73,7 +73,7 @@ func (r *Report) addRecords(records []*meshrecord.Report) {
 		"A later version of the driver has written the table %s on %s, so this version can't elect a writer.", "Upgrade the driver and the command.")
 	warn(where(func(s *meshrecord.Report) bool { return s.Record.Overtaken }),
 		"The table %s says that the writes moved while %s was down or behind, or that it has lost its subscription to the writer. It may keep older rows, and gets no writes.",
-		"Rebuild each such server, or compare its rows with the writer's and run anywriter mesh accept on it.")
+		"Run anywriter mesh accept, which compares its rows with the writer's. Rebuild a server that differs.")
 	if where(isCurrentReserve) == "" {
 		warn(where(func(s *meshrecord.Report) bool {
 			return s.Record.Lacks != meshrecord.LacksNothing && !s.Record.Overtaken

@@ -181,7 +181,7 @@ func (o *Observer) Report(ctx context.Context, limit time.Duration) Report {
 	var findings replication.Findings
 	var look sync.WaitGroup
 	// It runs beside the report, in which a frozen node may use up the time. It ends with ctx at the latest.
-	look.Go(func() { findings, _ = o.commits.Look(ctx, o.queryValue, Of(stats, time.Now()).cluster()) })
+	look.Go(func() { findings, _ = o.commits.Look(ctx, o.Query, Of(stats, time.Now()).cluster()) })
 	r := o.reportOf(ctx, stats, limit)
 	look.Wait()
 	r.add(findings)
@@ -210,7 +210,9 @@ func (o *Observer) reportOf(ctx context.Context, stats cluster.Stats, limit time
 	r.add(r.checkSpock(records))
 	r.add(replication.CheckLinks(r.members(records)))
 	r.markIdleSlots(records)
-	r.add(o.recentTables(ctx, r.cluster()))
+	tables := o.recentTables(ctx, r.cluster())
+	r.Catalogs = tables.catalogs
+	r.add(tables.findings)
 	return r
 }
 
@@ -237,12 +239,12 @@ func (o *Observer) addFigures(ctx context.Context, n *Node) {
 // Ask runs a query for one integer on a node. It returns nil for NULL or no row.
 func (o *Observer) Ask(ctx context.Context, node, sql string) (*int64, error) {
 	var value *int64
-	err := o.queryValue(ctx, node, sql, &value)
+	err := o.Query(ctx, node, sql, &value)
 	return value, err
 }
 
-// queryValue is a [replication.Query].
-func (o *Observer) queryValue(ctx context.Context, node, sql string, value any) error {
+// Query runs a query for one value on a node. It is a [replication.Query].
+func (o *Observer) Query(ctx context.Context, node, sql string, value any) error {
 	s := o.cluster.NewSession()
 	defer s.Release()
 	return o.scan(ctx, s, node, sql, value)

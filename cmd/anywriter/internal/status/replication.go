@@ -17,15 +17,19 @@ import (
 // Findings says why commits wait or changes don't replicate.
 type Findings replication.Findings
 
-// String returns a line for each finding.
+// String returns a line for each finding, and below it the statements of its remedy.
 func (f Findings) String() string {
 	var text strings.Builder
-	for _, problem := range f.Problems {
-		text.WriteString(Printable("Problem: "+problem.String()) + "\n")
+	add := func(label string, findings []replication.Finding) {
+		for _, finding := range findings {
+			text.WriteString(Printable(label+finding.String()) + "\n")
+			for _, line := range finding.Script() {
+				text.WriteString("    " + Printable(line) + "\n")
+			}
+		}
 	}
-	for _, warning := range f.Warnings {
-		text.WriteString(Printable("Warning: "+warning.String()) + "\n")
-	}
+	add("Problem: ", f.Problems)
+	add("Warning: ", f.Warnings)
 	return text.String()
 }
 
@@ -109,22 +113,28 @@ func (r *Report) markIdleSlots(records []*meshrecord.Report) {
 // tablesInterval is how long a series of reports keeps the check of the tables, which lists them all.
 const tablesInterval = 15 * time.Second
 
-// checkedTables is a result of replication.CheckTables.
+// checkedTables is a result of replication.CheckTables, with the findings of replication.CheckSchemas.
 type checkedTables struct {
 	at       time.Time
+	catalogs replication.Catalogs
 	findings replication.Findings
 }
 
 // recentTables returns a recent check of the tables, or makes one.
-func (o *Observer) recentTables(ctx context.Context, c replication.Cluster) replication.Findings {
+func (o *Observer) recentTables(ctx context.Context, c replication.Cluster) *checkedTables {
 	if last := o.tables.Load(); last != nil && time.Since(last.at) < tablesInterval {
-		return last.findings
+		return last
 	}
-	_, findings := replication.CheckTables(ctx, o.queryValue, c)
+	catalogs, findings := replication.CheckTables(ctx, o.Query, c)
+	if c.IsMesh {
+		schemas := replication.CheckSchemas(ctx, o.Query, catalogs)
+		findings.Problems, findings.Warnings = append(findings.Problems, schemas.Problems...), append(findings.Warnings, schemas.Warnings...)
+	}
+	checked := &checkedTables{time.Now(), catalogs, findings}
 	if ctx.Err() == nil {
-		o.tables.Store(&checkedTables{time.Now(), findings})
+		o.tables.Store(checked)
 	}
-	return findings
+	return checked
 }
 
 // CheckCommits finds the commits that wait for a standby. limit is the time for the servers' answers.
@@ -135,12 +145,12 @@ func (o *Observer) CheckCommits(ctx context.Context, limit time.Duration) replic
 func (o *Observer) checkCommits(ctx context.Context, r Report, limit time.Duration) replication.Findings {
 	ctx, cancel := context.WithTimeout(ctx, limit+replication.Patience)
 	defer cancel()
-	return o.commits.Await(ctx, o.queryValue, r.cluster())
+	return o.commits.Await(ctx, o.Query, r.cluster())
 }
 
 // CheckTables finds the tables that don't replicate. It also returns the primaries' catalogs.
 func (o *Observer) CheckTables(ctx context.Context, limit time.Duration) (replication.Catalogs, replication.Findings) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return replication.CheckTables(ctx, o.queryValue, Of(o.cluster.Stats(), time.Now()).cluster())
+	return replication.CheckTables(ctx, o.Query, Of(o.cluster.Stats(), time.Now()).cluster())
 }

@@ -35,6 +35,8 @@ type Report struct {
 	// what couldn't be checked. [Report.Findings] adds the nodes whose replication has stopped.
 	Problems []replication.Finding `json:"problems,omitempty"`
 	Warnings []replication.Finding `json:"warnings,omitempty"`
+	// Catalogs has what the primaries have told of their replication.
+	Catalogs replication.Catalogs `json:"-"`
 }
 
 // Node is one node of a Report.

@@ -348,7 +348,7 @@ func (r *replacement) dropRemains(ctx context.Context) error {
 func (r *replacement) describeRest() {
 	for _, d := range r.databases {
 		own := d.sequences[r.to]
-		unjudged := slices.DeleteFunc(own.Names(), func(name string) bool { return isJudgedByRows(own[name]) })
+		unjudged := slices.DeleteFunc(own.Names(), func(name string) bool { return isJudgedByRows(own[name]) || own[name].IsSnowflake })
 		if hasMoved := r.elections[d] != nil || d.LatestMove().To == d.Term(); hasMoved && len(unjudged) > 0 {
 			r.Progress("Warning: no column shows how far %s had got with these sequences, so advance them on %s with setval: %s", r.Lost, r.to, strings.Join(unjudged, ", "))
 		}

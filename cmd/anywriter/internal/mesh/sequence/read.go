@@ -40,7 +40,9 @@ const definitionsSQL = `with uses (seqrelid, attrelid, attnum) as (
 		from uses join pg_catalog.pg_attribute using (attrelid, attnum) join pg_catalog.pg_class c on c.oid = attrelid join pg_catalog.pg_namespace n on n.oid = relnamespace
 		where atttypid in (20, 21, 23, 1700) and relkind in ('r', 'p') and relpersistence <> 't' and not relispartition group by seqrelid)
 	select coalesce(pg_catalog.json_object_agg(name, pg_catalog.json_build_object('name', name, 'type', pg_catalog.format_type(seqtypid, null), 'start', seqstart,
-		'increment', seqincrement, 'min', seqmin, 'max', seqmax, 'cycles', seqcycle, 'columns', list)), '{}')
+		'increment', seqincrement, 'min', seqmin, 'max', seqmax, 'cycles', seqcycle, 'columns', list, 'isSnowflake', seqrelid in (select refobjid
+			from pg_catalog.pg_depend join pg_catalog.pg_attrdef d on d.oid = objid and classid = 'pg_catalog.pg_attrdef'::pg_catalog.regclass
+			where pg_catalog.pg_get_expr(adbin, adrelid) like 'snowflake.nextval(%'))), '{}')
 	from pg_catalog.pg_sequence left join columns using (seqrelid) join pg_catalog.pg_class c on c.oid = seqrelid join pg_catalog.pg_namespace n on n.oid = c.relnamespace,
 	pg_catalog.format('%I.%I', n.nspname, c.relname) name where ` + schema.IsUserRelation
 
@@ -71,6 +73,21 @@ func (set Set) ReadStates(ctx context.Context, query Query) error {
 		}
 	}
 	return nil
+}
+
+// EstimateStates is ReadStates for a role that lacks SELECT. A sequence seems to be at its START if it hasn't been
+// used since a RESTART, or if the role lacks USAGE too.
+func (set Set) EstimateStates(ctx context.Context, query Query) error {
+	var used map[string]int64
+	err := query(ctx, "select pg_catalog.json_object_agg(pg_catalog.format('%I.%I', schemaname, sequencename), last_value) "+
+		"from pg_catalog.pg_sequences where last_value is not null", &used)
+	for name, s := range set {
+		if s.Last, s.IsCalled = used[name]; !s.IsCalled {
+			s.Last = s.Start
+		}
+		set[name] = s
+	}
+	return err
 }
 
 // probedValues is how many of a sequence's next values FirstTaken looks for. A few IDs far ahead, as for

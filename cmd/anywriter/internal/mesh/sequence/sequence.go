@@ -10,6 +10,8 @@ type Sequence struct {
 	Name, Type                 string
 	Start, Increment, Min, Max int64
 	Cycles                     bool
+	// IsSnowflake is set if pgEdge's extension snowflake uses it, which puts the server's number into each value.
+	IsSnowflake bool
 	// Columns has the integer columns that take its values unchanged, by their default or as an identity.
 	Columns []Column
 	State

@@ -81,3 +81,14 @@ func TestPass(t *testing.T) {
 	_, err := at(2, step(10)).Pass(math.MaxInt64)
 	assert.Error(t, err)
 }
+
+func TestSeparateSQL(t *testing.T) {
+	named := func(s *Sequence) { s.Name = "s" }
+	assert.Equal(t, []string{"ALTER SEQUENCE s MAXVALUE 400;", "ALTER SEQUENCE s MAXVALUE 700 MINVALUE 401 START 401 RESTART;", "ALTER SEQUENCE s MAXVALUE 1000 MINVALUE 701 START 701 RESTART;"},
+		SeparateSQL([]Sequence{at(100, named, within(1, 1000)), at(1, named, within(1, 1000)), at(1, named, within(1, 1000))}))
+	assert.Equal(t, []string{"ALTER SEQUENCE s MAXVALUE 800 MINVALUE 601 START 601 RESTART;", "ALTER SEQUENCE s MAXVALUE 1000 MINVALUE 801 START 801 RESTART;"},
+		SeparateSQL([]Sequence{at(5, named, within(1, 500)), at(600, named, within(1, 1000))}), "a reserve is ahead")
+	assert.Equal(t, []string{"ALTER SEQUENCE s MINVALUE -1000000000000009;", "ALTER SEQUENCE s MINVALUE -2000000000000009 MAXVALUE -1000000000000010 START -1000000000000010 RESTART;"},
+		SeparateSQL([]Sequence{at(-9, named, falling), at(-1, named, falling)}))
+	assert.Nil(t, SeparateSQL([]Sequence{at(math.MaxInt64), at(1)}))
+}

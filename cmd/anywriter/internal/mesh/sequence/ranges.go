@@ -1,0 +1,59 @@
+package sequence
+
+import (
+	"fmt"
+	"math/big"
+	"slices"
+)
+
+// widestRange keeps the IDs of nine servers below 2^53, up to which JavaScript's numbers are exact.
+const widestRange = 1_000_000_000_000_000
+
+// Collide reports whether any two of the servers' copies of a sequence can give out the same value.
+func Collide(copies []Sequence) bool {
+	for i, a := range copies {
+		if slices.ContainsFunc(copies[:i], func(b Sequence) bool { return !AreSeparate(a, b) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// SeparateSQL returns a statement for each of the servers' copies of a sequence, the writer's first. They split the values
+// that no server has used into a range for each. The writer goes on where it is, unless another server is ahead. The
+// result is nil if the values are used up.
+func SeparateSQL(copies []Sequence) []string {
+	writer := copies[0]
+	// All numbers count in the sequence's direction.
+	direction := big.NewInt(1)
+	if writer.Increment < 0 {
+		direction.Neg(direction)
+	}
+	along := func(value int64) *big.Int { return new(big.Int).Mul(big.NewInt(value), direction) }
+	used, end := along(writer.Last), along(writer.Last)
+	for _, s := range copies {
+		used = slices.MaxFunc([]*big.Int{used, along(s.Last)}, (*big.Int).Cmp)
+		end = slices.MaxFunc([]*big.Int{end, along(s.Min), along(s.Max)}, (*big.Int).Cmp)
+	}
+	size := new(big.Int).Sub(end, used)
+	size.Div(size, big.NewInt(int64(len(copies))))
+	size = slices.MinFunc([]*big.Int{size, big.NewInt(widestRange)}, (*big.Int).Cmp)
+	if size.Cmp(big.NewInt(2)) < 0 {
+		return nil
+	}
+	var statements []string
+	for i, s := range copies {
+		before := new(big.Int).Add(used, new(big.Int).Mul(size, big.NewInt(int64(i))))
+		first, last := new(big.Int).Add(before, big.NewInt(1)), new(big.Int).Add(before, size)
+		near, far := "MINVALUE", "MAXVALUE"
+		if writer.Increment < 0 {
+			near, far = far, near
+		}
+		statement := fmt.Sprintf("ALTER SEQUENCE %s %s %s", s.Name, far, last.Mul(last, direction))
+		if i > 0 || used.Cmp(along(writer.Last)) != 0 {
+			statement += fmt.Sprintf(" %s %s START %[2]s RESTART", near, first.Mul(first, direction))
+		}
+		statements = append(statements, statement+";")
+	}
+	return statements
+}
