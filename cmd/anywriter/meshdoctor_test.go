@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
 const patientDoctor = "doctor --timeout=1m"
@@ -50,14 +51,16 @@ func TestDoctorSeparatesSequences(t *testing.T) {
 	m.succeeds(patientDoctor, "failover_delay=0")
 }
 
+// It also follows the guide's steps for a migration.
 func TestDoctorBringsTheRowsOfAnUnsubscribedTable(t *testing.T) {
 	m := startShop(t, 3)
 	m.succeeds("mesh handover --to " + m.servers[1].Addr())
 	writer := m.servers[1]
 	load := m.startCustomers()
-	for _, s := range m.servers {
-		m.exec(s, `create table "Late ones" (id int primary key)`)
+	for _, s := range []*pgtest.Server{m.servers[0], m.servers[2], writer} {
+		m.exec(s, `create table "Late ones" (id int primary key)`, "alter table orders add cents int default 5")
 	}
+	m.exec(writer, "update orders set cents = cents * 100")
 	m.exec(writer, `insert into "Late ones" select generate_series(1, 100)`)
 	if m.isPglogical { // its copy fails on a read-only server
 		m.succeeds("mesh handover --keep-writable --to " + writer.Addr())

@@ -289,18 +289,33 @@ type customers struct {
 }
 
 func (m *shop) startCustomers(keys ...string) *customers {
-	c := &customers{shop: m}
+	c := &customers{shop: m, stop: func() {}}
+	c.restart(keys...)
+	return c
+}
+
+// restart deploys the shop's present list of servers.
+func (c *customers) restart(keys ...string) {
+	m := c.shop
+	c.stop()
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var all sync.WaitGroup
-	c.stop = func() { cancel(); all.Wait() }
-	for range 2 { // instances
+	var instances []*sql.DB
+	for range 2 {
 		db := drivertest.OpenDSN(m.t, m.dsn(append(keys, "user=app", "acquire_timeout=1m")...))
+		instances = append(instances, db)
 		all.Go(func() { c.order(ctx, db, orderInAStatement) })   // ends with ctx
 		all.Go(func() { c.order(ctx, db, orderInATransaction) }) // ends with ctx
 	}
+	c.stop = func() {
+		cancel()
+		all.Wait()
+		for _, db := range instances {
+			assert.NoError(m.t, db.Close())
+		}
+	}
 	m.t.Cleanup(c.stop)
 	c.awaitRequests()
-	return c
 }
 
 const orderSQL = "with raised as (update counter set n = n + 1) insert into orders (note) values ('x') returning id"

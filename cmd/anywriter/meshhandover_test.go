@@ -307,13 +307,49 @@ func TestHandoverFromASilentWriterUnderLoad(t *testing.T) {
 
 	added := m.startServer()
 	m.publish(added)
-	m.servers = []*pgtest.Server{n2, added}
+	m.exec(n2, "delete from orders; update counter set n = 0")
+	m.servers = m.servers[1:]
+	load = m.startCustomers()
+	m.servers = append(m.servers, added)
+	m.succeeds("mesh install --grant app")
 	m.subscribe(added, n2, true)
 	m.subscribe(n2, added, false)
-	m.succeeds("mesh install --grant app")
-	m.exec(n2, "delete from orders; update counter set n = 0")
-	load = m.startCustomers()
+	m.succeeds("mesh check")
+	load.restart()
 	m.succeeds("mesh handover")
+	load.finish()
+}
+
+// A reserve that is gone for good leaves the mesh, and the writes stay where they are.
+func TestHandoverRemovesALostReserve(t *testing.T) {
+	m := startShop(t, 3)
+	load := m.startCustomers()
+	require.NoError(t, m.servers[1].Kill())
+	m.succeeds("mesh handover --lost " + m.servers[1].Addr())
+	assert.Equal(t, "writer, down, reserve", m.states())
+	m.servers = slices.Delete(m.servers, 1, 2)
+	load.restart()
+	m.succeeds("mesh handover")
+	load.finish()
+}
+
+// The writer has been replaced already, but its sequences and its subscriptions are left.
+func TestHandoverAfterAFailover(t *testing.T) {
+	m := startShop(t, 3)
+	n1 := m.servers[0]
+	load := m.startCustomers("failover_delay=0")
+	load.stop()
+	for _, s := range m.servers {
+		m.await(s, "select count(*) from orders", fmt.Sprint(load.requests.Load()))
+	}
+	m.succeeds("mesh check")
+	require.NoError(t, n1.Kill())
+	_, err := drivertest.OpenDSN(t, m.dsn("user=app", "failover_delay=0", "acquire_timeout=1m")).Exec("update counter set n = n")
+	require.NoError(t, err)
+	m.succeeds("mesh handover --lost " + n1.Addr())
+	assert.NotContains(t, m.states(), "overtaken")
+	m.servers = m.servers[1:]
+	load.restart()
 	load.finish()
 }
 
