@@ -10,7 +10,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/testonly/drivertest"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
 func TestCheckFindsEachKindOfDifference(t *testing.T) {
@@ -107,4 +109,20 @@ func TestCheckOfLargeTables(t *testing.T) {
 	began := time.Now()
 	m.fails("mesh check", `missing.*\(-777777\)`)
 	t.Logf("%d rows, of which one is missing: %v", filled, time.Since(began))
+}
+
+func TestMeshCommandsRefuseWhatTheyDoNotKnow(t *testing.T) {
+	servers := startPublishers(t, 2)
+	both, dsn := []string{"mesh check", "mesh handover"}, drivertest.Listed(servers, "engine=mesh", "writer_order=listed")
+	expectOf(t, both, dsn, exitFailed, "no subscriptions to each other")
+	expectOf(t, both, servers[0].DSN(), exitFailed, "fewer than two primary servers")
+	expectOf(t, both, drivertest.Listed(servers, "engine=synchronous"), exitFailed, "engine=synchronous")
+	expectOf(t, both, servers[0].Bouncer(t, pgtest.BouncerOptions{}).DSN(), exitFailed, "is a pooler")
+
+	subscribeAll(t, servers)
+	expectOf(t, []string{"mesh handover"}, dsn, exitFailed, "lacks the table anywriter.writer.*mesh install")
+	expectOf(t, []string{"mesh check"}, dsn, exitOK, "the writer "+servers[0].Addr())
+
+	runScript(t, servers[1], "update pg_extension set extname = 'pgactive'") // an imitation
+	expectOf(t, both, dsn, exitFailed, "runs pgactive")
 }

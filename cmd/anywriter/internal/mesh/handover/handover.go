@@ -262,19 +262,35 @@ func (op *operation) confirm(ctx context.Context, d *database) error {
 	return nil
 }
 
-// restore makes the members writable that were so, the old writer first. It goes on after an error, because
+// describeResult ends a dry run. closesReserves is set if a run would call that function.
+func (op *operation) describeResult(closesReserves bool) {
+	for _, s := range op.members() {
+		switch {
+		case s.Name == op.to:
+			op.Progress("%s would be the writer", s.Name)
+		case op.reopens(s.Name), !closesReserves && op.wasWritable[s.Name]:
+			op.Progress("%s would be a writable reserve", s.Name)
+		default:
+			op.Progress("%s would be a read-only reserve", s.Name)
+		}
+	}
+	op.Progress("Nothing was changed.")
+}
+
+// restore makes the members writable that were so, the writer first. It goes on after an error, because
 // any of them may be down.
 func (op *operation) restore(ctx context.Context) error {
 	var errs []error
-	if s := op.server(op.from); s != nil && op.wasWritable[s.Name] {
-		if err := setReadOnly(ctx, s, false); err != nil {
+	writer := op.databases[0].LastWriter()
+	if writer != nil && writer.Report.Record.State == meshrecord.Writer && op.wasWritable[writer.Name] {
+		if err := setReadOnly(ctx, writer, false); err != nil {
 			return err // the instances would elect a reserve, whose sequences are behind
 		}
-		op.Progress("%s is writable again, and is still the writer", s.Name)
+		op.Progress("%s is writable again, and is the writer", writer.Name)
 		_ = mesh.Pause(ctx, noticeTime) // ctx can't end here
 	}
 	for _, s := range op.members() {
-		if op.wasWritable[s.Name] && s.Name != op.from {
+		if op.wasWritable[s.Name] {
 			errs = append(errs, setReadOnly(ctx, s, false))
 		}
 	}

@@ -44,12 +44,12 @@ func (r *replacement) run(ctx context.Context) error {
 	}
 	writeNotes := func(ctx context.Context) error { return r.writeNotes(ctx, r.remains) }
 	steps := []func(context.Context) error{writeNotes, r.stopSubscriptions, r.readApplied, r.prepareSuccessor}
-	if len(r.elections) == len(r.databases) {
-		// The instances elect any writable reserve once the subscriptions are disabled.
+	if r.isWriterLost() {
+		// An instance with failover_delay would elect any writable reserve meanwhile.
 		steps = []func(context.Context) error{writeNotes, r.closeReserves, r.stopSubscriptions, r.readApplied, r.chooseSuccessor, r.prepareSuccessor}
 	}
 	switch err := firstError(ctx, append(steps, context.Context.Err)...); {
-	case err != nil && len(r.elections) < len(r.databases):
+	case err != nil && !r.isWriterLost():
 		return r.unfinished(err)
 	case err != nil:
 		return r.undo(ctx, err, r.restartSubscriptions)
@@ -67,6 +67,9 @@ func (r *replacement) run(ctx context.Context) error {
 	r.Progress("%s must be rebuilt before it joins again, because it may have commits that the others lack.", r.Lost)
 	return nil
 }
+
+// isWriterLost reports whether no survivor has the writes of any database.
+func (r *replacement) isWriterLost() bool { return len(r.elections) == len(r.databases) }
 
 // checkSilence fails if anything answers at the lost server's address, even with a refusal of the login.
 func (r *replacement) checkSilence(ctx context.Context) error {
@@ -171,7 +174,7 @@ func (r *replacement) chooseSuccessor(ctx context.Context) error {
 func (r *replacement) mostCurrent() (string, error) {
 	byApplied := func(a, b *mesh.Server) (order int) {
 		for _, d := range r.databases {
-			order = cmp.Or(order, cmp.Compare(r.applied[d.Named(a.Name)], r.applied[d.Named(b.Name)]))
+			order = cmp.Or(order, r.compareApplied(d.Named(a.Name), d.Named(b.Name)))
 		}
 		return order
 	}
@@ -190,11 +193,23 @@ func (r *replacement) mostCurrent() (string, error) {
 		return best.Name, nil
 	case !slices.Contains(candidates, named):
 		return "", fmt.Errorf("%s is overtaken, and may keep older rows; leave out --to", named)
-	case r.applied[named] < r.applied[best]:
+	case r.compareApplied(named, best) < 0:
 		return "", fmt.Errorf("%s has applied more commits of %s than %s; leave out --to", best, r.Lost, named)
 	default:
 		return r.To, nil
 	}
+}
+
+// compareApplied orders two survivors by what they have of the lost server's commits. A position doesn't show that
+// a subscription has skipped a new table, so the number of tables counts too.
+func (r *replacement) compareApplied(a, b *mesh.Server) int {
+	tables := func(s *mesh.Server) (count int) {
+		for _, sub := range r.remains[s].subscriptionsOn(s) {
+			count += len(sub.Ready) - len(sub.Uncopied)
+		}
+		return count
+	}
+	return cmp.Or(cmp.Compare(r.applied[a], r.applied[b]), cmp.Compare(tables(a), tables(b)))
 }
 
 // lagging returns the survivors that don't have the successor's commits of the lost server. They don't matter if
@@ -205,7 +220,7 @@ func (r *replacement) lagging(d *database) []*mesh.Server {
 	if r.elections[d] == nil && !hasFailedOver {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(d.members), func(s *mesh.Server) bool { return r.applied[s] == r.applied[successor] })
+	return slices.DeleteFunc(slices.Clone(d.members), func(s *mesh.Server) bool {  return r.compareApplied(s, successor) == 0 })
 }
 
 // describe is the dry run.
@@ -229,7 +244,7 @@ func (r *replacement) describe(ctx context.Context) error {
 		return unchanged(err)
 	}
 	r.describeRest()
-	r.describeResult()
+	r.describeResult(r.isWriterLost())
 	return nil
 }
 

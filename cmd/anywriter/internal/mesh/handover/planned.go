@@ -158,23 +158,8 @@ func (p *planned) describe(ctx context.Context) error {
 	if err != nil {
 		return unchanged(err)
 	}
-	p.describeResult()
+	p.describeResult(len(p.elections) > 0)
 	return nil
-}
-
-// describeResult ends a dry run.
-func (op *operation) describeResult() {
-	for _, s := range op.members() {
-		switch {
-		case s.Name == op.to:
-			op.Progress("%s would be the writer", s.Name)
-		case op.reopens(s.Name), op.from == "" && op.wasWritable[s.Name]:
-			op.Progress("%s would be a writable reserve", s.Name)
-		default:
-			op.Progress("%s would be a read-only reserve", s.Name)
-		}
-	}
-	op.Progress("Nothing was changed.")
 }
 
 // lastBeginTime is how long after the writer has stepped down an instance's last transaction begins there, on
