@@ -79,7 +79,7 @@ func acceptIfEqual(ctx context.Context, c check.Config, reserve *mesh.Server, st
 		if r.Move.To > move.To {
 			return errors.New("the writes have moved during the comparison; run the command again")
 		}
-		r.Overtaken, r.Behind, r.Move = false, false, move
+		r.Overtaken, r.Behind, r.Deserted, r.Move = false, false, false, move
 		return nil
 	})
 	if err == nil {

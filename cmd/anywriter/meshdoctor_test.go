@@ -39,7 +39,7 @@ func TestDoctorSeparatesSequences(t *testing.T) {
 	m.exec(n3, "alter system set default_transaction_read_only = on", "select pg_reload_conf()")
 	output := m.fails(patientDoctor, "PROBLEM .*public.orders_id_seq", "failover_delay=1m")
 	assert.NotContains(t, output, "versions_id_seq")
-	m.runPrinted(output)
+	m.runPrinted(output[strings.Index(output, "\ncluster\n"):])
 	assert.NotContains(t, m.succeeds(patientDoctor, "failover_delay=1m"), "_id_seq")
 	load.finish()
 	m.exec(n2, "insert into orders default values")
@@ -62,7 +62,12 @@ func TestDoctorBringsTheRowsOfAnUnsubscribedTable(t *testing.T) {
 	}
 	m.exec(writer, "update orders set cents = cents * 100")
 	m.exec(writer, `insert into "Late ones" select generate_series(1, 100)`)
-	if m.isPglogical { // its copy fails on a read-only server
+	m.fails("mesh handover", `Late ones`)
+	m.fails("mesh check", `Difference: .*Late ones`)
+	if m.isPglogical { // its copy would fail on the read-only server, and stop the subscription
+		_, output := m.command(patientDoctor)
+		assert.NotContains(t, output, "synchronize_data => true);")
+		assert.Contains(t, output, "mesh handover --keep-writable --to "+writer.Addr())
 		m.succeeds("mesh handover --keep-writable --to " + writer.Addr())
 	}
 	_, output := m.command(patientDoctor)
@@ -80,7 +85,7 @@ func TestAdviceAfterTheWritersCrash(t *testing.T) {
 	require.NoError(t, m.servers[0].Kill())
 	for _, line := range statusAndDoctor {
 		output := m.fails(line, "(?i)start "+m.servers[0].Addr()+".*anywriter mesh handover --lost")
-		assert.NotRegexp(t, "(?i)drop the subscription|promote|disabled subscription", output)
+		assert.NotRegexp(t, "(?i)drop the subscriptions to|promote|disabled subscription", output)
 	}
 }
 

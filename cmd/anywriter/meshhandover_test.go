@@ -346,6 +346,11 @@ func TestHandoverAfterAFailover(t *testing.T) {
 	require.NoError(t, n1.Kill())
 	_, err := drivertest.OpenDSN(t, m.dsn("user=app", "failover_delay=0", "acquire_timeout=1m")).Exec("update counter set n = n")
 	require.NoError(t, err)
+	for _, line := range statusAndDoctor {
+		_, output := m.command(line)
+		assert.Regexp(t, "don't start it.*mesh handover --lost", output)
+		assert.NotContains(t, output, "Start the server")
+	}
 	m.succeeds("mesh handover --lost " + n1.Addr())
 	assert.NotContains(t, m.states(), "overtaken")
 	m.servers = m.servers[1:]

@@ -220,7 +220,7 @@ func instanceIsCutOff(t testing.TB, f *fleet) {
 	f.start(t, 0, f.job.DSN)
 	f.awaitWriter(t, f.first)
 	for _, c := range f.callsSince(time.Time{}, isFailedWrite) {
-		assert.NotContains(t, c.Err, "drop the subscription", "the server still runs")
+		assert.NotContains(t, c.Err, "only if it is lost for good", "the server still runs")
 	}
 }
 

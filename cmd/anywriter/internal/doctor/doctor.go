@@ -32,6 +32,8 @@ type examination struct {
 	writes []string
 	// hasWriter is set if a listed node is a writer.
 	hasWriter bool
+	// awaitsMember reports whether a node of a mesh may only be waiting for a server that is down.
+	awaitsMember func(status.Node) bool
 
 	mu       sync.Mutex
 	warnings []string // the driver's
@@ -53,6 +55,7 @@ func Examine(ctx context.Context, config cluster.Config, limit time.Duration) Di
 	defer cancel()
 	e.physical = sync.OnceValue(func() bool { return e.onlyPhysical(ctx, report) })
 	e.writes = report.Writes
+	e.awaitsMember = func(n status.Node) bool { return report.Placement.Elected && report.ProviderMayBeDown(n) }
 	e.hasWriter = slices.ContainsFunc(report.Nodes, func(n status.Node) bool { return n.Role == cluster.RoleWriter })
 	d := make(Diagnosis, len(report.Nodes))
 	var all sync.WaitGroup
@@ -259,7 +262,11 @@ func (e *examination) whole(r status.Report) []Finding {
 // node returns the findings about one node.
 func (e *examination) node(ctx context.Context, n status.Node) []Finding {
 	if !status.Usable(n.Stats) {
-		return []Finding{e.failure(ctx, n.Stats)}
+		f := e.failure(ctx, n.Stats)
+		if n.MayBeReplacedWriter {
+			f.Remedy = status.ReplacedWriterRemedy
+		}
+		return []Finding{f}
 	}
 	out := []Finding{{Level: OK, What: fmt.Sprintf("%s answers in %.2f ms.", n.Server(), n.RoundTripMillis)}}
 	switch {

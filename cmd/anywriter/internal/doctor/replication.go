@@ -119,13 +119,16 @@ func (e *examination) subscriptions(ctx context.Context, n status.Node) []Findin
 	if profile, _ := engine.ByName(n.Engine); profile.Quorum {
 		return nil // its subscriptions are always disabled, and only name the other nodes
 	}
-	if n.Stats.ReplicationStopped {
+	switch idle := e.count(ctx, n, idleSubscriptions); {
+	case !n.Stats.ReplicationStopped && idle == 0:
+		return nil
+	case e.awaitsMember(n):
+		return []Finding{{Level: Note, What: "Its subscription to a server that is down has stopped. Don't drop it by hand, which erases how far it has got."}}
+	case n.Stats.ReplicationStopped:
 		return []Finding{problem("Its replication has stopped: it doesn't receive the changes of another node.", remedy)}
-	}
-	if idle := e.count(ctx, n, idleSubscriptions); idle > 0 {
+	default:
 		return []Finding{warning(fmt.Sprintf("Replication has stopped for %d of its subscriptions.", idle), remedy)}
 	}
-	return nil
 }
 
 // lateKeepalives counts the session if it uses TCP, and the server's first keepalive would come after more than

@@ -187,6 +187,39 @@ func (s *Server) Unsubscribed(provider *Server, tables []string) []string {
 	return tables
 }
 
+// filledSQL returns those of some permanent tables that have pages, and so may have rows.
+const filledSQL = `select array(select oid::regclass::text from pg_class where oid::regclass::text in (select unnest($1::text[]))
+	and case when relkind = 'r' and relpersistence = 'p' then pg_relation_size(oid) > 0 end order by 1)`
+
+// Stranded returns those of the writer's tables that no server publishes, and that have rows there but have never had
+// any on a reserve. Such a table was most likely forgotten. One that is meant to be local, as for a migration tool's
+// versions, has rows on each server.
+func (m *Mesh) Stranded(ctx context.Context, writer, reserve *Server, tables []string) (stranded []string, err error) {
+	replicated := setOf(m.Replicated())
+	local := slices.DeleteFunc(slices.Clone(tables), func(name string) bool { return replicated[name] })
+	filled, err := Value[[]string](ctx, writer, filledSQL, local)
+	if err != nil || len(filled) == 0 {
+		return nil, err
+	}
+	alsoFilled, err := Value[[]string](ctx, reserve, filledSQL, filled)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(filled, func(name string) bool {
+		if slices.Contains(alsoFilled, name) {
+			return true
+		}
+		isEmpty, _ := Value[bool](ctx, writer, "select not exists (select from only "+name+")") // without the privilege, its pages count
+		return isEmpty
+	}), nil
+}
+
+// DescribeStranded says what is wrong with a table of Stranded, and what to do.
+func DescribeStranded(table string, writer, reserve *Server) string {
+	return fmt.Sprintf("%s has none of the rows that %s has in %s, which no server publishes (run anywriter doctor, or make the table UNLOGGED if its rows needn't replicate)",
+		reserve, writer, table)
+}
+
 // WhyNotFollowing says that the server has no subscription to a provider, or a disabled one. Otherwise it returns "".
 func (s *Server) WhyNotFollowing(provider *Server) string {
 	subscriptions := s.SubscriptionsTo(provider)

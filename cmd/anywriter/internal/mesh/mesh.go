@@ -112,7 +112,9 @@ func (m *Mesh) LatestMove() (latest meshrecord.Move) {
 
 // IsOvertaken reports whether a reserve may keep older rows than the writer.
 func (m *Mesh) IsOvertaken(s *Server) bool {
-	return s != m.LastWriter() && s.Report.Record.IsOvertaken(m.LatestMove())
+	writer, r := m.LastWriter(), s.Report.Record
+	hasResubscribed := r.Deserted && r.Ballot != m.Term() && writer != nil && s.SubscribesTo(writer)
+	return s != writer && (r.IsOvertaken(m.LatestMove()) || hasResubscribed)
 }
 
 // IsMember reports whether a server is more than a one-way subscriber, or a server that has yet to join.

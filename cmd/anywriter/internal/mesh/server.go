@@ -211,7 +211,8 @@ func (s *Server) UpdateRecord(ctx context.Context, change func(r *meshrecord.Rec
 		if err := change(&next); err != nil || next == s.Report.Record {
 			return err
 		}
-		next.Version, next.Serial, next.Links = meshrecord.Version, next.Serial+1, s.Report.Links
+		next.Version, next.Serial = meshrecord.Version, next.Serial+1
+		next.Links, next.FeedsHash = s.Report.Links, s.Report.FeedsHash
 		swap := meshrecord.Swap{System: s.Report.System, Old: s.Report.Stored, Next: next}
 		results, err := s.conn.PgConn().Exec(ctx, swap.SQL()).ReadAll()
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -44,8 +45,11 @@ type Finding struct {
 	isGuess bool
 }
 
-// String returns the finding in one line.
-func (f Finding) String() string { return f.Node + ": " + f.What + " " + f.Remedy }
+// Summary returns the finding in one line, without SQL.
+func (f Finding) Summary() string { return f.Node + ": " + f.What + " " + f.Remedy }
+
+// String returns the whole finding in one line.
+func (f Finding) String() string { return strings.Join(append([]string{f.Summary()}, f.SQL...), " ") }
 
 // Script returns the lines that show SQL to a person, or nil.
 func (f Finding) Script() []string { return Script(f.Node, f.SQL) }

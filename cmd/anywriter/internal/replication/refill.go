@@ -50,6 +50,11 @@ func addToSetAdvice(provider Catalog, all Catalogs, tables, sets []string) (reme
 	if !isKnown || len(sets) == 0 {
 		return remedy + ", as with pglogical's replication_set_add_table. Pass synchronize_data => true only on the writer.", nil
 	}
+	isWriter := provider.Server == writer.Server
+	if isWriter && slices.ContainsFunc(all.Members(), func(c Catalog) bool { return c.Server.IsReadOnly }) {
+		return remedy + ". The copy of their rows would fail on a read-only reserve. So first run anywriter mesh handover --keep-writable --to " +
+			writer.Server.Addr + ", which leaves the writes there, and then this command again.", nil
+	}
 	set, function := sets[0], "pglogical.replication_set_add_table"
 	if slices.Contains(sets, "default") {
 		set = "default"
@@ -57,7 +62,6 @@ func addToSetAdvice(provider Catalog, all Catalogs, tables, sets []string) (reme
 	if provider.Server.Extension() == "spock" {
 		function = "spock.repset_add_table"
 	}
-	isWriter := provider.Server == writer.Server
 	statements = []string{mayWrite}
 	for _, table := range tables {
 		statements = append(statements, fmt.Sprintf("SELECT %s(%s, %s, synchronize_data => %t);", function, mesh.Literal(set), mesh.Literal(table), isWriter))
@@ -65,5 +69,5 @@ func addToSetAdvice(provider Catalog, all Catalogs, tables, sets []string) (reme
 	if !isWriter {
 		return remedy + ", by these statements. They copy no rows, because this server isn't the writer.", statements
 	}
-	return remedy + ", by these statements, which copy the writer's rows. The reserves must be writable meanwhile. " + emptyTableAdvice, statements
+	return remedy + ", by these statements, which copy the writer's rows. " + emptyTableAdvice, statements
 }

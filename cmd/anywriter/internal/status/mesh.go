@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -84,6 +86,28 @@ func (r *Report) addRecords(records []*meshrecord.Report) {
 	if len(r.MeshWarnings) == 0 && where(func(s *meshrecord.Report) bool { return s.Record.Term > 0 }) == "" {
 		warn(where(func(*meshrecord.Report) bool { return true }),
 			"The table %s has no record on %s, so the writes can't fail over.", "Run anywriter mesh install while all servers answer.")
+	}
+}
+
+// ReplacedWriterRemedy is for a node with MayBeReplacedWriter.
+const ReplacedWriterRemedy = "If it was the writer before the last failover, don't start it: its unsent commits could overwrite newer rows. " +
+	"Run anywriter mesh handover --lost with its host, and rebuild it. If it was a reserve, start it."
+
+// markReplacedWriters sets MayBeReplacedWriter. No record says which server a failover has replaced. records is as for addRecords.
+func (r *Report) markReplacedWriters(records []*meshrecord.Report) {
+	i := slices.IndexFunc(records, func(s *meshrecord.Report) bool { return s != nil && s.IsWriter() && s.Record.Move.To == s.Record.Term })
+	if i < 0 {
+		return
+	}
+	var slots []string
+	for k, s := range records {
+		if s != nil && k != i {
+			slots = slices.AppendSeq(slots, maps.Keys(s.Slots))
+		}
+	}
+	subscribesToMissing := len(meshrecord.Unmatched(records[i].Feeds, slots)) > 0
+	for k, n := range r.Nodes {
+		r.Nodes[k].MayBeReplacedWriter = subscribesToMissing && !n.Stats.State.Serving()
 	}
 }
 

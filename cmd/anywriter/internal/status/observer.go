@@ -210,6 +210,7 @@ func (o *Observer) reportOf(ctx context.Context, stats cluster.Stats, limit time
 	r.add(r.checkSpock(records))
 	r.add(replication.CheckLinks(r.members(records)))
 	r.markIdleSlots(records)
+	r.markReplacedWriters(records)
 	tables := o.recentTables(ctx, r.cluster())
 	r.Catalogs = tables.catalogs
 	r.add(tables.findings)

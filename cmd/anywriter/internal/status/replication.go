@@ -22,7 +22,7 @@ func (f Findings) String() string {
 	var text strings.Builder
 	add := func(label string, findings []replication.Finding) {
 		for _, finding := range findings {
-			text.WriteString(Printable(label+finding.String()) + "\n")
+			text.WriteString(Printable(label+finding.Summary()) + "\n")
 			for _, line := range finding.Script() {
 				text.WriteString("    " + Printable(line) + "\n")
 			}
@@ -38,11 +38,11 @@ func (f Findings) String() string {
 // A lag is only a warning, because it may be intended or passing.
 func (r Report) Findings() Findings {
 	f := Findings{Problems: slices.Clone(r.Problems), Warnings: slices.Clone(r.Warnings)}
-	anyIsDown := slices.ContainsFunc(r.Nodes, func(n Node) bool { return !Usable(n.Stats) })
-	hasPrimary := slices.ContainsFunc(r.Nodes, func(n Node) bool { return Usable(n.Stats) && n.Role == cluster.RoleWriter })
-	providerMayBeDown := anyIsDown && (r.Placement.Elected || !hasPrimary)
 	for _, n := range r.Nodes {
-		if n.ReplicationStopped && Usable(n.Stats) && (!providerMayBeDown || n.hasIdleSlot) {
+		if n.MayBeReplacedWriter {
+			f.Warnings = append(f.Warnings, replication.Finding{Node: n.Addr, What: "It is down, and the writer still subscribes to it.", Remedy: ReplacedWriterRemedy})
+		}
+		if n.ReplicationStopped && Usable(n.Stats) && !r.ProviderMayBeDown(n) {
 			f.Problems = append(f.Problems, replication.Finding{Node: n.Addr, What: "Its replication has stopped.", Remedy: "Run anywriter doctor for the cause."})
 		} else if !n.ReplicationStopped && n.Stats.Lag >= NotableLag {
 			f.Warnings = append(f.Warnings, replication.Finding{
@@ -52,6 +52,13 @@ func (r Report) Findings() Findings {
 		}
 	}
 	return f
+}
+
+// ProviderMayBeDown reports whether a listed server that is down may be why a node's replication has stopped.
+func (r Report) ProviderMayBeDown(n Node) bool {
+	anyIsDown := slices.ContainsFunc(r.Nodes, func(n Node) bool { return !Usable(n.Stats) })
+	hasPrimary := slices.ContainsFunc(r.Nodes, func(n Node) bool { return Usable(n.Stats) && n.Role == cluster.RoleWriter })
+	return anyIsDown && (r.Placement.Elected || !hasPrimary) && !n.hasIdleSlot
 }
 
 // add also removes the lag of a node that misses changes, which would say that it is up to date.

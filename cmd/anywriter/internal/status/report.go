@@ -65,6 +65,8 @@ type Node struct {
 	Transactions   *int64 `json:"transactions"`
 
 	Stats cluster.NodeStats `json:"-"`
+	// MayBeReplacedWriter is set on a server of a mesh that is down, if the writer has got the writes by a failover.
+	MayBeReplacedWriter bool `json:"-"`
 	// hasIdleSlot is set on a mesh if a server that answers has a slot of this node, which isn't reading it.
 	hasIdleSlot bool
 }

@@ -156,6 +156,15 @@ func (c *comparison) compareLinks(ctx context.Context) error {
 	if len(tables) == 0 && len(c.schemas[c.Writer].Tables()) > 0 {
 		c.differs("subscription", "", c.Writer.Name+" publishes none of its tables", c.Writer)
 	}
+	for _, r := range c.Reserves {
+		stranded, err := c.Mesh.Stranded(ctx, c.Writer, r, c.schemas[c.Writer].Tables())
+		if err != nil {
+			return err
+		}
+		for _, table := range stranded {
+			c.differs("subscription", table, mesh.DescribeStranded(table, c.Writer, r), r, c.Writer)
+		}
+	}
 	for _, provider := range c.Mesh.Servers {
 		if provider != c.Writer && !c.Mesh.IsMember(provider) {
 			continue

@@ -56,20 +56,20 @@ func (e *election) vote(ctx context.Context) error {
 
 // agree changes a member's record to its vote.
 func (e *election) agree(s *mesh.Server, r *meshrecord.Record) error {
+	vote := meshrecord.Record{
+		Serial: r.Serial, Term: e.term, Ballot: e.ballot, Run: s.Report.Run, Move: e.move,
+		HadSubscription: true, SubscribedToAll: r.SubscribedToAll,
+	}
 	switch {
 	case r.Term > e.term, s == e.writer && e.barrier > 0 && !isSteppingDown(s):
 		return fmt.Errorf("%s has got the writes, or has restarted, during the handover", s.Name)
 	case s == e.writer && e.barrier > 0:
-		r.State, r.Barrier = meshrecord.SteppedDown, e.barrier
-	default:
-		r.State, r.Barrier = meshrecord.Reserve, 0
+		vote.State, vote.Barrier = meshrecord.SteppedDown, e.barrier
 	}
-	r.Term, r.Run, r.Move, r.Planned = e.term, s.Report.Run, e.move, false
-	r.Ballot, r.Nominee, r.Uninformed, r.Irreplaceable, r.CurrentSinceMillis = e.ballot, false, false, false, 0
-	r.Behind, r.Lacks = slices.Contains(e.overtaken, s), meshrecord.LacksNothing
-	if r.Behind {
-		r.Overtaken, r.SubscribedToAll, r.Lacks = true, false, meshrecord.LacksWriterCommits
+	if r.Overtaken || slices.Contains(e.overtaken, s) {
+		vote.Behind, vote.Overtaken, vote.SubscribedToAll, vote.Lacks = true, true, false, meshrecord.LacksWriterCommits
 	}
+	*r = vote
 	return nil
 }
 

@@ -143,7 +143,7 @@ func (d *database) survivingWriter() *mesh.Server {
 }
 
 // chooseSuccessor takes the survivor that has applied the most, and of those the first in the list.
-func (r *replacement) chooseSuccessor(ctx context.Context) error {
+func (r *replacement) chooseSuccessor(context.Context) error {
 	r.to, r.elections = "", map[*database]*election{}
 	err := r.inEachDatabase(func(d *database) error {
 		switch writer := d.survivingWriter(); {
@@ -167,7 +167,7 @@ func (r *replacement) chooseSuccessor(ctx context.Context) error {
 	for d, e := range r.elections {
 		e.successor, e.rank = d.Named(r.to), r.placeOf(r.to)
 	}
-	return cmp.Or(checkSpock(ctx, r.server(r.to)), r.checkWritesWouldStay())
+	return cmp.Or(r.databases[0].checkSpock(r.server(r.to)), r.checkWritesWouldStay())
 }
 
 // mostCurrent compares the survivors in the database of the data source name first. An overtaken one must be named by --to.

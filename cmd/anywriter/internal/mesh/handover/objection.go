@@ -12,7 +12,7 @@ import (
 )
 
 // objection returns why a server can't succeed a writer that works, or nil.
-func (d *database) objection(successor *mesh.Server) error {
+func (d *database) objection(ctx context.Context, successor *mesh.Server) error {
 	switch {
 	case !slices.Contains(d.members, successor):
 		return fmt.Errorf("no server subscribes to %s, so it hasn't joined the mesh", successor)
@@ -21,14 +21,19 @@ func (d *database) objection(successor *mesh.Server) error {
 	case len(d.StrayFeeds(successor)) < len(d.StrayFeeds(d.writer)):
 		return fmt.Errorf("%s lacks a subscription of the writer, which reads the slot %s on a server that isn't listed", successor, d.StrayFeeds(d.writer)[0])
 	}
-	if faults := append(d.schemaFaults(successor), d.linkFaults(successor)...); len(faults) > 0 {
-		const shown = 5 // anywriter mesh check names them all
-		if len(faults) > shown {
-			faults = append(faults[:shown], fmt.Sprintf("and %d more", len(faults)-shown))
-		}
-		return errors.New(strings.Join(faults, "; ") + `; see "Migrating a schema" in docs/guides/one-writer.md`)
+	faults := append(d.schemaFaults(successor), d.linkFaults(successor)...)
+	stranded, err := d.Stranded(ctx, d.writer, successor, d.schemas[d.writer.Name].Tables())
+	for _, table := range stranded {
+		faults = append(faults, mesh.DescribeStranded(table, d.writer, successor))
 	}
-	return nil
+	if err != nil || len(faults) == 0 {
+		return err
+	}
+	const shown = 5 // a message that can still be read
+	if len(faults) > shown {
+		faults = append(faults[:shown], fmt.Sprintf("and %d more, which anywriter mesh check names", len(faults)-shown))
+	}
+	return errors.New(strings.Join(faults, "; "))
 }
 
 // schemaFaults returns the differences with which the programs would fail on a successor, or its rows wouldn't fit the others.
@@ -67,19 +72,15 @@ func (d *database) linkFaults(successor *mesh.Server) (faults []string) {
 	return faults
 }
 
-// spockSQL returns why a server under Spock must not get the writes, or "".
-const spockSQL = `select case when current_setting('spock.exception_behaviour', true) <> 'sub_disable'
-	then 'may have discarded transactions, because spock.exception_behaviour isn''t sub_disable; set that on all servers, and run anywriter mesh check'
-	when current_setting('spock.readonly', true) <> 'off' then 'refuses all writes; turn spock.readonly off' else '' end`
-
-// checkSpock fails if a server's confirmed position doesn't prove that it has the writer's commits.
-func checkSpock(ctx context.Context, s *mesh.Server) error {
-	if s.Links.Extension != "spock" {
-		return nil
+// checkSpock fails if a server's confirmed position doesn't prove that it has the writer's commits, or if any
+// member refuses to change its record.
+func (d *database) checkSpock(successor *mesh.Server) error {
+	if successor.Report.DiscardsFailed {
+		return fmt.Errorf("%s may lack commits, because Spock discards a transaction that it can't apply there; "+
+			"set spock.exception_behaviour = sub_disable on all servers, and run anywriter mesh check", successor)
 	}
-	why, err := mesh.Value[string](ctx, s, spockSQL)
-	if why != "" {
-		return errors.New(s.Name + " " + why)
+	if i := slices.IndexFunc(d.members, func(s *mesh.Server) bool { return s.Report.IsSpockReadOnly }); i >= 0 {
+		return fmt.Errorf("spock.readonly is on for %s, so no writer can be recorded there; reset that setting", d.members[i])
 	}
-	return err
+	return nil
 }

@@ -126,7 +126,7 @@ func (p *planned) checkSuccessor(ctx context.Context) error {
 		if e.successor == nil {
 			return fmt.Errorf("%s hasn't joined the mesh", p.to)
 		}
-		return cmp.Or(e.objection(e.successor), checkSpock(ctx, e.successor))
+		return cmp.Or(e.objection(ctx, e.successor), e.checkSpock(e.successor))
 	})
 }
 
@@ -187,7 +187,7 @@ func (p *planned) closeWriter(ctx context.Context) error {
 	// A migration may have been among the open transactions. Its check overlaps with the rest of noticeTime.
 	err = p.inEachElection(func(e *election) error {
 		drain := func(ctx context.Context) error { return p.drain(ctx, e.writer) }
-		return firstError(ctx, drain, e.ReadLinks, e.readCatalogs, func(context.Context) error { return e.objection(e.successor) })
+		return firstError(ctx, drain, e.ReadLinks, e.readCatalogs, func(ctx context.Context) error { return e.objection(ctx, e.successor) })
 	})
 	if err != nil {
 		return err
