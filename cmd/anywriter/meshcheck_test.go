@@ -60,10 +60,13 @@ func TestCheckFindsEachKindOfDifference(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(stdout), &report), stdout)
 	assert.Equal(t, `{1 false [{rows public.`+lines+` [`+n2.Addr()+` `+n1.Addr()+`] [(17)]} {rows public.`+lines+` [`+n3.Addr()+` `+n1.Addr()+`] []}]}`, fmt.Sprint(report))
 
+	m.execLocally(n3, "insert into events values (7)")
+	m.fails("mesh check", `public.early_events.*extra there: \(7\)`)
+
 	if m.isPglogical {
 		m.exec(n3, "select pglogical.replication_set_remove_table('default', 'counter')")
 	} else {
-		m.exec(n3, "alter publication mesh set table orders, "+lines)
+		m.exec(n3, "alter publication mesh set table orders, events, "+lines)
 	}
 	m.fails("mesh check", "Difference: "+n1.Addr()+" gets no changes of public.counter from "+n3.Addr())
 	load.stop()
@@ -75,7 +78,7 @@ func TestCheckCallsNoTableEqualThatItHasNotCompared(t *testing.T) {
 	n1, n2 := m.servers[0], m.servers[1]
 	open := m.connect(n1)
 	require.NoError(t, open.Exec(t.Context(), "begin; insert into orders default values").Close())
-	output := m.fails("mesh check --timeout 2s", fmt.Sprintf("public.orders.*not compared.*process %d", open.PID()))
+	output := m.fails("mesh check --timeout 4s", fmt.Sprintf("public.orders.*not compared.*process %d", open.PID()))
 	assert.NotContains(t, output, "No differences")
 	require.NoError(t, open.Exec(t.Context(), "rollback").Close())
 

@@ -22,11 +22,13 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
-// shopSchema has a serial key, an identity, and names that need quotes.
+// shopSchema has a serial key, an identity, names that need quotes, and partitions.
 const shopSchema = `
 create table orders (id serial primary key, note text, at timestamptz default now());
 create table "Order's ""Lines""" ("the id" bigint generated always as identity primary key, code text unique);
 create table counter (id int primary key, n int not null);
+create table events (id serial primary key) partition by range (id);
+create table early_events partition of events for values from (1) to (100);
 grant all on all tables in schema public to app;
 grant all on all sequences in schema public to app`
 
@@ -56,10 +58,11 @@ func startShop(t *testing.T, size int) *shop {
 
 func (m *shop) startServer() (s *pgtest.Server) {
 	if m.isPglogical {
-		s = pgtest.StartPglogical(m.t, pgtest.Options{Settings: map[string]string{"pglogical.synchronous_commit": "off"}})
+		s = pgtest.StartPglogical(m.t, pgtest.Options{Settings: map[string]string{"pglogical.synchronous_commit": "off", "max_prepared_transactions": "2"}})
 	} else {
 		s = pgtest.Start(m.t, pgtest.Options{Settings: map[string]string{
-			"wal_level": "logical", "wal_retrieve_retry_interval": "200ms", "max_logical_replication_workers": "8", "max_worker_processes": "16",
+			"max_prepared_transactions": "2",
+			"wal_level":                 "logical", "wal_retrieve_retry_interval": "200ms", "max_logical_replication_workers": "8", "max_worker_processes": "16",
 		}})
 	}
 	runScript(m.t, s, "create role app login")

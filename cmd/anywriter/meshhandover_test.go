@@ -170,7 +170,9 @@ func TestHandoverThatDoesNotFinish(t *testing.T) {
 	assert.Equal(t, "writer, reserve, reserve", m.states(), interrupted)
 	load.awaitRequests()
 
-	m.fails("mesh handover --timeout 2s", "gave up waiting")
+	m.exec(n1, "begin; insert into events default values; prepare transaction 'undecided'")
+	m.fails("mesh handover --timeout 4s", "undone: gave up waiting for the prepared transaction")
+	m.exec(n1, "commit prepared 'undecided'")
 	assert.Equal(t, "writer, reserve, reserve", m.states())
 	load.awaitRequests()
 
@@ -216,6 +218,48 @@ func (m *shop) kill(line, text string) {
 			m.await(s, "select count(*) from pg_locks where locktype = 'advisory'", "0")
 		}
 	}
+}
+
+func TestHandoverBesideOtherKeys(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Long)
+	for _, key := range []string{"writer_order=listed", "failover_delay=0", "probe_interval=3s"} {
+		t.Run(key, func(t *testing.T) {
+			m := startShop(t, 3)
+			load := m.startCustomers(key)
+			m.succeeds("mesh handover --to "+m.servers[2].Addr(), key)
+			longtest.Elapse(t, 5*time.Second) // more than the writes need to return
+			assert.Equal(t, "reserve read-only, reserve read-only, writer", m.states())
+			m.succeeds("mesh handover --keep-writable", key)
+			assert.Equal(t, "writer, reserve read-only, reserve", m.states())
+			load.finish()
+		})
+	}
+}
+
+// Each server's slots have the name of their reader alone, so a subscription's slot doesn't name its provider.
+func TestHandoverWithEqualSlotNames(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Long)
+	m := startShop(t, 3)
+	if m.isPglogical {
+		return // it names the slots itself
+	}
+	m.succeeds("mesh check")
+	m.eachPair(func(to, from *pgtest.Server) {
+		m.exec(to, "drop subscription "+m.link(to, from), fmt.Sprintf("create subscription %s connection '%s' publication mesh with (origin = none, copy_data = false, slot_name = to%d)",
+			m.link(to, from), strings.Replace(m.dsnOf(from), "127.0.0.1", "localhost", 1), to.Port()))
+	})
+	load := m.startCustomers()
+	m.succeeds("mesh handover")
+	load.finish()
+	require.NoError(t, m.servers[1].Kill())
+	m.until("the subscriptions to notice", func() bool {
+		code, _ := m.command("mesh handover --dry-run --lost " + m.servers[1].Addr())
+		return code == exitOK
+	})
+	m.succeeds("mesh handover --lost " + m.servers[1].Addr())
+	m.servers = slices.Delete(m.servers, 1, 2)
+	load.restart()
+	load.finish()
 }
 
 // ALTER SYSTEM concerns all databases of a server, so their writes move together.

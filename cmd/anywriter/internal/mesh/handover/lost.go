@@ -220,7 +220,7 @@ func (r *replacement) lagging(d *database) []*mesh.Server {
 	if r.elections[d] == nil && !hasFailedOver {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(d.members), func(s *mesh.Server) bool {  return r.compareApplied(s, successor) == 0 })
+	return slices.DeleteFunc(slices.Clone(d.members), func(s *mesh.Server) bool { return r.compareApplied(s, successor) == 0 })
 }
 
 // describe is the dry run.
