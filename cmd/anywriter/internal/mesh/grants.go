@@ -45,6 +45,7 @@ type PrivilegeError struct {
 	Script []string
 }
 
+// Error refers to Script, which the caller must print first.
 func (*PrivilegeError) Error() string {
 	return "this role lacks privileges; use a superuser, or let one run the statements above"
 }

@@ -50,6 +50,7 @@ type UnreachableError struct {
 	Err  error
 }
 
+// Error names the server and the cause.
 func (e *UnreachableError) Error() string {
 	return fmt.Sprintf("the command needs a session on all servers, and has none on %s: %v", e.Name, e.Err)
 }
@@ -112,6 +113,7 @@ func (s *Server) Close() {
 	_ = s.conn.Close(ctx) // the socket is closed in any case
 }
 
+// String returns the server's name.
 func (s *Server) String() string { return s.Name }
 
 // named adds the server's name to an error, which may be nil.

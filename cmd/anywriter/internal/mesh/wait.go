@@ -23,6 +23,7 @@ const (
 // TimeoutError says what a command was still waiting for when its time ended.
 type TimeoutError struct{ WaitsFor string }
 
+// Error returns a clause without its subject.
 func (e *TimeoutError) Error() string { return "gave up waiting for " + e.WaitsFor }
 
 // Await polls until a function returns "" or an error. Any other result says what it waits for.

@@ -30,6 +30,7 @@ type Object struct {
 	Type, Details string
 }
 
+// String names the object for a sentence, as in "the column id of public.orders".
 func (o Object) String() string {
 	if o.Kind == Table {
 		return "the table " + o.Of
