@@ -3,7 +3,7 @@ module github.com/anywriter/anywriter/cluster/metrics/prometheus
 go 1.27.0
 
 require (
-	github.com/anywriter/anywriter v0.0.0-20270105165953-fc619d73c4d9
+	github.com/anywriter/anywriter v0.0.0-20270108191928-b0ed53f7e439
 	github.com/prometheus/client_golang v1.25.0
 	github.com/stretchr/testify v1.12.1
 )
