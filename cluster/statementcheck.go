@@ -61,7 +61,7 @@ func (k statementCheck) attempt(ctx context.Context) error {
 		return s.reportUnsent(ctx, o, err)
 	}
 	conn := s.server.conn
-	if _, accepted := conn.Stmts.Accepted(o.SQL); accepted || conn.PG.TxStatus() == 'E' {
+	if conn.Stmts.Accepted(o.SQL) || conn.PG.TxStatus() == 'E' {
 		return nil // the server checks no statement in a failed transaction
 	}
 	o.Reset()

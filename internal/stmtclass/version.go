@@ -22,8 +22,8 @@ func VersionOf(major int) Version {
 // Classify is the function [Classify] for servers of version v or later.
 func (v Version) Classify(sql string) Info { return Syntax{}.classify(sql, v) }
 
-// HoldsFor reports whether v.Classify would find the same about the text.
-func (i *Info) HoldsFor(v Version) bool { return !i.versioned || i.version == v }
+// holdsFor reports whether v.Classify would find the same about the text.
+func (i *Info) holdsFor(v Version) bool { return !i.versioned || i.version == v }
 
 // jsonSyntax returns the version from which a word before a parenthesis is SQL/JSON's syntax.
 // pg_proc doesn't list these functions, and an application can't overload them.

@@ -35,9 +35,9 @@ func TestReadsOfLaterVersions(t *testing.T) {
 		for v := range never {
 			info := v.Classify(sql)
 			assert.Equal(t, v >= since, info.Class == Read, "%s in version %d", sql, 15+v)
-			assert.True(t, info.HoldsFor(v), sql)
+			assert.True(t, info.holdsFor(v), sql)
 			if info.Class != oldest.Class {
-				assert.False(t, oldest.HoldsFor(v) || info.HoldsFor(Version15), sql)
+				assert.False(t, oldest.holdsFor(v) || info.holdsFor(Version15), sql)
 			}
 		}
 	}

@@ -5,15 +5,13 @@ import (
 	"hash/maphash"
 
 	"github.com/jackc/pgx/v5/pgconn"
-
-	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // acceptedTexts is the least-recently-used list of the texts that a connection's server has described, but
 // of which the connection keeps no statement. They have their own list so that they displace no statement.
 // The zero value keeps nothing.
 type acceptedTexts struct {
-	// byKey has an entry with only an Info for each text, under its key.
+	// byKey has an empty entry for each text, under its key.
 	byKey *Cache
 	// seeds give a hash of 128 bits. An ORM's texts are long and all new, so SHA-256 would be a large part of their cost.
 	seeds [2]maphash.Seed
@@ -45,10 +43,10 @@ func (a acceptedTexts) get(sql string) *Entry {
 	return a.byKey.Get(a.key(sql))
 }
 
-func (a acceptedTexts) add(sql string, info stmtclass.Info) {
+func (a acceptedTexts) add(sql string) {
 	if a.byKey != nil {
 		key := a.key(sql)
-		a.byKey.Put(key, &Entry{Desc: &pgconn.StatementDescription{SQL: key}, Info: info})
+		a.byKey.Put(key, &Entry{Desc: &pgconn.StatementDescription{SQL: key}})
 	}
 }
 

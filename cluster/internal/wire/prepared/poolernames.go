@@ -161,7 +161,7 @@ func (p *Preparer) share(ctx context.Context, entries []*Entry, stale []string) 
 // shareDML is share for the entries of DescribeMore, and returns what that does. It deallocates nothing,
 // because their batch may still need a statement that has just left the cache.
 func (p *Preparer) shareDML(ctx context.Context, entries []*Entry) ([]*Entry, error) {
-	dml := slices.DeleteFunc(slices.Clone(entries), func(e *Entry) bool { return !e.Info.DML })
+	dml := slices.DeleteFunc(slices.Clone(entries), func(e *Entry) bool { return !e.isDML })
 	if len(dml) == 0 {
 		return entries, nil
 	}

@@ -1,0 +1,66 @@
+package stmtclass
+
+import (
+	"hash/maphash"
+	"sync/atomic"
+)
+
+// Cache remembers the classes of up to 4,096 recent texts, so that a call can classify its statement before it looks
+// for a node. It keeps no text, only a hash of 128 bits. It is safe for concurrent use, and nil remembers nothing.
+type Cache struct {
+	seeds [2]maphash.Seed
+	// sets has a set for each remainder of a hash. Frequent texts seldom displace each other in four slots.
+	sets [1024][4]atomic.Pointer[cached]
+	// misses chooses the slot that a new text gets in a full set.
+	misses atomic.Uint32
+}
+
+// cached is immutable.
+type cached struct {
+	hash     [2]uint64
+	info     Info
+	onlySets bool
+}
+
+// NewCache returns an empty cache.
+func NewCache() *Cache {
+	return &Cache{seeds: [...]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}}
+}
+
+// Classify returns v.Classify(sql).
+func (c *Cache) Classify(v Version, sql string) Info {
+	if c == nil {
+		return v.Classify(sql)
+	}
+	return c.lookUp(v, sql).info
+}
+
+// OnlySets reports whether a text leaves nothing but settings, and the function [OnlySets] is true for it.
+func (c *Cache) OnlySets(v Version, sql string) bool {
+	if c == nil {
+		return v.Classify(sql).Dirt == DirtSetting && OnlySets(sql)
+	}
+	return c.lookUp(v, sql).onlySets
+}
+
+func (c *Cache) lookUp(v Version, sql string) *cached {
+	hash := [...]uint64{maphash.String(c.seeds[0], sql), maphash.String(c.seeds[1], sql)}
+	set := &c.sets[hash[0]%uint64(len(c.sets))]
+	slot := 0
+	for ; slot < len(set); slot++ {
+		entry := set[slot].Load()
+		if entry == nil {
+			break
+		}
+		if entry.hash == hash && entry.info.holdsFor(v) {
+			return entry
+		}
+	}
+	if slot == len(set) {
+		slot = int(c.misses.Add(1) % uint32(len(set)))
+	}
+	entry := &cached{hash: hash, info: v.Classify(sql)}
+	entry.onlySets = entry.info.Dirt == DirtSetting && OnlySets(sql)
+	set[slot].Store(entry)
+	return entry
+}
