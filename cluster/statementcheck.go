@@ -76,7 +76,6 @@ func (k statementCheck) attempt(ctx context.Context) error {
 	conn.DropOtherStatements(&o.Request)
 	entry, err := o.Describe(ctx, nil)
 	if err != nil {
-		o.Info.Dirt = 0 // it hasn't run
 		return s.failAttempt(ctx, o, err)
 	}
 	o.EndPgpoolTx(ctx, rollbackTimeout)
