@@ -44,7 +44,8 @@ func (c *Cache) OnlySets(v Version, sql string) bool {
 }
 
 func (c *Cache) lookUp(v Version, sql string) *cached {
-	hash := [...]uint64{maphash.String(c.seeds[0], sql), maphash.String(c.seeds[1], sql)}
+	// maphash.String would hash a long text in parts of 128 bytes, at twice the cost.
+	hash := [...]uint64{maphash.Comparable(c.seeds[0], sql), maphash.Comparable(c.seeds[1], sql)}
 	set := &c.sets[hash[0]%uint64(len(c.sets))]
 	slot := 0
 	for ; slot < len(set); slot++ {
