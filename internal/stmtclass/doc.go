@@ -10,4 +10,5 @@
 // cast that calls a volatile function is out of its sight. Open class.go first,
 // then lexer.go. The statements that the driver sends by itself are listed in probe.go.
 // version.go says which functions each server version has, and parameters.go what a SET changes.
+// cache.go remembers the classes of a cluster's recent texts.
 package stmtclass
