@@ -227,3 +227,21 @@ func TestFirstElectionOfTheFirstListedServerWaitsForThePresentWriter(t *testing.
 		require.False(t, s.a.record.Overtaken || s.b.record.Overtaken)
 	}
 }
+
+// The first server is writable again with a backlog, and new instances see b only just before its crash.
+func TestWithoutTheTableANewInstanceAwaitsAFormerWriterThatCrashes(t *testing.T) {
+	s := newScript(t, setup{})
+	s.a.setReadOnly(true)
+	s.writesGoTo(s.b, 2*failoverTime)
+	release := raise(&s.b.links[0].stalled)
+	s.run(time.Second)
+	s.a.setReadOnly(false)
+	s.run(2 * time.Second)
+	s.restartAll(nil, 0)
+	s.run(500 * time.Millisecond)
+	s.b.kill()
+	require.Contains(t, s.writesWait(), "b may have had the writes")
+	release()
+	s.b.start()
+	s.writesGoTo(s.a, 2*failoverTime)
+}
