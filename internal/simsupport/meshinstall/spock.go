@@ -23,7 +23,8 @@ func (in *installation) checkSpock(ctx context.Context) error {
 	if !slices.ContainsFunc(in.sessions, func(s *session) bool { return !s.Created }) {
 		return fmt.Errorf("nothing was changed: %w", refusal)
 	}
-	// With that setting, the next change of a replicated record would disable the subscriptions.
+	// The table must leave the replication sets before the operator sets sub_disable. Otherwise the next change of a
+	// record would disable the subscriptions.
 	err := in.onEach(ctx, func(ctx context.Context, s *session) error {
 		return s.exec(ctx, begin+meshrecord.LeaveSpockSetsSQL+"commit")
 	})

@@ -6,7 +6,8 @@ package election
 // again instead, they have skipped those commits, and are overtaken.
 
 // isDeserted reports whether all reserves have dropped their subscriptions to the writer, and two of them still
-// subscribe to each other. A reserve that an operator has given up while it was down still has its subscription.
+// subscribe to each other. Reserves that an operator removed while they were down don't desert the writer when they
+// return, because they still have their subscriptions to it.
 func (m mesh) isDeserted(writer *Server) bool {
 	if m.any(func(s *Server) bool { return s.subscribesTo(writer) }) || m.unknownPeers(writer) > 0 {
 		return false
@@ -27,5 +28,5 @@ func (m mesh) hasResubscribed(s *Server) bool {
 
 func whyDeserted(writer *Server) string {
 	return "the other servers have dropped their subscriptions to " + writer.Addr + ", so its commits would reach none of them; " +
-		"stop it to move the writes to them, or take them off the list"
+		"stop " + writer.Addr + " to move the writes, or take the other servers off the list"
 }

@@ -50,7 +50,8 @@ func (e *Election) whyRivalBlocks(writer, rival *Server, now time.Time) string {
 }
 
 // leaveAppointed begins the first election if the appointed writer has a listedRival, and returns why the writes wait.
-// Other instances may write on that writer. Its record stops them, so that an ordinary handover can follow.
+// Other instances may still write on the appointed server. It gets a SteppingDown record, which stops those writes and
+// begins an ordinary handover.
 func (e *Election) leaveAppointed(writer, rival *Server, now time.Time) (why string) {
 	if why = e.whyRivalBlocks(writer, rival, now); why != "" {
 		return why

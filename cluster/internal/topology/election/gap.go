@@ -21,9 +21,9 @@ func (s *Server) mayHaveGap(writer *Server) bool {
 	return s.record().SubscribedToAll && !s.subscribesTo(writer)
 }
 
-// hasGap reports whether the writer and all servers that answer have reported since mayHaveGap began to hold. An
-// earlier report of the writer may lack a new slot, or be the last of a writer that an operator has given up. An earlier
-// report of a reserve may hide that the writer is deserted.
+// hasGap confirms mayHaveGap, once the writer and all servers that answer have reported again. Older reports can mislead:
+// the writer's may lack a new slot, or be the last of a writer that an operator has given up, and a reserve's may hide
+// that the writer is deserted.
 func (m mesh) hasGap(s, writer *Server, now time.Time) bool {
 	isOutdated := func(o *Server) bool {
 		return (o == writer || o.answers(now)) && !o.last.AskedAt.After(s.unsubscribedAt)

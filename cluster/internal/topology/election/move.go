@@ -37,8 +37,8 @@ func (e *Election) whyOvertaken(candidate *Server) string {
 		"start another server or make it writable, and then rebuild " + candidate.Addr + ", or compare its rows and run anywriter mesh accept"
 }
 
-// recordMove lets each record that answers account for the latest move, or for hasResubscribed, together with the
-// change that is due anyway.
+// recordMove writes the latest move to the record of each server that answers. It marks the server as overtaken if it
+// missed that move, or if hasResubscribed holds. It adds this to any Swap that is due anyway.
 func (e *Election) recordMove(now time.Time) {
 	latest := e.mesh.latestMove()
 	for _, s := range e.mesh {

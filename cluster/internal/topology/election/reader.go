@@ -75,8 +75,8 @@ func (e *Election) guessWriter(now time.Time) *Server {
 	return nil
 }
 
-// outranksByList reports whether the list shows that a missing server can't be the writer of a mesh without records,
-// because a writable server comes before it.
+// outranksByList reports whether a server is writable and listed before a missing one, and the list decides the writer.
+// Without records, the missing server then can't be the writer.
 func (e *Election) outranksByList(s, missing *Server) bool {
 	listDecides := e.OrdersAsListed || e.RequiresFirstListed
 	return listDecides && s.TakesWrites && s.isListedBefore(missing)

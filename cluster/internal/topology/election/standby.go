@@ -26,9 +26,9 @@ func (s *Server) isContinuedBy(other *Server) bool {
 	return other != s && s.HasRecord() && other.HasRecord() && other.record().Run == s.record().Run
 }
 
-// whyPromotedTooSoon returns why the writer's promoted standby gets no writes, or "". That is so if a reserve had
-// applied more of the writer's log than the standby has. Only an instance that has seen the writer knows that, so
-// it marks the standby as overtaken. Commits that neither the standby nor a reserve has are lost by the promotion.
+// whyPromotedTooSoon returns why the writer's promoted standby gets no writes, or "". The standby gets none if a reserve
+// had applied more of the writer's log than the standby has. Only an instance that has seen the writer can tell, so it
+// marks the standby as overtaken for the others. The promotion loses the commits that only the writer had.
 func (e *Election) whyPromotedTooSoon(now time.Time) string {
 	former, promoted := e.writer, e.mesh.answeringLastWriter(now)
 	isAhead := func(reserve *Server) bool {
@@ -53,5 +53,6 @@ func (m mesh) hasOvertakenWriter(now time.Time) bool {
 }
 
 func whyOvertakenWriter(promoted *Server) string {
-	return promoted.Addr + " was promoted in the writer's place, but lacks commits that a reserve has applied; stop it, and replace it like a lost writer"
+	return promoted.Addr + " was promoted in the writer's place, but lacks commits that a reserve has applied; " +
+		"stop " + promoted.Addr + ", and follow the recipe for a lost writer"
 }

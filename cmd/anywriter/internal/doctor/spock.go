@@ -13,7 +13,7 @@ func (e *examination) replicatedRecords(ctx context.Context, n status.Node) []Fi
 	if n.Record == "" || e.count(ctx, n, readableSpockSets) == 0 || e.count(ctx, n, "select count(*) "+meshrecord.FromSpockSetsSQL) == 0 {
 		return nil
 	}
-	return []Finding{problem("The table "+meshrecord.Table+" is in a replication set. Spock takes each change of it for an exception, which disables the subscriptions to this server.",
+	return []Finding{problem("The table "+meshrecord.Table+" is in a replication set. Spock treats each change of it as an exception, which disables the subscriptions to this server.",
 		"Run anywriter mesh install as a superuser, which takes the table out of its set. Do that before you change spock.exception_behaviour.")}
 }
 
