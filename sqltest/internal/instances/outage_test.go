@@ -15,6 +15,7 @@ func TestMeshDefaults(t *testing.T) {
 	playAll(t, []scenario{
 		{name: "writer crashes and restarts by itself", play: writerRestartsByItself, isQuick: true},
 		{name: "writer is killed and started later", play: writerIsStartedLater},
+		{name: "writer is killed behind PgBouncer", play: writerIsStartedLaterBehindPgBouncer, only: withTable},
 		{name: "subscriptions disable themselves", play: subscriptionsDisableThemselves, on: subscriptions{}, only: withTable},
 		{name: "writes stay after a handover", play: writesStayAfterHandover, only: withTable},
 		{name: "all reserves leave the writer", play: reservesLeaveTheWriter, only: withTable, isQuick: true},
@@ -60,12 +61,17 @@ func writerIsStartedLater(t testing.TB, f *fleet) {
 	f.begin(t)
 	f.makeUnsentCommits(t)
 	require.NoError(t, f.first.Kill())
-	f.awaitFailedWrites(t, "the one writer: "+f.first.Addr())
+	f.awaitFailedWrites(t, "the one writer: ")
 	f.start(t, 0, f.job.DSN)
-	f.awaitFailedWrites(t, "the one writer: "+f.first.Addr())
+	f.awaitFailedWrites(t, "the one writer: ")
 	require.NoError(t, f.first.Restart())
 	f.awaitWriter(t, f.first)
 	f.requireReadsOnlyOn(t, f.first)
+}
+
+func writerIsStartedLaterBehindPgBouncer(t testing.TB, f *fleet) {
+	f.usePgBouncer(t)
+	writerIsStartedLater(t, f)
 }
 
 func subscriptionsDisableThemselves(t testing.TB, f *fleet) {

@@ -168,7 +168,11 @@ func TestWithoutTheTableTheWritesLeaveADroppedWriter(t *testing.T) {
 		s.b.leftovers.Feeds, s.c.leftovers.Feeds = []string{"outside"}, []string{"outside"}
 		s.a.kill()
 		s.unlink(s.a)
-		s.restartAll(nil, 0)
+		s.writesGoTo(s.b, 2*failoverTime)
+		s.restartAll(nil, 0) // to a new instance, that subscription may be one to a
+		require.Contains(t, s.writesWait(), "take it off the list")
+		s.restart(0, []int{1, 2})
+		s.restart(1, []int{1, 2})
 		s.writesGoTo(s.b, 2*failoverTime)
 	})
 	t.Run("one server remains", func(t *testing.T) {

@@ -113,11 +113,11 @@ func TestReversedListDoesNotMoveTheWrites(t *testing.T) {
 }
 
 func TestChangeDataCaptureIsNoSignOfADeadWritersLife(t *testing.T) {
-	s := newScript(t, withFailover)
+	s := newScript(t, withTable)
 	s.b.leftovers.Slots = map[string]meshrecord.Slot{"capture": {Active: true}}
 	s.a.kill()
 	s.restartAll(nil, 0)
-	s.writesGoTo(s.b, 2*failoverTime)
+	require.Contains(t, s.writesWait(), "a has stopped")
 }
 
 func TestEqualSlotNamesHideNoWriter(t *testing.T) {

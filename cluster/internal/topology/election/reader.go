@@ -24,6 +24,8 @@ func (e *Election) findReader(now time.Time) *Server {
 		last = e.writer
 	}
 	switch {
+	case m.hasOvertakenWriter(now) && !e.AcceptsOlderRows:
+		return nil
 	case last != nil && e.readsWaitFor(last, now), last != nil && last == m.writer() && last.answers(now):
 		return last
 	case m.any(func(s *Server) bool { return s.isUnheard(now) }):

@@ -72,9 +72,6 @@ func TestHandoverOnPgactiveWaitsForTheSlots(t *testing.T) {
 				s := newScript(t, setup{hasTable: hasTable, hidesFeeds: true})
 				s.a.leftovers.Slots = map[string]meshrecord.Slot{"capture": {Active: true}} // it never confirms
 				release := raise(counter(s.a.links[1]))
-				if name == "not connected" {
-					s.after(13*time.Second, raise(counter(s.a.links[2])))
-				}
 				s.run(time.Second)
 				s.a.setReadOnly(true)
 				require.Contains(t, s.writesWait(), "has yet to apply")
@@ -83,4 +80,14 @@ func TestHandoverOnPgactiveWaitsForTheSlots(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestWithoutTheTableSpocksWriterResumesAfterARefusedHandover(t *testing.T) {
+	s := newScript(t, setup{requiresFirstListed: true})
+	s.a.discardsFailed, s.b.discardsFailed, s.c.discardsFailed = true, true, true
+	s.run(time.Second)
+	s.a.setReadOnly(true)
+	s.writesWait()
+	s.a.setReadOnly(false)
+	s.writesGoTo(s.a, 2*failoverTime)
 }

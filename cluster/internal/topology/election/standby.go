@@ -32,7 +32,7 @@ func (s *Server) isContinuedBy(other *Server) bool {
 func (e *Election) whyPromotedTooSoon(now time.Time) string {
 	former, promoted := e.writer, e.mesh.answeringLastWriter(now)
 	isAhead := func(reserve *Server) bool {
-		return reserve.anyFeed(former, func(feed string) bool { return former.log.confirmed[feed] > promoted.last.Position })
+		return reserve.anyFeed(former, func(feed string) bool { return former.log.confirmed[feed] > promoted.log.firstPosition })
 	}
 	switch {
 	case e.mesh.hasOvertakenWriter(now):

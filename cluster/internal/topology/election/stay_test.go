@@ -245,3 +245,50 @@ func TestWithoutTheTableANewInstanceAwaitsAFormerWriterThatCrashes(t *testing.T)
 	s.b.start()
 	s.writesGoTo(s.a, 2*failoverTime)
 }
+
+// An operator frees the log that the dead writer's slots hold on the reserves. Its commits can still reach them.
+func TestDroppedSlotsGiveNoWriterUp(t *testing.T) {
+	for _, setup := range []setup{withTable, {requiresFirstListed: true}} {
+		s := newScript(t, setup)
+		s.holdBackCommits()
+		s.a.kill()
+		s.run(2 * time.Second)
+		s.b.links[0], s.c.links[0] = nil, nil
+		s.writesWait()
+		s.restartAll(nil, 0)
+		s.writesWait()
+		require.Equal(t, "a", s.instances[0].verdict.Reader)
+	}
+}
+
+func TestWithoutTheTableAnInstanceThatStartsDuringAHandoverAwaitsTheWriter(t *testing.T) {
+	s := newScript(t, setup{requiresFirstListed: true})
+	s.holdBackCommits()
+	s.a.setReadOnly(true)
+	s.run(500 * time.Millisecond)
+	s.restartAll(nil, 0)
+	require.Contains(t, s.writesWait(), "has yet to apply")
+	s.a.kill()
+	s.run(handoverWindow)
+	require.Contains(t, s.writesWait(), "a may have had the writes")
+}
+
+// A migration has created and filled a table on each server, without REFRESH PUBLICATION.
+func TestTableWithRowsThatAllSubscriptionsLackStopsAHandover(t *testing.T) {
+	s := newScript(t, withTable)
+	for _, server := range s.servers {
+		server.fixedTables = append(server.tables(), tablesRow("rows", "all", "public.notes"))
+	}
+	s.a.setReadOnly(true)
+	require.Contains(t, s.writesWait(), "lacks the published table public.notes")
+}
+
+// A server whose port is closed only to the instances may still send commits, whatever failover_delay says.
+func TestClosedPortOfAWriterThatStillReplicatesGetsTimeToApply(t *testing.T) {
+	s := newScript(t, withFailover)
+	s.cutOff(s.a)
+	for range lagTolerance / step {
+		s.b.position++
+		require.False(t, s.runUntil(step, s.hasNominee))
+	}
+}

@@ -42,6 +42,8 @@ func TestLaggingWriter(t *testing.T) {
 		reconnectDelays map[int]time.Duration
 		order           writerOrder
 		limitsLag       bool
+		// failsOver sets failover_delay=0, and makes listed the default order.
+		failsOver bool
 		// servers is 3 by default.
 		servers int
 		// newAt is when the new instance starts. unused is when the sleeping one makes no call.
@@ -51,39 +53,39 @@ func TestLaggingWriter(t *testing.T) {
 		writers map[period]int
 	}{
 		"the backlog shrinks for 45 s": {
-			incidents: catchingUpIn(45 * s), newAt: 20 * s,
+			failsOver: true, incidents: catchingUpIn(45 * s), newAt: 20 * s,
 			writers: map[period]int{{movedAt, 88 * s}: 1, {95 * s, 100 * s}: 0},
 		},
 		"a pool sleeps through the outage": {
-			incidents: catchingUpIn(20 * s), newAt: 20 * s, unused: period{4 * s, 50 * s},
+			failsOver: true, incidents: catchingUpIn(20 * s), newAt: 20 * s, unused: period{4 * s, 50 * s},
 			writers: map[period]int{{movedAt, 63 * s}: 1, {70 * s, 75 * s}: 0},
 		},
 		"an instance starts while the backlog shrinks": {
-			incidents: catchingUpIn(20 * s), newAt: 50 * s,
+			failsOver: true, incidents: catchingUpIn(20 * s), newAt: 50 * s,
 			writers: map[period]int{{movedAt, 63 * s}: 1, {70 * s, 75 * s}: 0},
 		},
 		"an instance starts while the backlog shrinks, with writer_order=uptime": {
-			incidents: catchingUpIn(20 * s), order: uptimeOrder, newAt: 50 * s,
+			failsOver: true, incidents: catchingUpIn(20 * s), order: uptimeOrder, newAt: 50 * s,
 			writers: map[period]int{{movedAt, 75 * s}: 1},
 		},
 		"a steady lag of 1 s": {
-			incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(s)}, newAt: 50 * s,
+			failsOver: true, incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(s)}, newAt: 50 * s,
 			writers: map[period]int{{movedAt, 45 * s}: 1, {55 * s, 60 * s}: 0},
 		},
 		"a steady lag of 2 s": {
-			incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(2 * s)}, newAt: 107 * s,
+			failsOver: true, incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(2 * s)}, newAt: 107 * s,
 			writers: map[period]int{{movedAt, 115 * s}: 1},
 		},
 		"a steady lag of 10 s": {
-			incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(10 * s)}, newAt: 107 * s,
+			failsOver: true, incidents: []incident{outage}, lags: map[int]lagScript{0: growingTo(10 * s)}, newAt: 107 * s,
 			writers: map[period]int{{movedAt, 125 * s}: 1},
 		},
 		"the subscriptions of a restarted writer don't start": {
-			incidents: []incident{outage}, lags: map[int]lagScript{0: stopped}, newAt: 107 * s,
+			failsOver: true, incidents: []incident{outage}, lags: map[int]lagScript{0: stopped}, newAt: 107 * s,
 			writers: map[period]int{{movedAt, 115 * s}: 1},
 		},
 		"the writer returns with writer_order=uptime": {
-			incidents: []incident{sharedIncident(0, "is killed", period{5 * s, 10 * s})}, order: uptimeOrder, newAt: 11 * s,
+			failsOver: true, incidents: []incident{sharedIncident(0, "is killed", period{5 * s, 10 * s})}, order: uptimeOrder, newAt: 11 * s,
 			writers: map[period]int{{0, 5 * s}: 0, {movedAt, 20 * s}: 1},
 		},
 		"a node in reserve restarts with max_lag": {
@@ -124,7 +126,7 @@ func TestLaggingWriter(t *testing.T) {
 				seed: 1, replication: pglogicalMesh, byIdentity: servers, byUptime: servers, incidents: c.incidents, lags: c.lags,
 				order: cmp.Or(c.order, identityOrder), failoverDelay: defaultFailoverDelay, limitsLag: c.limitsLag, reconnectDelays: c.reconnectDelays,
 			}
-			if len(c.incidents) > 0 && c.incidents[0].server == 0 { // the writes must leave db0, and may return
+			if c.failsOver {
 				mesh.order, mesh.failoverDelay = cmp.Or(c.order, listedOrder), 0
 			}
 			for p := range c.writers {
