@@ -12,7 +12,7 @@ import (
 	"github.com/anywriter/anywriter/internal/meshrecord"
 )
 
-// MeshWarning is a reason why a mesh has no failover. Both fields are sentences.
+// MeshWarning is a reason why a mesh's writes can't move. Both fields are sentences.
 type MeshWarning struct {
 	What   string `json:"what"`
 	Remedy string `json:"remedy"`
@@ -41,7 +41,7 @@ func (o *Observer) readRecord(ctx context.Context, n *Node) *meshrecord.Report {
 	return &report
 }
 
-// addRecords shows the nodes' records, and warns of what prevents a failover. records has an entry for
+// addRecords shows the nodes' records, and warns of what keeps the writes from moving. records has an entry for
 // each node, which may be nil.
 func (r *Report) addRecords(records []*meshrecord.Report) {
 	where := func(holds func(*meshrecord.Report) bool) string {
@@ -65,7 +65,7 @@ func (r *Report) addRecords(records []*meshrecord.Report) {
 	}
 	const install = "Run anywriter mesh install --grant ROLE, with the role of your programs."
 	warn(where(func(s *meshrecord.Report) bool { return s.Access == meshrecord.Absent }),
-		"The table %s is missing on %s, so the writes can't fail over.", install)
+		"The table %s is missing on %s, so nothing records the writer, and anywriter mesh handover can't move the writes.", install)
 	warn(where(func(s *meshrecord.Report) bool { return s.Access == meshrecord.Hidden }),
 		"This role may not read the table %s on %s, so it can't follow the writer.", install)
 	warn(where(func(s *meshrecord.Report) bool { return s.Access == meshrecord.Readable }),
@@ -80,12 +80,12 @@ func (r *Report) addRecords(records []*meshrecord.Report) {
 		warn(where(func(s *meshrecord.Report) bool {
 			return s.Record.Lacks != meshrecord.LacksNothing && !s.Record.Overtaken
 		}),
-			"The table %s says that %s may lack commits, and no other reserve answers, so the writes can't fail over.",
+			"The table %s says that %s may lack commits, and no other reserve answers, so the writes can't move.",
 			"Let the subscriptions catch up, and check that all servers have the same schema.")
 	}
 	if len(r.MeshWarnings) == 0 && where(func(s *meshrecord.Report) bool { return s.Record.Term > 0 }) == "" {
 		warn(where(func(*meshrecord.Report) bool { return true }),
-			"The table %s has no record on %s, so the writes can't fail over.", "Run anywriter mesh install while all servers answer.")
+			"The table %s has no record on %s, so nothing records the writer.", "Run anywriter mesh install while all servers answer.")
 	}
 }
 
