@@ -191,24 +191,35 @@ func TestHandoverThatDoesNotFinish(t *testing.T) {
 	load.finish()
 }
 
-// fatalOutput ends the goroutine of its command at a line that has a text.
-type fatalOutput struct {
+// watchedOutput calls then on its command's goroutine, at the first line that has a text.
+type watchedOutput struct {
 	strings.Builder
 	text string
+	then func()
 }
 
-func (o *fatalOutput) Write(p []byte) (int, error) {
+func (o *watchedOutput) Write(p []byte) (int, error) {
+	isFirst := !strings.Contains(o.String(), o.text)
 	o.Builder.Write(p)
-	if strings.Contains(string(p), o.text) {
-		runtime.Goexit()
+	if isFirst && strings.Contains(string(p), o.text) {
+		o.then()
 	}
 	return len(p), nil
+}
+
+// failsAfter holds a command up at a line that has a text, until meanwhile returns. The command must then fail.
+func (m *shop) failsAfter(line, text string, meanwhile func()) string {
+	m.t.Helper()
+	output := &watchedOutput{text: text, then: meanwhile}
+	require.Equal(m.t, exitFailed, run(m.t.Context(), append(strings.Fields(line), m.dsn()), output, output), output)
+	require.Contains(m.t, output.String(), text)
+	return output.String()
 }
 
 // kill has the effect of kill -9 on a command that has just printed a text: it takes no further step, and its sessions end.
 func (m *shop) kill(line, text string) {
 	m.t.Helper()
-	output := &fatalOutput{text: text}
+	output := &watchedOutput{text: text, then: runtime.Goexit}
 	var process sync.WaitGroup
 	process.Go(func() { run(m.t.Context(), append(strings.Fields(line), m.dsn()), output, output) }) // ends at the text, or with the command
 	process.Wait()
@@ -321,6 +332,25 @@ func TestHandoverFromALostWriter(t *testing.T) {
 	assert.Contains(t, m.succeeds("mesh accept"), n2.Addr()+": accepted")
 	m.succeeds("mesh handover")
 	m.succeeds("mesh check")
+}
+
+func TestHandoverFromALostWriterIsUndoneIfAnotherReserveGetsAhead(t *testing.T) {
+	m := startShop(t, 3)
+	n1, n2, n3 := m.servers[0], m.servers[1], m.servers[2]
+	m.alter(n3, n1, "disable")
+	m.await(n1, "select count(*) from pg_replication_slots where not active", "1")
+	m.exec(n1, "insert into orders default values")
+	m.await(n2, "select count(*) from orders", "1")
+	require.NoError(t, n1.Kill())
+	origin := "select 'pg_' || oid from pg_subscription where subname = "
+	if m.isPglogical {
+		origin = "select sub_slot_name from pglogical.subscription where sub_name = "
+	}
+	output := m.failsAfter("mesh handover --lost "+n1.Addr()+" --to "+n2.Addr(), "is read-only", func() {
+		m.exec(n3, "select pg_replication_origin_advance(("+origin+"'"+m.link(n3, n1)+"'), 'FF/0')") // as if it had applied a backlog
+	})
+	assert.Contains(t, output, "undone: "+n3.Addr()+" has applied more")
+	assert.Equal(t, "down, reserve, reserve", m.states())
 }
 
 // The writer is silent, as after a loss of power. A new server then takes its place, as the guide says.

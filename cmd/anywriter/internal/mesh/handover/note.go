@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/mesh"
@@ -83,8 +82,13 @@ func (op *operation) writeNotes(ctx context.Context, remainsOf map[*mesh.Server]
 func (op *operation) clearNotes(ctx context.Context) error {
 	var servers, successors []*mesh.Server
 	for _, d := range op.databases {
-		servers = append(servers, slices.DeleteFunc(slices.Clone(d.members), func(s *mesh.Server) bool { return s.Name == op.to })...)
-		successors = append(successors, d.Named(op.to))
+		for _, s := range d.members {
+			if s.Name == op.to {
+				successors = append(successors, s)
+			} else {
+				servers = append(servers, s)
+			}
+		}
 	}
 	for _, s := range append(servers, successors...) {
 		if err := s.Change(ctx, "comment on table "+meshrecord.Table+" is null"); err != nil {
