@@ -399,6 +399,10 @@ func TestHandoverRemovesALostReserve(t *testing.T) {
 	m := startShop(t, 3)
 	load := m.startCustomers()
 	require.NoError(t, m.servers[1].Kill())
+	// A list without the writer must not make the last reserve a second one.
+	reserves := *m
+	reserves.servers = m.servers[1:]
+	reserves.fails("mesh handover --lost "+m.servers[1].Addr(), "nothing was changed.*list all servers")
 	m.succeeds("mesh handover --lost " + m.servers[1].Addr())
 	assert.Equal(t, "writer, down, reserve", m.states())
 	m.servers = slices.Delete(m.servers, 1, 2)

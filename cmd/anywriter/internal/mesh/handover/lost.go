@@ -114,7 +114,10 @@ func (r *replacement) findRemains(ctx context.Context) error {
 		}
 		return cmp.Or(err, grants.Need(ctx, s, dropsLinks, mesh.Executes("pg_show_replication_origin_status")))
 	})
-	return cmp.Or(err, grants.Err())
+	if err = cmp.Or(err, grants.Err()); err != nil {
+		return err
+	}
+	return r.inEachDatabase(func(d *database) error { return d.checkSurvivorsListed(ctx, r.remains) })
 }
 
 func (r *replacement) readApplied(ctx context.Context) error {

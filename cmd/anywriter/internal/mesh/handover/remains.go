@@ -46,9 +46,7 @@ func (d *database) findRemains(ctx context.Context, s *mesh.Server, lost string)
 		}
 		isConnected = isConnected || hasWorker
 	}
-	unread := slices.DeleteFunc(d.UnreadSlots(s), func(name string) bool {
-		return !slices.Contains([]string{"pgoutput", "pglogical_output", "spock_output"}, s.Links.Slots[name].Plugin)
-	})
+	unread := d.slotsOfUnlisted(s)
 	dead, err := deadSlots(ctx, s, unread)
 	switch {
 	case isConnected && len(unread) > 0 && len(dead) == 0:
@@ -59,6 +57,39 @@ func (d *database) findRemains(ctx context.Context, s *mesh.Server, lost string)
 		r.DoubtfulSlots = dead
 	}
 	return r, err
+}
+
+// slotsOfUnlisted returns those of a survivor's slots that may belong to subscriptions of servers which aren't listed.
+func (d *database) slotsOfUnlisted(s *mesh.Server) []string {
+	return slices.DeleteFunc(d.UnreadSlots(s), func(name string) bool {
+		return !slices.Contains([]string{"pgoutput", "pglogical_output", "spock_output"}, s.Links.Slots[name].Plugin)
+	})
+}
+
+// checkSurvivorsListed fails if each survivor replicates both ways with a running server that isn't listed. That
+// server may be the writer, or have the most commits. Unlike CheckComplete, it allows for a second lost server.
+func (d *database) checkSurvivorsListed(ctx context.Context, remainsOf map[*mesh.Server]remains) error {
+	var slot string
+	for _, s := range d.members {
+		r, strayFeeds := remainsOf[s], d.StrayFeeds(s)
+		readsUnlisted := false
+		for _, sub := range s.Links.Subscriptions {
+			if slices.Contains(strayFeeds, sub.Slot) && !slices.Contains(r.Subscriptions, sub.Name) {
+				isConnected, err := hasWorker(ctx, s, sub)
+				if err != nil {
+					return err
+				}
+				readsUnlisted = readsUnlisted || isConnected
+			}
+		}
+		dead := slices.Concat(r.Slots, r.DoubtfulSlots)
+		live := slices.DeleteFunc(d.slotsOfUnlisted(s), func(name string) bool { return slices.Contains(dead, name) })
+		if !readsUnlisted || len(live) == 0 {
+			return nil
+		}
+		slot = live[0] + " on " + s.Name
+	}
+	return fmt.Errorf("the mesh has a running server that isn't listed, which reads the slot %s; list all servers of the mesh", slot)
 }
 
 // subscriptionsToLost goes by the address in a subscription. If none has the lost server's, as when the servers
