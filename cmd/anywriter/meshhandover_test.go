@@ -282,7 +282,8 @@ func TestHandoverOfTwoDatabases(t *testing.T) {
 	other := &shop{t: t, servers: m.servers, isPglogical: m.isPglogical, database: "other"}
 	other.setUp()
 	load := other.startCustomers()
-	m.succeeds("mesh handover")
+	// A second command has read the records before the handover, and gets its lock after it.
+	m.failsAfter("mesh handover --to "+m.servers[0].Addr(), "is a mesh too", func() { m.succeeds("mesh handover") })
 	assert.Equal(t, "reserve read-only, writer", other.states())
 	load.finish()
 }

@@ -100,13 +100,13 @@ func (d *database) needPrivileges(ctx context.Context, grants *mesh.Grants) erro
 	return nil
 }
 
-// checkWriterHasStayed fails if the instances have elected another writer since the command began.
+// checkWriterHasStayed fails if another writer has been recorded since the command began.
 func (d *database) checkWriterHasStayed(ctx context.Context) error {
 	if err := d.Refresh(ctx); err != nil {
 		return err
 	}
 	if d.LastWriter() != d.writer {
-		return errors.New("the programs have moved the writes meanwhile; run the command again")
+		return errors.New("the writes have moved meanwhile; run the command again")
 	}
 	return nil
 }

@@ -86,7 +86,8 @@ func (op *operation) open(ctx context.Context) error {
 	var grants mesh.Grants
 	err := op.inEachDatabase(func(d *database) error {
 		needPrivileges := func(ctx context.Context) error { return d.needPrivileges(ctx, &grants) }
-		return firstError(ctx, d.checkTable, d.lock, d.readNotes, d.readCatalogs, d.checkOverrides, needPrivileges)
+		// Another handover may have ended between the reading of the records and the lock.
+		return firstError(ctx, d.checkTable, d.lock, d.checkWriterHasStayed, d.readNotes, d.readCatalogs, d.checkOverrides, needPrivileges)
 	})
 	if err = cmp.Or(err, grants.Err()); err != nil {
 		return err
