@@ -43,11 +43,13 @@ func TestHandoverAdvancesSequences(t *testing.T) {
 	n1, n2 := m.servers[0], m.servers[1]
 	for i, s := range m.servers {
 		m.exec(s, `create sequence unused; create sequence restarted; create sequence falling increment -1; create sequence ahead;
+			create sequence blocks increment 50;
 			alter sequence orders_id_seq increment 50`,
 			fmt.Sprintf("create sequence offsets increment 10; alter sequence offsets restart %d", i+1),
 			fmt.Sprintf("create sequence ranges minvalue %d maxvalue %d", 1000-i*1000+1, 2000-i*1000))
 	}
 	m.exec(n2, "select setval('ahead', 900)")
+	m.exec(n1, "select setval('blocks', 1234)") // as for Hibernate: no column's default names it
 	// The imported orders leave the writer's sequence with another remainder than the reserve's, but that is no offset.
 	m.exec(n1, `insert into orders (id) select generate_series(1, 1234); select setval('orders_id_seq', 1234); alter sequence restarted restart 500;
 		insert into "Order's ""Lines""" (code) values ('a'), ('b');
@@ -59,8 +61,8 @@ func TestHandoverAdvancesSequences(t *testing.T) {
 
 	m.succeeds("mesh handover") // no program runs
 	assert.Equal(t, "reserve read-only, writer", m.states())
-	assert.Equal(t, "1 500 -8 901 2 1 1301", m.exec(n2, `select concat_ws(' ', nextval('unused'), nextval('restarted'), nextval('falling'),
-		nextval('ahead'), nextval('offsets'), nextval('ranges'), nextval('orders_id_seq'))`))
+	assert.Equal(t, "1 500 -8 901 72 1 1301 1301", m.exec(n2, `select concat_ws(' ', nextval('unused'), nextval('restarted'), nextval('falling'),
+		nextval('ahead'), nextval('offsets'), nextval('ranges'), nextval('orders_id_seq'), nextval('blocks'))`))
 	assert.Equal(t, "3", m.exec(n2, `insert into "Order's ""Lines""" (code) values ('c') returning "the id"`))
 	assert.Contains(t, m.succeeds("mesh handover --to "+n2.Addr()), "is the writer already")
 	m.succeeds("mesh check")

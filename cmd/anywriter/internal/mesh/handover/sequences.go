@@ -76,17 +76,18 @@ func (d *database) followWriter(ctx context.Context, successor *mesh.Server) (pl
 	return plan, nil
 }
 
-// follow leaves a separate sequence alone, unless rows have its next values. That happens if the rows are older
-// than the offsets, or if a setval has given the writer's sequence an offset by accident.
+// follow returns the state of a successor's sequence after a handover. A sequence with its own range stays there,
+// and moves only if rows have its next values. A sequence with its own offset keeps it, but passes the writer's value:
+// a setval gives a sequence with INCREMENT 50 an offset by accident, and Hibernate uses the values in between.
 func follow(ctx context.Context, successor *mesh.Server, own, writers sequence.Sequence) (sequence.State, error) {
 	if !sequence.AreSeparate(own, writers) {
 		return own.Follow(writers)
 	}
 	taken, err := own.FirstTaken(ctx, successor.Query)
-	if taken == nil {
-		return own.State, err
+	if taken != nil {
+		own.State, err = passColumns(ctx, successor, own, []sequence.Sequence{writers})
 	}
-	if own.State, err = passColumns(ctx, successor, own, []sequence.Sequence{writers}); err != nil || sequence.HaveSeparateRanges(own, writers) {
+	if err != nil || own.Cycles || sequence.HaveSeparateRanges(own, writers) {
 		return own.State, err
 	}
 	return own.Pass(writers.Last)
