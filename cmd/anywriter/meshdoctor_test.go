@@ -31,6 +31,7 @@ func TestDoctorSeparatesSequences(t *testing.T) {
 	n2, n3 := m.servers[1], m.servers[2]
 	for _, s := range m.servers {
 		m.exec(s, "create schema local; create table local.versions (id serial primary key)") // the role app can't read its sequence
+		m.exec(s, "alter sequence orders_id_seq as bigint")                                   // wider than its column, as after a plain CREATE SEQUENCE
 	}
 	load := m.startCustomers()
 	assert.Regexp(t, "note .*public.orders_id_seq.*\n.*anywriter mesh handover", m.succeeds(patientDoctor, "user=app"))

@@ -35,6 +35,11 @@ func SeparateSQL(copies []Sequence) []string {
 		used = slices.MaxFunc([]*big.Int{used, along(s.Last)}, (*big.Int).Cmp)
 		end = slices.MaxFunc([]*big.Int{end, along(s.Min), along(s.Max)}, (*big.Int).Cmp)
 	}
+	for _, c := range writer.Columns {
+		if c.Max != 0 { // a plain CREATE SEQUENCE makes a bigint, also for an integer column
+			end = slices.MinFunc([]*big.Int{end, big.NewInt(c.Max)}, (*big.Int).Cmp)
+		}
+	}
 	size := new(big.Int).Sub(end, used)
 	size.Div(size, big.NewInt(int64(len(copies))))
 	size = slices.MinFunc([]*big.Int{size, big.NewInt(widestRange)}, (*big.Int).Cmp)

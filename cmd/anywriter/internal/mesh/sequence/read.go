@@ -36,7 +36,8 @@ const definitionsSQL = `with uses (seqrelid, attrelid, attnum) as (
 		union select refobjid, adrelid, adnum from pg_catalog.pg_depend join pg_catalog.pg_attrdef d on d.oid = objid
 		where classid = 'pg_catalog.pg_attrdef'::pg_catalog.regclass and refclassid = 'pg_catalog.pg_class'::pg_catalog.regclass
 		and pg_catalog.pg_get_expr(adbin, adrelid) = pg_catalog.format('nextval(%L::regclass)', refobjid::pg_catalog.regclass)),
-	columns as (select seqrelid, pg_catalog.json_agg(pg_catalog.json_build_object('table', pg_catalog.format('%I.%I', nspname, relname), 'name', pg_catalog.quote_ident(attname))) as list
+	columns as (select seqrelid, pg_catalog.json_agg(pg_catalog.json_build_object('table', pg_catalog.format('%I.%I', nspname, relname), 'name', pg_catalog.quote_ident(attname),
+			'max', case atttypid when 21 then 32767 when 23 then 2147483647 end)) as list
 		from uses join pg_catalog.pg_attribute using (attrelid, attnum) join pg_catalog.pg_class c on c.oid = attrelid join pg_catalog.pg_namespace n on n.oid = relnamespace
 		where atttypid in (20, 21, 23, 1700) and relkind in ('r', 'p') and relpersistence <> 't' and not relispartition group by seqrelid)
 	select coalesce(pg_catalog.json_object_agg(name, pg_catalog.json_build_object('name', name, 'type', pg_catalog.format_type(seqtypid, null), 'start', seqstart,

@@ -18,7 +18,11 @@ type Sequence struct {
 }
 
 // Column is a column of a table.
-type Column struct{ Table, Name string }
+type Column struct {
+	Table, Name string
+	// Max is the largest value of the column's type, if that is smaller than bigint's. Otherwise it is 0.
+	Max int64
+}
 
 // State is a sequence's last_value and is_called.
 type State struct {
