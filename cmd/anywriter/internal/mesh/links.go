@@ -30,7 +30,8 @@ type Subscription struct {
 	IsEnabled    bool
 	// Publications has the publications or replication sets that it reads.
 	Publications []string
-	// Ready has the tables whose initial copy has ended. An extension instead tells those whose copy hasn't, in Uncopied.
+	// Ready has the tables whose initial copy has ended, and is empty for an extension's subscription. That has
+	// Uncopied instead, the tables whose copy hasn't ended.
 	Ready, Uncopied []string
 	// ID is the subscription's ID in its catalog.
 	ID int64

@@ -13,7 +13,7 @@ import (
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
-// lockRest is how many times longer than an attempt the writes get a table for themselves, after that attempt has failed.
+// lockRest is the pause after a failed attempt to lock a table, in multiples of the lock's timeout. The writes catch up meanwhile.
 const lockRest = 4
 
 // snapshotter gives all servers snapshots in which a table has the same commits. It holds up the table's writes

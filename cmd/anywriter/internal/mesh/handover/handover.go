@@ -33,7 +33,8 @@ type Config struct {
 	Write func(context.Context, []mesh.Address) error
 }
 
-// operation is what both kinds of handover share. It names servers, because each has a session for each database.
+// operation is what both kinds of handover share. It refers to servers by name, because a *mesh.Server is a
+// session in only one database.
 type operation struct {
 	Config
 	// databases has that of the data source name first.
@@ -263,7 +264,7 @@ func (op *operation) confirm(ctx context.Context, d *database) error {
 	return nil
 }
 
-// describeResult ends a dry run. closesReserves is set if a run would call that function.
+// describeResult ends a dry run. closesReserves is set if a real run would make the reserves read-only.
 func (op *operation) describeResult(closesReserves bool) {
 	for _, s := range op.members() {
 		switch {

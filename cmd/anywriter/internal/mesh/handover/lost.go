@@ -215,8 +215,8 @@ func (r *replacement) compareApplied(a, b *mesh.Server) int {
 	return cmp.Or(cmp.Compare(r.applied[a], r.applied[b]), cmp.Compare(tables(a), tables(b)))
 }
 
-// lagging returns the survivors that don't have the successor's commits of the lost server. They don't matter if
-// that server was a reserve, or if an earlier run has compared them and then dropped a subscription.
+// lagging returns the survivors that have applied fewer or more commits of the lost server than the successor. It returns
+// nil if the lost server was a reserve, or if an earlier run has compared the survivors and may have dropped a subscription.
 func (r *replacement) lagging(d *database) []*mesh.Server {
 	successor := d.Named(r.to)
 	hasFailedOver := d.LatestMove().To == d.Term() && d.notes[r.to].Lost == ""

@@ -97,7 +97,7 @@ func (p *planned) findWriter(context.Context) error {
 	})
 }
 
-// chooseSuccessor takes the first reserve of the list against which nothing speaks, unless one is named.
+// chooseSuccessor takes the first listed reserve that checkSuccessor accepts, unless --to names one.
 func (p *planned) chooseSuccessor(ctx context.Context) error {
 	candidates := []string{p.to}
 	if p.to == "" {
@@ -184,7 +184,7 @@ func (p *planned) closeWriter(ctx context.Context) error {
 		return err
 	}
 	p.Progress("%s is read-only", p.from)
-	// A migration may have been among the open transactions. Its check overlaps with the rest of noticeTime.
+	// A migration may have been among the open transactions. So compare the schemas again, while noticeTime passes.
 	err = p.inEachElection(func(e *election) error {
 		drain := func(ctx context.Context) error { return p.drain(ctx, e.writer) }
 		return firstError(ctx, drain, e.ReadLinks, e.readCatalogs, func(ctx context.Context) error { return e.objection(ctx, e.successor) })
@@ -262,7 +262,7 @@ func (p *planned) prepareSuccessor(ctx context.Context) error {
 	})
 }
 
-// record also serves a writer that is its own successor, and may have stepped down for another.
+// record records the successor. Where it is the writer already, record cancels any stepping down that a killed run has left.
 func (p *planned) record(ctx context.Context) error {
 	return p.inEachDatabase(func(d *database) error {
 		e := p.elections[d]

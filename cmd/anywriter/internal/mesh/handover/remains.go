@@ -22,7 +22,8 @@ type remains struct {
 	// Subscriptions has those to the lost server, and Slots those that it has read.
 	Subscriptions []string `json:"subscriptions,omitempty"`
 	Slots         []string `json:"slots,omitempty"`
-	// DoubtfulSlots has the slots of which any may be the lost server's, but not all. They are left to the operator.
+	// DoubtfulSlots has the slots without a live reader, if the lost server's can't be told from the others.
+	// The operator must drop the right ones.
 	DoubtfulSlots []string `json:"doubtful_slots,omitempty"`
 }
 
