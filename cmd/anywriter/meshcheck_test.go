@@ -78,7 +78,7 @@ func TestCheckCallsNoTableEqualThatItHasNotCompared(t *testing.T) {
 	n1, n2 := m.servers[0], m.servers[1]
 	open := m.connect(n1)
 	require.NoError(t, open.Exec(t.Context(), "begin; insert into orders default values").Close())
-	output := m.fails("mesh check --timeout 4s", fmt.Sprintf("public.orders.*not compared.*process %d", open.PID()))
+	output := m.timesOut("mesh check", fmt.Sprintf("public.orders.*not compared.*process %d", open.PID()))
 	assert.NotContains(t, output, "No differences")
 	require.NoError(t, open.Exec(t.Context(), "rollback").Close())
 

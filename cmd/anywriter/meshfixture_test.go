@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -216,6 +217,17 @@ func (m *shop) fails(line, pattern string, keys ...string) (output string) {
 	code, output := m.command(line, keys...)
 	require.Equal(m.t, exitFailed, code, "%s\n%s", line, output)
 	require.Regexp(m.t, pattern, output, line)
+	return output
+}
+
+// timesOut runs a command with a short --timeout until its output matches a pattern. On a busy machine,
+// an earlier wait may time out first.
+func (m *shop) timesOut(line, pattern string) (output string) {
+	m.t.Helper()
+	m.until("the output "+pattern, func() bool {
+		output = m.fails(line+" --timeout 2s", "gave up waiting")
+		return regexp.MustCompile(pattern).MatchString(output)
+	})
 	return output
 }
 

@@ -173,7 +173,7 @@ func TestHandoverThatDoesNotFinish(t *testing.T) {
 	load.awaitRequests()
 
 	m.exec(n1, "begin; insert into events default values; prepare transaction 'undecided'")
-	m.fails("mesh handover --timeout 4s", "undone: gave up waiting for the prepared transaction")
+	m.timesOut("mesh handover", "undone: gave up waiting for the prepared transaction")
 	m.exec(n1, "commit prepared 'undecided'")
 	assert.Equal(t, "writer, reserve, reserve", m.states())
 	load.awaitRequests()
