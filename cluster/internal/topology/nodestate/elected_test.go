@@ -77,6 +77,12 @@ func TestRankFollowsTheElection(t *testing.T) {
 	}
 }
 
+func TestReadOnlyMeshTakesNoWorkThatMayOverrideItsDefault(t *testing.T) {
+	c := clusterOf(t, "R R", Policy{Engine: "mesh", DeclaresMesh: true, Elected: Elected{Writer: "b", Reader: "b"}})
+	require.Empty(t, usable(c, Request{Access: ReadWrite, Scope: OneWriter}))
+	require.Equal(t, "[b]", usable(c, Request{Access: MayWrite, Scope: OneWriter}))
+}
+
 // A restored dump has the extension, but no subscription.
 func TestFirstHostWithoutLinksWaitsForTheOthers(t *testing.T) {
 	for engine, want := range map[string]string{"pglogical": "", "multimaster": "a"} {
