@@ -73,7 +73,7 @@ func acceptIfEqual(ctx context.Context, c check.Config, reserve *mesh.Server, st
 		return err
 	}
 	if printComparison(stdout, report); !report.Equal {
-		return fmt.Errorf("%s differs from the writer, or couldn't be compared, so it stays overtaken; repair or rebuild it", reserve.Name)
+		return fmt.Errorf("%s differs from the writer, or couldn't be compared, so it stays overtaken; rebuild it if it differs", reserve.Name)
 	}
 	err = reserve.UpdateRecord(ctx, func(r *meshrecord.Record) error {
 		if r.Move.To > move.To {

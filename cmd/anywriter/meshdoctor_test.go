@@ -52,6 +52,18 @@ func TestDoctorSeparatesSequences(t *testing.T) {
 	m.succeeds(patientDoctor, "failover_delay=0")
 }
 
+// The reserve stands for a server that was rebuilt after the others had got their ranges.
+func TestDoctorFindsASequenceBehindItsRows(t *testing.T) {
+	m := startShop(t, 2)
+	writer, reserve := m.servers[0], m.servers[1]
+	m.exec(writer, "insert into orders (id) values (1), (2)", "alter sequence orders_id_seq minvalue 700000000 start 700000000 restart")
+	m.await(reserve, "select count(*) from orders", "2")
+	output := m.fails(patientDoctor, "PROBLEM .*public.orders_id_seq", "failover_delay=1m")
+	m.runPrinted(output[strings.Index(output, "\ncluster\n"):])
+	m.succeeds(patientDoctor, "failover_delay=1m")
+	m.exec(reserve, "insert into orders default values")
+}
+
 // It also follows the guide's steps for a migration.
 func TestDoctorBringsTheRowsOfAnUnsubscribedTable(t *testing.T) {
 	m := startShop(t, 3)

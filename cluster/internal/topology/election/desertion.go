@@ -28,5 +28,5 @@ func (m mesh) hasResubscribed(s *Server) bool {
 
 func whyDeserted(writer *Server) string {
 	return "the other servers have dropped their subscriptions to " + writer.Addr + ", so its commits would reach none of them; " +
-		"stop " + writer.Addr + " to move the writes, or take the other servers off the list"
+		"stop it and run anywriter mesh handover --lost " + writer.Addr + ", or take the other servers off the list"
 }

@@ -31,7 +31,8 @@ func (e *examination) sequences(ctx context.Context, r status.Report) []Finding 
 	for _, name := range sets[0].Names() {
 		copies := copiesOf(name, sets)
 		switch s := copies[0]; {
-		case len(copies) < len(members), s.IsSnowflake, feedsOnly(s, members[0].LocalTables), !sequence.Collide(copies):
+		case len(copies) < len(members), s.IsSnowflake, feedsOnly(s, members[0].LocalTables):
+		case !sequence.Collide(copies) && !(isExact && e.passUsedValues(ctx, members, copies)):
 		case !isExact && s.Increment*s.Increment != 1: // it may have an offset that only RESTART has set
 			unknown = append(unknown, name)
 		default:
@@ -73,6 +74,23 @@ func (e *examination) readSequences(ctx context.Context, members replication.Cat
 		sets = append(sets, set)
 	}
 	return sets, isExact, nil
+}
+
+// passUsedValues finds a copy of a sequence whose next values its column has already, as on a server that was rebuilt.
+// It sets that copy's last value to the column's largest, and reports whether there was one. A handover would advance it.
+func (e *examination) passUsedValues(ctx context.Context, members replication.Catalogs, copies []sequence.Sequence) (found bool) {
+	if e.movesWithoutHandover() == "" {
+		return false
+	}
+	for i, s := range copies {
+		for _, sql := range s.UsedAheadSQL() {
+			var largest *int64
+			if err := e.observer.Query(ctx, members[i].Server.Addr, sql, &largest); err == nil && largest != nil { // the role may not read the table
+				copies[i].Last, found = max(copies[i].Last, *largest), true
+			}
+		}
+	}
+	return found
 }
 
 func copiesOf(name string, sets []sequence.Set) (copies []sequence.Sequence) {

@@ -26,7 +26,8 @@ func (g *Grants) Need(ctx context.Context, s *Server, privileges ...Privilege) e
 		statements = append(statements, missing...)
 	}
 	if len(statements) > 0 {
-		g.lines = append(append(g.lines, "-- On "+s.Name+":"), statements...)
+		g.lines = append(g.lines, "-- On "+s.Name+":", "SET default_transaction_read_only = off;") // a former writer is read-only
+		g.lines = append(g.lines, statements...)
 	}
 	return nil
 }
@@ -89,7 +90,14 @@ func SeesAllRows(tables []string) Privilege {
 
 // Owns is the membership in the role that owns a table.
 func Owns(table string) Privilege {
-	return Privilege("select format('GRANT %s TO %I', relowner::regrole, current_user) from pg_class where not pg_has_role(relowner, 'usage') and " + isNamed([]string{table}))
+	return Privilege("select " + GrantRoleSQL("relowner") + " from pg_class where not pg_has_role(relowner, 'usage') and " + isNamed([]string{table}))
+}
+
+// GrantRoleSQL returns the expression for the statement that grants a role, which a column has as an OID. The statement
+// warns if that role is a superuser.
+func GrantRoleSQL(column string) string {
+	return "format('GRANT %s TO %I%s', " + column + "::regrole, current_user, " +
+		"(select ' /* a superuser, so this gives all rights */' from pg_roles where pg_roles.oid = " + column + " and rolsuper))"
 }
 
 // Executes is the privilege to call a function of pg_catalog.

@@ -117,7 +117,7 @@ func (s *snapshotter) describeHolders(ctx context.Context, table string) (string
 	holders, err := s.locker.DescribeSessions(ctx, `select pid from pg_locks join pg_database d on d.oid = database and datname = current_database()
 		where relation = $1::text::regclass and mode not in ('AccessShareLock', 'RowShareLock') and granted`, table)
 	if holders != "" {
-		holders = ", which is used by " + holders
+		holders = "; the table is in use by " + holders
 	}
 	return "a lock on " + table + " within --lock-timeout" + holders, err
 }

@@ -64,7 +64,7 @@ func (r *replacement) run(ctx context.Context) error {
 	}
 	r.describeRest()
 	r.Progress("%s is the writer. Take %s off your programs' lists.", r.to, r.Lost)
-	r.Progress("%s must be rebuilt before it joins again, because it may have commits that the others lack.", r.Lost)
+	r.Progress("%s must be rebuilt before it joins again, because its rows may differ from those of the others.", r.Lost)
 	return nil
 }
 
@@ -112,7 +112,7 @@ func (r *replacement) findRemains(ctx context.Context) error {
 		default:
 			err = fmt.Errorf("an earlier handover from %s isn't finished; first run the command with that --lost", n.Lost)
 		}
-		return cmp.Or(err, grants.Need(ctx, s, dropsLinks, mesh.Executes("pg_show_replication_origin_status")))
+		return cmp.Or(err, grants.Need(ctx, s, dropsLinks(), mesh.Executes("pg_show_replication_origin_status")))
 	})
 	if err = cmp.Or(err, grants.Err()); err != nil {
 		return err
@@ -233,7 +233,7 @@ func (r *replacement) describe(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		r.Progress("would advance on %s: %s", r.to, plan)
+		r.Progress("would advance %s on %s", plan, r.to)
 		for _, s := range d.members {
 			r.Progress("would drop on %s the subscriptions %q and the slots %q", s.Name, r.remains[s].Subscriptions, r.remains[s].Slots)
 		}
@@ -375,7 +375,7 @@ func (r *replacement) describeRest() {
 				r.Progress("Warning: any of these slots on %s may be that of %s; drop it with pg_drop_replication_slot, or it fills the disk: %s", s.Name, r.Lost, strings.Join(slots, ", "))
 			}
 			if d.IsOvertaken(s) && s.Name != r.to {
-				r.Progress("Warning: %s is overtaken, and gets no writes; rebuild it, or repair its rows and run anywriter mesh accept", s.Name)
+				r.Progress("Warning: %s is overtaken, and gets no writes; run anywriter mesh accept, and rebuild it if that refuses", s.Name)
 			}
 		}
 	}

@@ -151,7 +151,7 @@ func (p *planned) describe(ctx context.Context) error {
 		plan, err := e.followWriter(ctx, e.successor)
 		if err == nil {
 			p.Progress("would make %s read-only, and wait for its transactions in the database %s", p.from, e.Database)
-			p.Progress("would advance on %s: %s", p.to, plan)
+			p.Progress("would advance %s on %s", plan, p.to)
 		}
 		return err
 	})

@@ -204,10 +204,12 @@ func alterSQL(sub mesh.Subscription, verb string) string {
 }
 
 // dropsLinks is the privilege to change subscriptions, and to end and drop slots.
-const dropsLinks mesh.Privilege = `select format('ALTER ROLE %I REPLICATION', current_user) from pg_roles where rolname = current_user and not (rolsuper or rolreplication)
+func dropsLinks() mesh.Privilege {
+	return mesh.Privilege(`select format('ALTER ROLE %I REPLICATION', current_user) from pg_roles where rolname = current_user and not (rolsuper or rolreplication)
 	union select format('GRANT pg_signal_backend TO %I', current_user) where not pg_has_role('pg_signal_backend', 'usage')
-	union select format('GRANT %s TO %I', subowner::regrole, current_user) from pg_subscription join pg_database d on d.oid = subdbid
-	where datname = current_database() and not pg_has_role(subowner, 'usage')`
+	union select ` + mesh.GrantRoleSQL("subowner") + ` from pg_subscription join pg_database d on d.oid = subdbid
+	where datname = current_database() and not pg_has_role(subowner, 'usage')`)
+}
 
 // dropSlot ends the slot's process first, which keeps a silent reader's slot active for wal_sender_timeout.
 func dropSlot(ctx context.Context, s *mesh.Server, name string, timeout time.Duration, progress mesh.Progress) error {

@@ -62,3 +62,18 @@ func SeparateSQL(copies []Sequence) []string {
 	}
 	return statements
 }
+
+// UsedAheadSQL returns a query for each column of an ascending sequence. Its result is the column's largest value if the
+// column has one of the values that the sequence gives out soon. Otherwise it has no row.
+func (s Sequence) UsedAheadSQL() (queries []string) {
+	if s.Increment < 0 {
+		return nil
+	}
+	for _, c := range s.Columns {
+		queries = append(queries, fmt.Sprintf(`select (select max(t.%[2]s) from %[1]s t)::int8 from %[3]s s where exists (select from %[1]s t
+			where t.%[2]s >= s.last_value and t.%[2]s <= least(%[4]d, s.last_value + %[5]d::numeric * %[6]d)::int8
+			and (t.%[2]s > s.last_value or not s.is_called) and (t.%[2]s - s.last_value) %% %[5]d = 0)`,
+			c.Table, c.Name, s.Name, s.Max, s.Increment, openRangeSteps-1))
+	}
+	return queries
+}
