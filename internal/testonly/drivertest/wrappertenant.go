@@ -265,16 +265,20 @@ func checkFailedTenant(t *testing.T, s wrappedSim) {
 // checkOtherParameters checks that a handle lasts while its users leave the wrapper's parameter as it is.
 func checkOtherParameters(t *testing.T, s wrappedSim) {
 	db := s.openTenantDB(t, tenantSchemes()["RESET ALL in ResetSession"])
+	const sameTenant, otherParameter = "set app.tenant = a", "select set_config('app.tenant_id', 'x', false)"
 	for i, text := range []string{
-		"set app.tenant = a", "set statement_timeout = '9s'", "select set_config('app.tenant_id', 'x', false)",
+		sameTenant, "set statement_timeout = '9s'", otherParameter,
 		"begin; set local app.tenant = x; select set_config('app.tenant', 'x', true); commit", "select pg_advisory_lock(1)",
 		"set work_mem = '5MB' /* set app.tenant = x */",
 	} {
 		ctx := context.WithValue(t.Context(), tenantKey{}, string("ab"[i%2]))
 		_, err := db.ExecContext(ctx, text)
 		require.NoError(t, err, text)
-		if _, err := db.ExecContext(ctx, "select 1"); err != nil { // a parameter with a dot can't stay on the DB
+		_, err = db.ExecContext(ctx, "select 1")
+		if cannotStay := text == sameTenant || text == otherParameter; cannotStay && (s.IsValid || s.ResetSession) {
 			require.ErrorContains(t, err, "a parameter with a dot", text)
+		} else {
+			require.NoError(t, err, text)
 		}
 		virtualtime.Sleep(time.Millisecond)
 	}
