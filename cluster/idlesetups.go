@@ -26,12 +26,15 @@ type idleSetups struct {
 
 // setupLoan is what a checkout has got from idleSetups. The zero value is nothing.
 type setupLoan struct {
+	// commands has the settings with which the checkout began.
 	commands *exchange.Setup
-	taken    bool
+	// taken is set if the checkout has got an entry, which may be one without commands.
+	taken bool
 	// due is set until the checkout of a DB on a Pool uses a connection. database/sql may open a handle and leave it
 	// idle, which would keep the settings from the other callers.
 	due bool
-	// exchangeable is set until pgxpool would have given the checkout its connection, and so its settings.
+	// exchangeable is set while the checkout may give its settings back and borrow others. That ends at the moment
+	// when pgxpool would have given it a connection.
 	exchangeable bool
 }
 

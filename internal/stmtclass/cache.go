@@ -6,7 +6,7 @@ import (
 )
 
 // Cache remembers the classes of up to 4,096 recent texts, so that a call can classify its statement before it looks
-// for a node. It keeps no text, only a hash of 128 bits. It is safe for concurrent use, and nil remembers nothing.
+// for a node. It keeps no text, only a hash of 128 bits. It is safe for concurrent use, and a nil Cache remembers nothing.
 type Cache struct {
 	seeds [2]maphash.Seed
 	// sets has a set for each remainder of a hash. Frequent texts seldom displace each other in four slots.

@@ -56,17 +56,20 @@ func (p *Pool[T]) TryAcquireIf(now int64, match func(T) bool) (found *Conn[T]) {
 	}
 	var foundSince int64
 	for _, c := range p.conns {
-		// Only its owner may read a value. No other caller misses the connection meanwhile: it would wait for the mutex.
+		// Only a connection's owner may read its Value, so each is claimed for the test. A caller that misses it
+		// meanwhile waits for the mutex, and finds it afterwards.
 		since := c.idleSince.Load()
 		if since <= foundSince || c.expired(now) || !c.claim(since) {
 			continue
 		}
-		if match(c.Value) {
-			c, found, since, foundSince = found, c, foundSince, since
-		}
-		if c != nil {
+		if !match(c.Value) {
 			c.idleSince.Store(since)
+			continue
 		}
+		if found != nil {
+			found.idleSince.Store(foundSince)
+		}
+		found, foundSince = c, since
 	}
 	return found
 }
