@@ -29,7 +29,7 @@ func TestPagesShowCompiledCode(t *testing.T) {
 	for _, pattern := range []string{
 		"../cluster/otel/example_test.go", "../cluster/metrics/*/example_test.go",
 		"example*_test.go", "../*/example*_test.go", "../simnode/*/example*_test.go", "../internal/testonly/apps/*_test.go",
-		"../simnode/explore/internal/collection/orders_test.go",
+		"../internal/testonly/apps/meshmigration/*_test.go", "../simnode/explore/internal/collection/orders_test.go",
 	} {
 		paths, err := filepath.Glob(pattern)
 		require.NoError(t, err)

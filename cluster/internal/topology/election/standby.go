@@ -23,7 +23,8 @@ func (m mesh) withoutReplaced(now time.Time) mesh {
 
 // isContinuedBy reports whether another server has a copy of this server's record.
 func (s *Server) isContinuedBy(other *Server) bool {
-	return other != s && s.HasRecord() && other.HasRecord() && other.record().Run == s.record().Run
+	isFromAnotherRun := other.HasRecord() && other.record().Run != other.last.Run
+	return other != s && s.HasRecord() && isFromAnotherRun && other.record().Run == s.record().Run
 }
 
 // whyPromotedTooSoon returns why the writer's promoted standby gets no writes, or "". The standby gets none if a reserve

@@ -71,7 +71,7 @@ func (s *fakeSession) meshReport(q meshrecord.Request) []any {
 	if q.Record && server.record != "" {
 		record = "x" + hex.EncodeToString([]byte(server.record))
 	}
-	run := server.startedAt.UnixMicro() + int64(server.starts)
+	run := server.startedAt.UnixMicro() + int64(server.starts) + int64(server.number)<<32 // no two servers have the same
 	return []any{
 		feeds, slots, streams, "", open, "f", record,
 		fmt.Sprint(time.Now().UnixMilli()), fmt.Sprint(run), fmt.Sprint(server.startedAt.UnixMilli()), access,
