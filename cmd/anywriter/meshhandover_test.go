@@ -455,3 +455,23 @@ func TestHandoverPauses(t *testing.T) {
 	t.Logf("the slowest request of each handover: %v", pauses)
 	load.finish()
 }
+
+// A drop has erased the positions, so nothing shows which reserve has the most commits.
+func TestHandoverFromAWriterWhoseSubscriptionsAreGone(t *testing.T) {
+	m := startShop(t, 3)
+	lost, behind, ahead := m.servers[0], m.servers[1], m.servers[2]
+	for _, s := range []*pgtest.Server{behind, ahead} {
+		m.exec(lost, "insert into orders default values")
+		m.await(s, "select count(*) from orders", m.exec(lost, "select count(*) from orders"))
+		if m.isPglogical {
+			m.exec(s, "select pglogical.drop_subscription('"+m.link(s, lost)+"')")
+		} else {
+			m.exec(s, "drop subscription "+m.link(s, lost))
+		}
+	}
+	require.NoError(t, lost.Stop())
+	m.fails("mesh handover --lost "+lost.Addr(), "nothing was changed.*compare their rows.*--to")
+	output := m.succeeds("mesh handover --lost " + lost.Addr() + " --to " + ahead.Addr())
+	assert.Contains(t, output, behind.Addr()+" is overtaken")
+	assert.Equal(t, "3", m.exec(ahead, "insert into orders default values returning id"))
+}

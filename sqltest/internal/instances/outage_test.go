@@ -117,7 +117,10 @@ func reservesLeaveTheWriter(t testing.TB, f *fleet) {
 	require.NoError(t, left.Stop())
 	f.forgetCommits(left, sent)
 	f.servers = reserves
-	f.awaitWriter(t, reserves...)
+	f.awaitFailedWrites(t, "nothing shows which has the most")
+	for _, s := range reserves {
+		assert.False(t, value[bool](t, s, isOvertakenSQL), "%s can't succeed the writer", s.Addr())
+	}
 }
 
 // forgetCommits takes the calls out of the history whose commits an operator has given up.

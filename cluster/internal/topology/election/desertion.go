@@ -1,9 +1,9 @@
 package election
 
 // An operator who removes the writer from a mesh drops the subscriptions to it, and stops it some time later. Its
-// commits reach no other server meanwhile, so it gets no writes. The reserves then lack only the commits that the
-// operator has given up, and one of them is elected once the writer has stopped. If they subscribe to the writer
-// again instead, they have skipped those commits, and are overtaken.
+// commits reach no other server meanwhile, so it gets no writes. The drops have erased what each reserve had applied,
+// so the operator must name the successor. If the reserves subscribe to the writer again instead, they have skipped
+// commits, and are overtaken.
 
 // isDeserted reports whether all reserves have dropped their subscriptions to the writer, and two of them still
 // subscribe to each other. Reserves that an operator removed while they were down don't desert the writer when they
@@ -29,4 +29,9 @@ func (m mesh) hasResubscribed(s *Server) bool {
 func whyDeserted(writer *Server) string {
 	return "the other servers have dropped their subscriptions to " + writer.Addr + ", so its commits would reach none of them; " +
 		"stop it and run anywriter mesh handover --lost " + writer.Addr + ", or take the other servers off the list"
+}
+
+func whyNoSuccessor(deserted *Server) string {
+	return "the other servers have dropped their subscriptions to " + deserted.Addr + ", and nothing shows which has the most of its commits; " +
+		"run anywriter mesh handover --lost " + deserted.Addr
 }

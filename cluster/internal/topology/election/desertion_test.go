@@ -41,6 +41,9 @@ func TestWriterThatAllReservesHaveLeftGetsNoWrites(t *testing.T) {
 				}
 				s.a.kill()
 				s.giveUp(s.a)
+				require.Contains(t, s.writesWait(), "anywriter mesh handover --lost a")
+				s.b.record.Nominee, s.b.record.Ballot = true, s.term+1 // as that command does
+				s.b.record.Serial++
 				s.writesGoTo(s.b, 2*failoverTime)
 				s.run(time.Second)
 				require.False(t, s.b.record.Overtaken)

@@ -192,6 +192,9 @@ func (r *replacement) mostCurrent() (string, error) {
 	}
 	best := slices.MaxFunc(candidates, byApplied)
 	switch {
+	case named == nil && len(candidates) > 1 && r.positionsAreErased(r.databases[0]):
+		return "", fmt.Errorf("the subscriptions to %s have been dropped, so nothing shows which reserve has the most of its commits; "+
+			"compare their rows, and name that reserve with --to", r.Lost)
 	case named == nil:
 		return best.Name, nil
 	case !slices.Contains(candidates, named):
@@ -201,6 +204,12 @@ func (r *replacement) mostCurrent() (string, error) {
 	default:
 		return r.To, nil
 	}
+}
+
+// positionsAreErased reports whether an operator has dropped all subscriptions to a lost writer by hand.
+func (r *replacement) positionsAreErased(d *database) bool {
+	isSubscribed := func(s *mesh.Server) bool { return len(r.remains[s].subscriptionsOn(s)) > 0 }
+	return r.elections[d] != nil && !slices.ContainsFunc(d.members, isSubscribed)
 }
 
 // compareApplied orders two survivors by what they have of the lost server's commits. A position doesn't show that
@@ -223,7 +232,10 @@ func (r *replacement) lagging(d *database) []*mesh.Server {
 	if r.elections[d] == nil && !hasFailedOver {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(d.members), func(s *mesh.Server) bool { return r.compareApplied(s, successor) == 0 })
+	canCompare := !r.positionsAreErased(d)
+	return slices.DeleteFunc(slices.Clone(d.members), func(s *mesh.Server) bool {
+		return s == successor || canCompare && r.compareApplied(s, successor) == 0
+	})
 }
 
 // describe is the dry run.
@@ -325,7 +337,7 @@ func (r *replacement) prepareSuccessor(ctx context.Context) error {
 func (r *replacement) record(ctx context.Context) error {
 	return r.inEachDatabase(func(d *database) error {
 		for _, s := range r.lagging(d) {
-			r.Progress("%s hasn't applied the same commits of %s as %s", s.Name, r.Lost, r.to)
+			r.Progress("%s may not have the same commits of %s as %s", s.Name, r.Lost, r.to)
 			if err := s.UpdateRecord(ctx, func(record *meshrecord.Record) error { record.Overtaken = true; return nil }); err != nil {
 				return err
 			}
