@@ -83,7 +83,7 @@ func TestMaxWritersIsBlamedOnlyIfSet(t *testing.T) {
 	t.Parallel()
 	citus := drivertest.Listed(drivertest.StartCitus(t, 3))
 	servers, _ := drivertest.Servers(t, 2)
-	plain := drivertest.Listed(servers)
+	plain := drivertest.Listed(servers, "writer_order=listed") // otherwise the servers' ports decide whether the writes wait
 	for dsn, want := range map[string]string{
 		citus:                    "in reserve: it isn't the coordinator",
 		citus + "&max_writers=2": "in reserve: it isn't among the first max_writers",
