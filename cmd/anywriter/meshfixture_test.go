@@ -46,6 +46,13 @@ type shop struct {
 }
 
 func startShop(t *testing.T, size int) *shop {
+	m := startShopServers(t, size)
+	m.setUp()
+	return m
+}
+
+// startShopServers returns a shop whose servers aren't linked yet.
+func startShopServers(t *testing.T, size int) *shop {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
 	found, _ := pgtest.Find()
@@ -53,7 +60,6 @@ func startShop(t *testing.T, size int) *shop {
 	for range size {
 		m.servers = append(m.servers, m.startServer())
 	}
-	m.setUp()
 	return m
 }
 
@@ -72,12 +78,17 @@ func (m *shop) startServer() (s *pgtest.Server) {
 
 // setUp makes the shop's database a mesh.
 func (m *shop) setUp() {
+	m.linkServers()
+	m.succeeds("mesh install --grant app", "writer_order=listed")
+}
+
+// linkServers is setUp without the table anywriter.writer.
+func (m *shop) linkServers() {
 	for _, s := range m.servers {
 		m.publish(s)
 	}
 	m.eachPair(func(to, from *pgtest.Server) { m.subscribe(to, from, false) })
 	m.exec(m.servers[0], "insert into counter values (1, 0)")
-	m.succeeds("mesh install --grant app", "writer_order=listed")
 }
 
 func (m *shop) publish(s *pgtest.Server) {

@@ -30,6 +30,21 @@ func (in *installation) firstListed(ctx context.Context) (first *session, err er
 	return first, err
 }
 
+// announceFirstListed calls Config.BeforeFirstElection.
+func (in *installation) announceFirstListed(ctx context.Context) error {
+	first, err := in.firstListed(ctx)
+	if first == nil || err != nil || in.BeforeFirstElection == nil {
+		return err
+	}
+	var others []string
+	for _, s := range in.sessions {
+		if s != first && in.hasJoined(s) {
+			others = append(others, s.Name)
+		}
+	}
+	return in.BeforeFirstElection(ctx, first.Name, others)
+}
+
 // moveToFirstListed returns when all members have recorded the first listed server as their writer.
 func (in *installation) moveToFirstListed(ctx context.Context) error {
 	first, err := in.firstListed(ctx)
