@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"os/exec"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -25,6 +26,9 @@ import (
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// repositoryRoot is the folder of the module that has the command.
+const repositoryRoot = "../../../.."
 
 // Order is the model after both migrations.
 type Order struct {
@@ -102,6 +106,9 @@ func TestMigrationAtStartUp(t *testing.T) {
 	}
 	_, err := program.Exec("insert into orders (by_goose, by_gorm) values ('a', 'b')")
 	require.NoError(t, err)
+	check := exec.CommandContext(t.Context(), "go", "run", "-C", repositoryRoot, "./cmd/anywriter", "mesh", "check", drivertest.Listed(servers, "engine=mesh"))
+	output, err := check.CombinedOutput()
+	require.NoError(t, err, "%s", output)
 	stop()
 	for _, s := range servers {
 		drivertest.Replicated(t, s, "select concat(count(*), max(by_goose), max(by_gorm)) from orders", fmt.Sprint(inserted.Load()+1, "ab"))
