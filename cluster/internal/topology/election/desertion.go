@@ -22,8 +22,7 @@ func (m mesh) isDeserted(writer *Server) bool {
 // hasResubscribed reports whether a reserve subscribes again to a writer that it had deserted.
 func (m mesh) hasResubscribed(s *Server) bool {
 	last := m.lastWriter()
-	hasElectedLast := s.record().Ballot == m.term()
-	return s.record().Deserted && !hasElectedLast && last != nil && s.subscribesTo(last)
+	return s.record().HasDeserted(m.term()) && last != nil && s.subscribesTo(last)
 }
 
 func whyDeserted(writer *Server) string {

@@ -17,14 +17,7 @@ import (
 // ready for it. After a crash, a reserve that kept up counts as ready, although the writer's last commits may reach it late.
 
 // latestMove returns the latest move that any record has shown, or zero.
-func (m mesh) latestMove() (latest meshrecord.Move) {
-	for _, s := range m {
-		if move := s.record().Move; move.To > latest.To {
-			latest = move
-		}
-	}
-	return latest
-}
+func (m mesh) latestMove() meshrecord.Move { return meshrecord.LatestMove(m, (*Server).record) }
 
 func (s *Server) isOvertaken(latest meshrecord.Move) bool { return s.record().IsOvertaken(latest) }
 

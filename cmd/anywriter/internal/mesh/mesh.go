@@ -82,18 +82,16 @@ func (m *Mesh) Others(s *Server) []*Server {
 }
 
 // Term returns the latest term in any record, or 0 if no writer has been recorded.
-func (m *Mesh) Term() (term uint64) {
-	for _, s := range m.Servers {
-		term = max(term, s.Report.Record.Term)
-	}
-	return term
-}
+func (m *Mesh) Term() uint64 { return meshrecord.LatestTerm(m.Servers, recordOf) }
+
+func recordOf(s *Server) meshrecord.Record { return s.Report.Record }
 
 // LastWriter returns the writer of the latest term, even if it has restarted or stepped down since. It returns
 // nil if that server isn't listed, or there are no records.
 func (m *Mesh) LastWriter() *Server {
+	term := m.Term()
 	for _, s := range m.Servers {
-		if r := s.Report.Record; r.State != meshrecord.Reserve && r.Term == m.Term() {
+		if s.Report.Record.WasWriterOf(term) {
 			return s
 		}
 	}
@@ -101,19 +99,12 @@ func (m *Mesh) LastWriter() *Server {
 }
 
 // LatestMove returns the latest move that any record shows, or zero.
-func (m *Mesh) LatestMove() (latest meshrecord.Move) {
-	for _, s := range m.Servers {
-		if move := s.Report.Record.Move; move.To > latest.To {
-			latest = move
-		}
-	}
-	return latest
-}
+func (m *Mesh) LatestMove() meshrecord.Move { return meshrecord.LatestMove(m.Servers, recordOf) }
 
 // IsOvertaken reports whether a reserve may keep older rows than the writer.
 func (m *Mesh) IsOvertaken(s *Server) bool {
 	writer, r := m.LastWriter(), s.Report.Record
-	hasResubscribed := r.Deserted && r.Ballot != m.Term() && writer != nil && s.SubscribesTo(writer)
+	hasResubscribed := r.HasDeserted(m.Term()) && writer != nil && s.SubscribesTo(writer)
 	return s != writer && (r.IsOvertaken(m.LatestMove()) || hasResubscribed)
 }
 
