@@ -329,7 +329,7 @@ func (n *Node) launch() (*process, error) {
 	}
 	p.sessions = sessions
 	clients := wire.Config{
-		Seam: &n.sim.seam, Node: n.number, AdminSQL: n.sim.adminSQL,
+		Seam: &n.sim.seam, Node: n.number, AdminSQL: n.sim.adminSQL, ServerVersion: n.sim.cfg.ServerVersion,
 		Auth: n.sim.auth, Open: n.opener(sessions), Cancel: n.sim.cancels, MaxConnections: n.sim.cfg.MaxConnections, Panicked: n.panicked,
 	}
 	if n.sim.cfg.DSQL {

@@ -32,6 +32,7 @@ var laterSQL = []struct {
 	{16, true, "42883", "select pg_catalog.date_add(now(), '1 day')"},
 	{16, true, "42883", "select array_sample(array[1], 1)"},
 	{16, true, "42883", "select array_shuffle(array[1])"},
+	{16, true, "42703", "select system_user"},
 	{16, true, "42883", "select jsonb_agg_strict(1)"},
 	{16, true, "42883", "select json_array(1, 2)"},
 	{16, true, "42883", "select json_object()"},
@@ -61,7 +62,6 @@ var laterSQL = []struct {
 	{16, false, "42883", "select erf(1)"},
 	{16, false, "42883", "select * from pg_input_error_info('x', 'int')"},
 	{16, false, "42883", "select generate_series(now(), now(), '1 day', 'UTC')"},
-	{16, false, "42703", "select system_user"},
 	{16, false, "0A000", "select xmlserialize(content '<a/>' as text indent)"},
 	{17, true, "0A000", "alter table t alter g set expression as (2)"},
 	{17, false, "0A000", "create collation c (provider = builtin, locale = 'C')"},
@@ -75,7 +75,7 @@ var laterSQL = []struct {
 	{17, false, "42601", "select * from json_table('[]', '$[*]' columns (a int path '$.a'))"},
 	{17, false, "0A000", "select json('{}' with unique keys)"},
 	{17, false, "42601", "select now() at local"},
-	{17, false, "42601", "select jsonb_path_query('1', '$.string()')"},
+	{17, true, "42601", "select jsonb_path_query('1', '$.string()')"},
 	{17, true, "42883", "select uuid_extract_version(gen_random_uuid())"},
 	{17, false, "42601", "merge into t using t u on true when matched then delete returning merge_action()"},
 	{17, false, "42601", "merge into t using t u on true when not matched by source then delete"},
@@ -87,6 +87,10 @@ var laterSQL = []struct {
 	{18, false, "42883", "select jsonb_strip_nulls('{}', true)"},
 	{18, true, "42883", "select regexp_like(string => 'a', pattern => 'a')"},
 	{18, true, "42883", "select uuidv4()"},
+	{18, true, "42846", "select 1::bytea"},
+	{17, true, "42601", "copy t to stdout (log_verbosity verbose)"},
+	{17, false, "42601", "explain (memory) table t"},
+	{18, false, "22023", "alter table t set (autovacuum_vacuum_max_threshold = 1)"},
 	{18, true, "42883", "select uuidv7('1 day')"},
 	{18, false, "42601", "delete from t returning with (old as o) o.id"},
 	{18, true, "42601", "create table u (a int, b int generated always as ((a + 1) * 2) virtual)"},
@@ -114,9 +118,6 @@ func errorOfTrial(t *testing.T, conn *pgx.Conn, sql string) (e *pgconn.PgError) 
 	return e
 }
 
-// keepsOldCode matches the statements of laterSQL that fail with the SQLSTATE of 15 even in a version that has them.
-var keepsOldCode = regexp.MustCompile(`system_user|jsonb_path_query|jsonb_strip_nulls`)
-
 func TestHintsNameTheVersion(t *testing.T) {
 	for _, version := range []int{15, 16, 17, 18} {
 		conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, ServerVersion: version}), 1)
@@ -133,7 +134,7 @@ func TestHintsNameTheVersion(t *testing.T) {
 			if !assert.NotNil(t, e, "%s with version %d", c.sql, version) {
 				continue
 			}
-			if version >= c.since && !keepsOldCode.MatchString(c.sql) {
+			if version >= c.since {
 				c.code = "0A000"
 			}
 			assert.Equal(t, c.code, e.Code, "%s with version %d", c.sql, version)

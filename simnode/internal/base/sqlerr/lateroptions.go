@@ -7,7 +7,7 @@ import "strings"
 var laterOptions = map[string]map[string]int{
 	"ANALYZE":          {"buffer_usage_limit": 16},
 	"COLLATE":          {"unicode": 16, "pg_c_utf8": 17, "pg_unicode_fast": 18},
-	"COPY":             {"default": 16, "on_error": 17, "log_verbosity": 17, "force_null *": 17, "force_not_null *": 17, "reject_limit": 18},
+	"COPY":             {"default": 16, "on_error": 17, "force_null *": 17, "force_not_null *": 17, "reject_limit": 18},
 	"CREATE COLLATION": {"rules": 16, "provider builtin": 17},
 	"CREATE DATABASE":  {"icu_rules": 16, "builtin_locale": 17, "locale_provider builtin": 17},
 	"EVENT TRIGGER":    {"login": 17},

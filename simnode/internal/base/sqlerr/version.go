@@ -23,6 +23,17 @@ func (e *Error) RefuseUnsimulated(reported, version int, feature string) *Error 
 	return e.Since(version, feature)
 }
 
+// AsReportedBy returns the error for a client of a simulator that reports some version. If e is an older server's
+// refusal of a feature that this version has, its code becomes 0A000.
+func (e *Error) AsReportedBy(version int) *Error {
+	if e.MissingSince == 0 || !e.EscapesHandlers(version) {
+		return e
+	}
+	reported := *e
+	reported.Code = "0A000"
+	return &reported
+}
+
 // SimulatedSince is Since for a feature that the simulator has if it reports that version.
 func (e *Error) SimulatedSince(version int, feature string) *Error {
 	e.MissingSince = version

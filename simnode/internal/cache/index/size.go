@@ -1,11 +1,14 @@
 package index
 
 import (
+	"iter"
 	"slices"
+	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/citext"
+	"github.com/anywriter/anywriter/simnode/internal/value/hstore"
 	"github.com/anywriter/anywriter/simnode/internal/value/jsonb"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -24,14 +27,17 @@ const (
 // MaxBTreeEntryBytes is the most that an entry of a B-tree may have, after compression.
 const MaxBTreeEntryBytes = 2704
 
-// CheckSize returns 54000 if PostgreSQL certainly refuses a row's entry in a B-tree as too large. Any
+// entryLimits has the most that an entry may have, by the index's method.
+var entryLimits = map[string]int{"": MaxBTreeEntryBytes, "btree": MaxBTreeEntryBytes, "gin": 2712, "gist": 8152}
+
+// CheckSize returns 54000 if PostgreSQL certainly refuses a row's entry in an index as too large. Any
 // other error is that of the index's expressions. The table must be computed (catalog.Table).
 //
-// Other methods have no limit here, and nor has a non-unique index with an expression or a predicate that only some
-// partitions have.
+// Only the methods of entryLimits have a limit here. A non-unique index with an expression or a predicate that only
+// some partitions have has none.
 func CheckSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
-	isBTree := ix.Method == "" || ix.Method == "btree"
-	if !isBTree || !mayBeLarge(ix, row) {
+	limit := entryLimits[ix.Method]
+	if limit == 0 || !mayBeLarge(ix, row) {
 		return nil
 	}
 	if ix.Where != "" {
@@ -53,15 +59,68 @@ func CheckSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 	for _, c := range ix.Include {
 		e.types = append(e.types, table.Columns[c].Type)
 	}
-	if e.size(plainSize) <= MaxBTreeEntryBytes || e.size(leastSize) <= MaxBTreeEntryBytes {
-		return nil
+	for e := range e.storedIn(ix) {
+		leastSize := func(d types.Datum) int { return leastSize(d, limit) }
+		if e.size(plainSize) > limit && e.size(leastSize) > limit {
+			return errTooLarge(table, ix, e.size(leastDefaultSize))
+		}
 	}
-	return errTooLarge(table, ix, e.size(leastDefaultSize))
+	return nil
+}
+
+// storedIn returns the entries that an index makes of a row's values, as far as they can be large. GIN has one for each
+// element of an array, and for each key and value of an hstore. Of a GiST's keys, only strings are stored whole.
+func (e entry) storedIn(ix *catalog.Index) iter.Seq[entry] {
+	isWholeString := func(i int) bool {
+		_, isString := asString(e.values[i])
+		return isString && !(i < len(ix.Classes) && strings.HasSuffix(ix.Classes[i], "_trgm_ops"))
+	}
+	return func(yield func(entry) bool) {
+		switch ix.Method {
+		case "gin":
+			for i, d := range e.values {
+				for _, key := range ginKeys(d, isWholeString(i)) {
+					if isLong(key) && !yield(entry{[]types.Datum{key}, []types.OID{types.Text}}) {
+						return
+					}
+				}
+			}
+		case "gist":
+			for i := range ix.Columns {
+				if !isWholeString(i) {
+					e.values[i] = nil
+				}
+			}
+			yield(e)
+		default:
+			yield(e)
+		}
+	}
+}
+
+// ginKeys returns the keys that GIN stores whole for a value. It hashes the long ones of a jsonb.
+func ginKeys(d types.Datum, isWholeString bool) (keys []types.Datum) {
+	switch d := d.(type) {
+	case *types.Array:
+		return d.Items
+	case *hstore.Map:
+		for _, pair := range d.Pairs {
+			value, _ := pair.Value.(string)
+			keys = append(keys, "K"+pair.Key, "V"+value)
+		}
+	}
+	if isWholeString {
+		return []types.Datum{d}
+	}
+	return keys
 }
 
 func errTooLarge(table *catalog.Table, ix *catalog.Index, sizeBytes int) error {
 	if sizeBytes > maxEntryBytes {
 		return sqlerr.New("54000", "index row requires %d bytes, maximum size is %d", sizeBytes, maxEntryBytes)
+	}
+	if limit := entryLimits[ix.Method]; limit != MaxBTreeEntryBytes {
+		return sqlerr.New("54000", "index row size %d exceeds maximum %d for index \"%s\"", sizeBytes, limit, ix.Name)
 	}
 	err := sqlerr.New("54000", "index row size %d exceeds btree version 4 maximum %d for index \"%s\"", sizeBytes, MaxBTreeEntryBytes, ix.Name).
 		WithHint("Index a hash of the value, such as md5(value), or limit its length.")
@@ -85,7 +144,7 @@ func isLong(d types.Datum) bool {
 		return len(d) > harmlessBytes
 	case []byte:
 		return len(d) > harmlessBytes
-	case *types.Array, *jsonb.Value:
+	case *types.Array, *jsonb.Value, *hstore.Map:
 		return true
 	}
 	return false
@@ -140,12 +199,12 @@ func leastDefaultSize(d types.Datum) int {
 	return plainSize(d)
 }
 
-// leastSize returns a lower bound of a value's size, or any size above MaxBTreeEntryBytes if the value
+// leastSize returns a lower bound of a value's size, or any size above limitBytes if the value
 // can't fit. It allows for both methods, since the catalog doesn't record a column's.
-func leastSize(d types.Datum) int {
+func leastSize(d types.Datum, limitBytes int) int {
 	least := leastDefaultSize(d)
 	if s, ok := asString(d); ok {
-		if size, ok := lz4.leastSize([]byte(s), MaxBTreeEntryBytes); ok {
+		if size, ok := lz4.leastSize([]byte(s), limitBytes); ok {
 			return min(least, compressedHeaderBytes+size)
 		}
 	}

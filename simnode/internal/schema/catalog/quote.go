@@ -23,8 +23,12 @@ const keywords = ` all analyse analyze and any array as asc asymmetric authoriza
  xmlexists xmlforest xmlnamespaces xmlparse xmlpi xmlroot xmlserialize xmltable `
 
 // QuoteIdentifier writes a name so that SQL reads it back, in quotes only where it
-// must be, as quote_ident of PostgreSQL 15 does. SQL for clients needs QuoteIdentifierAt.
+// must be, as quote_ident of PostgreSQL 15 does. It also quotes system_user, which later versions reserve. SQL for
+// clients needs QuoteIdentifierAt.
 func QuoteIdentifier(name string) string {
+	if name == "system_user" {
+		return `"system_user"`
+	}
 	plain := name != ""
 	for i, r := range name {
 		if r != '_' && (r < 'a' || r > 'z') && (i == 0 || r < '0' || r > '9') {
@@ -46,10 +50,14 @@ var laterKeywords = map[string]pgdata.Version{
 
 // QuoteIdentifierAt is QuoteIdentifier with the keywords of a version.
 func QuoteIdentifierAt(v pgdata.Version, name string) string {
-	if since, ok := laterKeywords[name]; ok && v >= since {
+	switch since, isLater := laterKeywords[name]; {
+	case !isLater:
+		return QuoteIdentifier(name)
+	case v >= since:
 		return `"` + name + `"`
+	default:
+		return name
 	}
-	return QuoteIdentifier(name)
 }
 
 // Quote is QuoteIdentifier with the keywords of the database's version.

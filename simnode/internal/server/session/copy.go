@@ -21,11 +21,10 @@ func (s *Session) copyCommand(ctx context.Context, node *ast.Copy, x execution) 
 	if node.Server {
 		return "", sqlerr.Unsupported("COPY with a file or a program of the server")
 	}
-	options, err := copydata.NewOptions(node.Options, node.From)
+	options, err := copydata.NewOptions(node.Options, node.From, s.cfg.ServerVersion)
 	if err != nil {
 		return "", err
 	}
-	options.StrictMarker = s.cfg.ServerVersion >= 18
 	if node.Query != nil {
 		return s.copyQuery(ctx, *node.Query, options, x.out)
 	}

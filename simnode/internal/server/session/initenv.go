@@ -15,6 +15,7 @@ func (s *Session) initEnv() {
 	s.tx.attach(s.locks, s.seqs)
 	s.env.Sequences = s.seqs
 	s.env.User, s.env.SessionUser = s.start.User, s.start.User
+	s.env.SystemUser = s.start.SystemUser
 	s.env.Database = s.start.Database
 	s.env.Roles = s.cfg.Roles
 	s.env.BackendPID = s.start.PID

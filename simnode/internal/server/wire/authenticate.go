@@ -25,6 +25,14 @@ func (c *conn) authenticate(start *startup) error {
 	return nil
 }
 
+// systemUser returns the value of SYSTEM_USER after authenticate, or "" for NULL.
+func (c *conn) systemUser(start *startup) string {
+	if c.cfg.Gateway != nil || c.cfg.Auth.Method() != auth.MethodSCRAM {
+		return ""
+	}
+	return "scram-sha-256:" + start.user
+}
+
 func (c *conn) scram(user string) error {
 	conversation, serr := c.cfg.Auth.Conversation(user)
 	if serr != nil {

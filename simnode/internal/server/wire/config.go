@@ -77,6 +77,8 @@ type Open func(ctx context.Context, start session.Startup) (Session, error)
 type Config struct {
 	Auth *auth.Store
 	Open Open
+	// ServerVersion is the major version of PostgreSQL that the server reports.
+	ServerVersion int
 	// Gateway, if not nil, takes the place of Auth.
 	Gateway *Gateway
 	// Relay, if not nil, leaves each admitted client to another server, which also

@@ -129,16 +129,17 @@ func (c *conn) handshake() error {
 	pid, secret := c.cfg.Cancel.register(c.cancelStatement)
 	tap := c.newTap(start, pid)
 	sess, err := c.cfg.Open(c.intr.base, session.Startup{
-		User:      start.user,
-		Database:  start.database,
-		PID:       pid,
-		Settings:  start.params,
-		Client:    c.out,
-		Tap:       tap,
-		Mute:      c.out.mute,
-		Wake:      c.intr.wake,
-		Signal:    c.server.signal,
-		Terminate: func() { c.intr.terminate(shutdownError()) },
+		User:       start.user,
+		SystemUser: c.systemUser(start),
+		Database:   start.database,
+		PID:        pid,
+		Settings:   start.params,
+		Client:     c.out,
+		Tap:        tap,
+		Mute:       c.out.mute,
+		Wake:       c.intr.wake,
+		Signal:     c.server.signal,
+		Terminate:  func() { c.intr.terminate(shutdownError()) },
 
 		TerminateWith: c.intr.terminate,
 	})

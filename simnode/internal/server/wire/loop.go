@@ -193,7 +193,7 @@ func (c *conn) report(err error) error {
 	if e.Severity == "FATAL" || e.Severity == "PANIC" {
 		return e
 	}
-	c.out.error(e)
+	c.out.error(e.AsReportedBy(c.cfg.ServerVersion))
 	return nil
 }
 

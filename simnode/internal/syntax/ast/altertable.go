@@ -59,7 +59,8 @@ func (a AlterAction) Inherited() bool {
 // AlterCommand is one command of ALTER TABLE.
 type AlterCommand struct {
 	Action AlterAction
-	Name   string // of the column, constraint, trigger or owner
+	Name   string // of the column, constraint or trigger
+	Owner  Role   // of ChangeOwner
 	// Column is that of ADD COLUMN, and the type, collation and default of others. Using is
 	// the expression of ALTER TYPE, whose text is UsingSQL.
 	Column       ColumnDef

@@ -99,9 +99,10 @@ func (*Comment) command()   {}
 // Role names a role.
 type Role struct {
 	At
-	Name    string
-	Current bool // CURRENT_USER and its kin; Name is empty
-	Public  bool
+	// Name is empty with Current, which is CURRENT_USER or CURRENT_ROLE, and with Session, which is SESSION_USER.
+	Name             string
+	Current, Session bool
+	Public           bool
 }
 
 // Tag implements Definition.

@@ -43,7 +43,7 @@ type Grant struct {
 	Schemas    []string // of ALL … IN SCHEMA
 	Grantees   []Role
 	Membership MembershipOptions // with OfRoles
-	// Grantor is the role of GRANTED BY with OfRoles, or nil.
+	// Grantor is the role of GRANTED BY, or nil.
 	Grantor *Role
 	// Cascade also revokes the memberships that were granted by way of this one.
 	Cascade bool

@@ -20,11 +20,8 @@ var laterKeywords = map[string]pgdata.Version{
 	"json_table": 17, "json_value": 17,
 }
 
-// isIdentifier reports whether a keyword of the grammar is an identifier in version v. system_user
-// always is: the simulator lacks that function, and stores the name without quotes.
-func isIdentifier(word string, v pgdata.Version) bool {
-	return laterKeywords[word] > v || word == "system_user"
-}
+// isIdentifier reports whether a keyword of the grammar is an identifier in version v.
+func isIdentifier(word string, v pgdata.Version) bool { return laterKeywords[word] > v }
 
 // mayNeedDisguise is false for most texts without such a word, and much cheaper than the scanner.
 func mayNeedDisguise(text string, v pgdata.Version) bool {
@@ -81,7 +78,7 @@ func reveal(m protoreflect.Message, words map[string]string) {
 // parseAs is parse with the keywords of a version.
 func parseAs(text string, v pgdata.Version) (*pgquery.ParseResult, error) {
 	text, words := disguise(text, v)
-	tree, err := parse(text)
+	tree, err := parseUnpatched(text)
 	if e := (*grammarError)(nil); errors.As(err, &e) {
 		for name, word := range words {
 			e.message = strings.ReplaceAll(e.message, name, word)

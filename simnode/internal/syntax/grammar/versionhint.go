@@ -16,7 +16,7 @@ func WithKeywordHint(err *sqlerr.Error, word string, v pgdata.Version) *sqlerr.E
 	switch {
 	case !isIdentifier(word, v):
 		return err
-	case isIdentifier(word, pgdata.V16):
+	case laterKeywords[word] > pgdata.V16:
 		return err.Since(int(laterKeywords[word]), strings.ToUpper(word))
 	}
 	return err.SimulatedSince(int(laterKeywords[word]), strings.ToUpper(word))

@@ -136,7 +136,7 @@ func (t *translator) alterCommand(c *pgquery.AlterTableCmd, table string) ast.Al
 	case pgquery.AlterTableType_AT_SetIdentity:
 		out.Action, out.Options = ast.SetIdentity, t.sequenceOptions(t.list(c.Def))
 	case pgquery.AlterTableType_AT_ChangeOwner:
-		out.Action, out.Name = ast.ChangeOwner, roleName(c.Newowner)
+		out.Action, out.Owner = ast.ChangeOwner, t.role(c.Newowner)
 	case pgquery.AlterTableType_AT_EnableTrig, pgquery.AlterTableType_AT_EnableTrigAll, pgquery.AlterTableType_AT_EnableTrigUser:
 		out.Action, out.Value = ast.EnableTrigger, 'O'
 	case pgquery.AlterTableType_AT_EnableAlwaysTrig:
@@ -224,9 +224,6 @@ func (t *translator) alterType(out *ast.AlterCommand, d *pgquery.ColumnDef) {
 	}
 	out.Using, out.UsingSQL = t.optional(d.GetRawDefault()), t.sql(d.GetRawDefault())
 }
-
-// roleName names a role; "" stands for the current user.
-func roleName(r *pgquery.RoleSpec) string { return r.GetRolename() }
 
 // rename reads ALTER … RENAME of tables and what belongs to them.
 func (t *translator) rename(s *pgquery.RenameStmt) *ast.RenameTable {

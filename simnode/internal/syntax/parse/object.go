@@ -235,8 +235,10 @@ func (t *translator) role(r *pgquery.RoleSpec) ast.Role {
 	case pgquery.RoleSpecType_ROLESPEC_CSTRING:
 	case pgquery.RoleSpecType_ROLESPEC_PUBLIC:
 		out.Name, out.Public = "public", true
+	case pgquery.RoleSpecType_ROLESPEC_SESSION_USER:
+		out.Session = true
 	default:
-		out.Name, out.Current = "", true
+		out.Current = true
 	}
 	return out
 }

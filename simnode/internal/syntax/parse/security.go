@@ -93,6 +93,9 @@ func (t *translator) roleOptions(ns []*pgquery.Node) []ast.RoleOption {
 func (t *translator) grant(s *pgquery.GrantStmt) *ast.Grant {
 	t.carry(s, "is_grant", "targtype", "objtype", "objects", "privileges", "grantees", "grant_option", "behavior", "grantor")
 	out := &ast.Grant{Revoke: !s.IsGrant, Grantees: t.roles(s.Grantees), Kind: objectKind(s.Objtype), Option: s.GrantOption}
+	if s.Grantor != nil {
+		out.Grantor = new(t.role(s.Grantor))
+	}
 	for _, p := range s.Privileges {
 		out.Columns = append(out.Columns, t.names(p.GetAccessPriv().GetCols()))
 		out.Privileges = append(out.Privileges, p.GetAccessPriv().GetPrivName())

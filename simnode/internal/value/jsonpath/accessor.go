@@ -1,6 +1,9 @@
 package jsonpath
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // path reads a value and the steps behind it.
 func (p *parser) path() (*Node, error) {
@@ -60,10 +63,43 @@ func (p *parser) primary() (*Node, error) {
 	return n, p.advance()
 }
 
-const (
-	methods     = " abs size type floor double ceiling keyvalue datetime "
-	methodsOf17 = " bigint boolean date decimal integer number string time time_tz timestamp timestamp_tz "
-)
+const methods = " abs size type floor double ceiling keyvalue datetime "
+
+// conversionArguments has the methods that came with PostgreSQL 17, and how many arguments each takes at most.
+var conversionArguments = map[string]int{
+	"bigint": 0, "boolean": 0, "date": 0, "decimal": 2, "integer": 0, "number": 0, "string": 0,
+	"time": 1, "time_tz": 1, "timestamp": 1, "timestamp_tz": 1,
+}
+
+// conversion reads the parentheses of such a method. Only the arguments of .decimal() may have a sign.
+func (p *parser) conversion(name string) (*Node, error) {
+	p.laterMethod = cmp.Or(p.laterMethod, name)
+	var arguments [2]*Node
+	for i := 0; ; i++ {
+		err := p.advance()
+		if err == nil && i == 0 && p.kind == ")" {
+			break
+		}
+		isNegative := name == "decimal" && p.kind == "-"
+		if err == nil && (isNegative || name == "decimal" && p.kind == "+") {
+			err = p.advance()
+		}
+		if err == nil && (p.kind != integer || i == conversionArguments[name]) {
+			err = p.unexpected()
+		}
+		if err == nil {
+			arguments[i], err = p.primary()
+		}
+		if err != nil {
+			return nil, err
+		}
+		arguments[i].Num.Negative = isNegative && !arguments[i].Num.IsZero()
+		if p.kind != "," {
+			break
+		}
+	}
+	return &Node{Op: Conversion, Str: name, Left: arguments[0], Right: arguments[1]}, p.expect(")")
+}
 
 // member reads what follows a point.
 func (p *parser) member() (*Node, error) {
@@ -87,8 +123,8 @@ func (p *parser) member() (*Node, error) {
 	if err := p.advance(); err != nil {
 		return nil, err
 	}
-	if p.kind == "(" && t.kind == identifier && strings.Contains(methodsOf17, " "+t.str+" ") {
-		return nil, syntaxError("syntax error", p.near).Since(17, "The method ."+t.str+"()")
+	if _, converts := conversionArguments[strings.ToLower(t.str)]; converts && p.kind == "(" && t.kind == identifier {
+		return p.conversion(strings.ToLower(t.str))
 	}
 	if p.kind != "(" || !strings.Contains(methods, " "+string(t.kind)+" ") {
 		return &Node{Op: Key, Str: t.str}, nil

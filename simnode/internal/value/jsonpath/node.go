@@ -23,7 +23,8 @@ const (
 	Any   // **{First to Last}
 	Filter
 	Method
-	Datetime // Left is the template, or nil
+	Datetime   // Left is the template, or nil
+	Conversion // a method of PostgreSQL 17, such as .decimal(5, 2); Left and Right are its arguments, or nil
 	Plus
 	Minus
 	Add

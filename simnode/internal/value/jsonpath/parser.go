@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/apd/v3"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/value/decimal"
 )
@@ -24,11 +25,24 @@ type parser struct {
 	token
 	depth  int
 	tokens int // so far
+	// laterMethod is the first method of PostgreSQL 17 so far, or "".
+	laterMethod string
 }
 
-// Parse reads a path. Errors are 42601, 22P02, 22P05, and 2201B for a pattern.
-func Parse(s string) (*Path, error) {
+// Parse reads a path of any version. Errors are 42601, 22P02, 22P05, and 2201B for a pattern.
+func Parse(s string) (*Path, error) { return ParseAs(s, pgdata.V18) }
+
+// ParseAs is Parse with the methods that a version of PostgreSQL has.
+func ParseAs(s string, version pgdata.Version) (*Path, error) {
 	p := &parser{text: s}
+	path, err := p.whole(s)
+	if p.laterMethod != "" && version < pgdata.V17 {
+		return nil, syntaxError("syntax error", "(").SimulatedSince(17, "The method ."+p.laterMethod+"()")
+	}
+	return path, err
+}
+
+func (p *parser) whole(s string) (*Path, error) {
 	if err := p.advance(); err != nil {
 		return nil, err
 	}

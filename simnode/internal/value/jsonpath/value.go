@@ -139,12 +139,14 @@ func (w *printer) primary(n *Node) {
 		if n.Op == IsUnknown {
 			w.add(" is unknown")
 		}
-	case Method:
-		w.add("." + n.Str + "()")
-	case Datetime:
-		w.add(".datetime(")
+	case Method, Datetime, Conversion:
+		w.add("." + n.Str + "(")
 		if n.Left != nil {
 			w.node(n.Left, false, false)
+		}
+		if n.Right != nil {
+			w.add(",")
+			w.node(n.Right, false, false)
 		}
 		w.add(")")
 	default:

@@ -43,7 +43,7 @@ var stemmers = map[string]func(*snowballstem.Env) bool{
 }
 
 // Vector is to_tsvector. A position stays free between texts, so that no phrase spans two.
-func (c Config) Vector(texts ...string) *Vector {
+func (c Config) Vector(texts ...string) (*Vector, error) {
 	var list []Lexeme
 	at := 0
 	for _, text := range texts {
@@ -61,7 +61,7 @@ func (c Config) Vector(texts ...string) *Vector {
 			at++
 		}
 	}
-	return NewVector(list)
+	return NewVector(list).Checked()
 }
 
 // words makes the node of a text: its words, joined by an operator. Phrase keeps how far
@@ -97,7 +97,7 @@ func (c Config) Query(text string) (*Query, error) {
 	if err != nil {
 		return nil, err
 	}
-	return cleaned(q.Root), nil
+	return cleaned(q.Root).Checked(text)
 }
 
 // Plain is plainto_tsquery, and with op Phrase phraseto_tsquery.

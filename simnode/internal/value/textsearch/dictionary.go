@@ -102,6 +102,9 @@ func Unaccent(text string) string {
 // lexeme gives the form under which a token is found, "" for a stop word. A token that no
 // dictionary knows takes no position.
 func (c Config) lexeme(t token) (lexeme string, known bool) {
+	if len(t.text) > maxWordBytes { // PostgreSQL ignores it, with a notice
+		return "", false
+	}
 	for _, d := range c[t.kind] {
 		if word, known := d.Lexize(t.text); d.unaccents {
 			t.text = word

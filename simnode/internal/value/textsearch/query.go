@@ -179,9 +179,13 @@ type reading struct {
 
 // ParseQuery reads a tsquery whose words are taken as they are.
 func ParseQuery(text string) (*Query, error) {
-	return parseQuery(text, func(word string, weights uint8, prefix bool) *Node {
+	q, err := parseQuery(text, func(word string, weights uint8, prefix bool) *Node {
 		return &Node{Word: word, Weights: weights, Prefix: prefix}
 	})
+	if err != nil {
+		return nil, err
+	}
+	return q.Checked(text)
 }
 
 func parseQuery(text string, word func(string, uint8, bool) *Node) (*Query, error) {

@@ -103,7 +103,7 @@ func ParseVector(text string) (*Vector, error) {
 		}
 		list = append(list, l)
 	}
-	return NewVector(list), nil
+	return NewVector(list).Checked()
 }
 
 func (s *scanner) positions() ([]Position, error) {

@@ -149,15 +149,17 @@ func DecodeVector(b []byte) (*Vector, error) {
 }
 
 // size is that of PostgreSQL's own form, by which it orders vectors first.
-func (v *Vector) size() int {
-	n := 0
+func (v *Vector) size() int { return 8 + 4*len(v.Lexemes) + v.wordsSize() }
+
+// wordsSize is the part of size that the words and their positions take.
+func (v *Vector) wordsSize() (n int) {
 	for _, l := range v.Lexemes {
 		n += len(l.Word)
 		if l.Positions != nil {
 			n += n%2 + 2 + 2*len(l.Positions)
 		}
 	}
-	return 8 + 4*len(v.Lexemes) + n
+	return n
 }
 
 // AppendKey implements types.Value.

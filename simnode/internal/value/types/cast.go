@@ -274,7 +274,14 @@ func (e Env) CastKind(from, to OID) Coercion {
 		return Implicit
 	}
 	if !isUsers(from) && !isUsers(to) {
-		return CastKind(from, to)
+		kind := CastKind(from, to)
+		if kind != None {
+			return kind
+		}
+		if since := CastSince(from, to); since != 0 && e.Version >= since {
+			return Explicit
+		}
+		return None
 	}
 	if from == Unknown {
 		return Implicit

@@ -21,7 +21,9 @@ func addJSON() {
 		binary: func(b []byte) (Datum, error) { return parseValid(string(b), parseBytes(jsonb.ParseBinary)) },
 	}
 	tables.readers[JSONPath] = reader{
-		text:   func(s string, _ Env) (Datum, error) { return parseValid(s, jsonpath.Parse) },
+		text: func(s string, env Env) (Datum, error) {
+			return parseValid(s, func(s string) (*jsonpath.Path, error) { return jsonpath.ParseAs(s, env.Version) })
+		},
 		binary: func(b []byte) (Datum, error) { return parseValid(string(b), parseBytes(jsonpath.ParseBinary)) },
 	}
 	for _, to := range []OID{Bool, Int2, Int4, Int8, Float4, Float8, Numeric} {

@@ -66,7 +66,7 @@ func fillTables() {
 		{Bpchar, Varchar}: trimmed,
 		{Bpchar, Name}:    func(d Datum, _ Env) (Datum, error) { return strings.TrimRight(TruncateName(d.(string)), " "), nil },
 	}
-	for _, add := range []func(){addJSON, addXML, addTimes, addRanges, addNetworks, addSearch, addObjects, addExtensions, addPgvector} {
+	for _, add := range []func(){addJSON, addXML, addTimes, addRanges, addNetworks, addSearch, addObjects, addExtensions, addPgvector, addIntegerBytes} {
 		add()
 	}
 }

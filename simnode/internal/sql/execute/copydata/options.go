@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/value/charset"
@@ -34,6 +35,7 @@ const (
 type Options struct {
 	// StrictMarker follows PostgreSQL 18: the end-of-copy marker must be alone on its line, and CSV has none.
 	StrictMarker     bool
+	version          pgdata.Version
 	Format           Format
 	Header           Header
 	Delimiter        byte
@@ -51,8 +53,8 @@ type Options struct {
 
 // NewOptions reads the options of a COPY, whose direction is from. Errors are
 // *sqlerr.Error.
-func NewOptions(list []ast.Option, from bool) (*Options, error) {
-	o := &Options{}
+func NewOptions(list []ast.Option, from bool, version pgdata.Version) (*Options, error) {
+	o := &Options{StrictMarker: version >= pgdata.V18, version: version}
 	seen := map[string]bool{}
 	for _, option := range list {
 		if seen[option.Name] {
@@ -117,10 +119,30 @@ func (o *Options) take(option ast.Option) error {
 		return names(option, false)
 	case "encoding":
 		return o.takeEncoding(option)
+	case "log_verbosity":
+		return o.checkVerbosity(option)
 	default:
-		return sqlerr.New("42601", "option \"%s\" not recognized", option.Name).ForOption("COPY", option.Name).At(option.Position())
+		return errUnknownOption(option).ForOption("COPY", option.Name)
 	}
 	return nil
+}
+
+func errUnknownOption(option ast.Option) *sqlerr.Error {
+	return sqlerr.New("42601", "option \"%s\" not recognized", option.Name).At(option.Position())
+}
+
+// checkVerbosity checks LOG_VERBOSITY. That option only affects the notices of ON_ERROR, which isn't simulated.
+func (o *Options) checkVerbosity(option ast.Option) error {
+	switch value := strings.ToLower(option.Value); {
+	case o.version < pgdata.V17:
+		return errUnknownOption(option).SimulatedSince(17, "COPY … LOG_VERBOSITY")
+	case !option.Given:
+		return given(option)
+	case value == "default", value == "verbose", value == "silent" && o.version >= pgdata.V18:
+		return nil
+	default:
+		return sqlerr.New("22023", "COPY LOG_VERBOSITY \"%s\" not recognized", option.Value).At(option.Position())
+	}
 }
 
 func (o *Options) takeEncoding(option ast.Option) (err error) {

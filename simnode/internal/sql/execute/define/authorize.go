@@ -96,9 +96,9 @@ func (g *guard) onAlteration(table ast.TableName, a *ast.AlterCommand) {
 	if !ok {
 		return
 	}
-	if g.owns(a.Partition); a.Action == ast.ChangeOwner && a.Name != rel.Owner() {
-		g.member(ast.Role{Name: a.Name})
-		g.note(privilege.Of(g.Tx, a.Name).RequireSchema(rel.Schema, "C"))
+	if g.owns(a.Partition); a.Action == ast.ChangeOwner && g.NameOfRole(a.Owner) != rel.Owner() {
+		g.member(a.Owner)
+		g.note(privilege.Of(g.Tx, g.NameOfRole(a.Owner)).RequireSchema(rel.Schema, "C"))
 	}
 	if slices.ContainsFunc(a.Constraints, makesIndex) {
 		g.createsBeside(table)
@@ -210,7 +210,7 @@ func (g *guard) onDatabase(n ast.Definition) {
 			_, err := g.ownDatabase(cmp.Or(n.Database, g.Env.Database))
 			g.note(err)
 		} else if !g.self(*n.Role) {
-			g.manages(n.Role.Name)
+			g.manages(g.NameOfRole(*n.Role))
 		}
 	case *ast.Owned:
 		g.memberVia(catalog.ViaInherit, n.Roles...)
@@ -242,8 +242,9 @@ func (g *guard) member(role ast.Role) { g.memberVia(catalog.ViaSet, role) }
 
 func (g *guard) memberVia(via catalog.Via, roles ...ast.Role) {
 	for _, r := range roles {
-		if rel, err := g.FindRole(r.Name); err == nil {
-			g.unless(slices.Contains(catalog.RolesOf(g.Tx, g.user.OID, via), rel.OID), "must be member of role \"%s\"", r.Name)
+		name := g.NameOfRole(r)
+		if rel, err := g.FindRole(name); err == nil {
+			g.unless(slices.Contains(catalog.RolesOf(g.Tx, g.user.OID, via), rel.OID), "must be member of role \"%s\"", name)
 		}
 	}
 }

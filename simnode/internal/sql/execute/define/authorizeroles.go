@@ -1,7 +1,6 @@
 package define
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -22,7 +21,7 @@ func (g *guard) onNewRole(n *ast.CreateRole) {
 }
 
 func (g *guard) onChangedRole(n *ast.AlterRole) {
-	name := cmp.Or(n.Role.Name, g.Env.User)
+	name := g.NameOfRole(n.Role)
 	onlySets := func(option string) bool { return len(n.Options) == 1 && n.Options[0].Name == option }
 	switch {
 	case onlySets("password") && g.self(n.Role):
@@ -51,7 +50,7 @@ func (g *guard) mayChange(o ast.RoleOption) bool {
 	return true
 }
 
-func (g *guard) self(r ast.Role) bool { return r.Current || r.Name == g.Env.User }
+func (g *guard) self(r ast.Role) bool { return g.NameOfRole(r) == g.Env.User }
 
 // manages asks for the right to change or drop a role.
 func (g *guard) manages(name string) {

@@ -74,6 +74,13 @@ func (c *command) grant(n *ast.Grant) error {
 	if n.OfRoles {
 		return c.grantRoles(n)
 	}
+	if n.Grantor != nil {
+		if grantor, err := c.OwnerName(*n.Grantor); err != nil {
+			return err
+		} else if grantor != c.Env.User {
+			return sqlerr.New("0A000", "grantor must be current user")
+		}
+	}
 	for _, name := range n.Schemas {
 		if err := catalog.CheckSchema(c.Tx, name); err != nil {
 			return err
@@ -269,7 +276,7 @@ func (c *command) grantDefaults(n *ast.Grant, roles []uint32) error {
 		schemas = []string{""}
 	}
 	for _, role := range owners {
-		owner, err := c.RoleName(role)
+		owner, err := c.OwnerName(role)
 		if err != nil {
 			return err
 		}

@@ -96,7 +96,7 @@ func (c *command) grantRole(g roleGrant) error {
 	if err != nil {
 		return err
 	}
-	m, name := withOptions(e.Memberships[i], g.options), cmp.Or(g.member.Name, c.Env.User)
+	m, name := withOptions(e.Memberships[i], g.options), c.NameOfRole(g.member)
 	switch {
 	case slices.Contains(catalog.RolesOf(c.Tx, m.Role, catalog.ViaAny), e.OIDs[0]):
 		return sqlerr.New("0LP01", "role \"%s\" is a member of role \"%s\"", g.role.Name, name)
@@ -126,7 +126,7 @@ func (c *command) revokeRole(g roleGrant) error {
 	m := e.Memberships[i]
 	switch {
 	case m.OID == 0:
-		c.Env.Warn(sqlerr.New("01000", "role \"%s\" is not a member of role \"%s\"", cmp.Or(g.member.Name, c.Env.User), g.role.Name))
+		c.Env.Warn(sqlerr.New("01000", "role \"%s\" is not a member of role \"%s\"", c.NameOfRole(g.member), g.role.Name))
 		return nil
 	case g.options == ast.MembershipOptions{}:
 		e.Memberships = slices.Delete(e.Memberships, i, i+1)

@@ -20,7 +20,7 @@ func isRoutine(k ast.ObjectKind) bool {
 }
 
 func (c *command) setOwner(n *ast.SetOwner) error {
-	owner, err := c.RoleName(n.To)
+	owner, err := c.OwnerName(n.To)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package define
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -68,7 +67,7 @@ func (c *command) roleOptions(r *catalog.Role, options []ast.RoleOption) error {
 }
 
 func (c *command) alterRole(n *ast.AlterRole) error {
-	name, err := c.RoleName(n.Role)
+	name, err := c.OwnerName(n.Role)
 	if err != nil {
 		return err
 	}
@@ -94,6 +93,9 @@ func (c *command) alterRole(n *ast.AlterRole) error {
 
 func (c *command) dropRole(n *ast.DropRole) error {
 	for _, role := range n.Roles {
+		if role.Name == "" || role.Public {
+			return sqlerr.New("22023", "cannot use special role specifier in DROP ROLE")
+		}
 		name, err := c.RoleName(role)
 		if err != nil {
 			if n.IfExists && c.Skips(err) {
@@ -227,7 +229,7 @@ func (c *command) owned(n *ast.Owned) error {
 		return err
 	}
 	for _, r := range n.Roles {
-		if name := cmp.Or(r.Name, c.Env.User); catalog.StoredRole(c.Tx, name) == nil {
+		if name := c.NameOfRole(r); catalog.StoredRole(c.Tx, name) == nil {
 			return sqlerr.Unsupported(n.Tag() + " for a role that the cluster was started with")
 		}
 	}
@@ -255,7 +257,7 @@ func (c *command) owned(n *ast.Owned) error {
 			case n.Verb == "DROP":
 				h.forget(roles)
 			case mine:
-				*h.owner, err = c.RoleName(n.To)
+				*h.owner, err = c.OwnerName(n.To)
 				h.giveTo(*h.owner, c.RoleOID(*h.owner))
 			}
 			return err

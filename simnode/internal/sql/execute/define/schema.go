@@ -11,7 +11,7 @@ import (
 
 func (c *command) createSchema(written *ast.CreateSchema) error {
 	n := *written
-	owner, err := c.RoleName(*cmp.Or(n.Owner, &ast.Role{Current: true}))
+	owner, err := c.OwnerName(*cmp.Or(n.Owner, &ast.Role{Current: true}))
 	if err != nil {
 		return err
 	}

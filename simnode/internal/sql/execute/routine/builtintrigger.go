@@ -80,7 +80,11 @@ func updateVector(r catalog.Reader, e *dml.TriggerEvent) (types.Row, error) {
 			return nil, sqlerr.New("42804", "column \"%s\" is not of a character type", name)
 		}
 	}
+	vector, err := config.Vector(strings.Join(texts, " "))
+	if err != nil {
+		return nil, err
+	}
 	row := slices.Clone(e.New)
-	row[to] = config.Vector(strings.Join(texts, " "))
+	row[to] = vector
 	return row, nil
 }

@@ -29,6 +29,8 @@ type Context struct {
 	// Clock is clock_timestamp(). Nil means time.Now.
 	Clock                       func() time.Time
 	User, SessionUser, Database string
+	// SystemUser is the login's method and name, as in "scram-sha-256:app", or "" if it needed no password.
+	SystemUser string
 	// Path is the search path, Catalog what the statement sees of the database. A
 	// nil Catalog is that of a context where no statement runs.
 	Path    catalog.Path

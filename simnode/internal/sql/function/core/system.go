@@ -36,6 +36,12 @@ func addSystem(r *Registry) {
 	})
 	stable("current_user", types.Name, func(c *Context) (types.Datum, error) { return c.User, catalog.CheckRole(c.User) })
 	stable("session_user", types.Name, func(c *Context) (types.Datum, error) { return c.SessionUser, catalog.CheckRole(c.SessionUser) })
+	stable("system_user", types.Text, func(c *Context) (types.Datum, error) {
+		if c.SystemUser == "" {
+			return nil, nil
+		}
+		return c.SystemUser, nil
+	})
 	r.function(Function{Name: "pg_get_userbyid", Args: []types.OID{types.OidOID}, Result: types.Name, Volatility: Stable, Strict: true, Fn: func(c *Context, args []types.Datum) (types.Datum, error) {
 		return catalog.RoleName(catalog.AllRoles(c.Roles, c.Catalog), args[0].(uint32)), nil
 	}})

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"github.com/cockroachdb/apd/v3"
 
@@ -90,7 +92,7 @@ func (r *pathRun) double(n *jsonpath.Node, v *jsonb.Value, yield sink) error {
 			return soft(code, "numeric argument of jsonpath item method .double() is out of range for type double precision")
 		}
 		return r.next(n, v, yield)
-	case v.Kind != jsonb.String || r.times[v] != nil:
+	case !r.isText(v):
 		return soft(code, "jsonpath item method .double() can only be applied to a string or numeric value")
 	}
 	d, err := types.ParseText(types.Float8, types.NoTypmod, v.Str)
@@ -140,7 +142,7 @@ var isoTemplates = sync.OnceValue(func() []tochar.Standard {
 })
 
 func (r *pathRun) datetime(n *jsonpath.Node, v *jsonb.Value, yield sink) error {
-	if v.Kind != jsonb.String || r.times[v] != nil {
+	if !r.isText(v) {
 		return soft("22031", "jsonpath item method .datetime() can only be applied to a string")
 	}
 	if n.Left != nil {
@@ -154,13 +156,28 @@ func (r *pathRun) datetime(n *jsonpath.Node, v *jsonb.Value, yield sink) error {
 		}
 		return r.next(n, item, yield)
 	}
-	for _, template := range isoTemplates() {
-		if item, err := r.timeItem(template, v.Str); err == nil {
-			return r.next(n, item, yield)
-		}
+	if item := r.isoItem(v.Str); item != nil {
+		return r.next(n, item, yield)
 	}
 	return softError{sqlerr.New("22031", "datetime format is not recognized: \"%s\"", v.Str).
 		WithHint("Use a datetime template argument to specify the input data format.")}
+}
+
+// isoItem is timeItem with the first of the isoTemplates that fits, or nil. From PostgreSQL 17 on, a zone's
+// abbreviation such as Z may follow the seconds.
+func (r *pathRun) isoItem(text string) *jsonb.Value {
+	clock := strings.TrimRightFunc(text, unicode.IsLetter)
+	if clock != text && !strings.HasSuffix(clock, " ") && r.c.Values.Version >= pgdata.V17 {
+		if midnight, err := types.ParseTextIn(types.Timetz, types.NoTypmod, "00:00 "+text[len(clock):], r.c.Values); err == nil {
+			text = clock + strings.TrimPrefix(types.FormatText(types.Timetz, midnight, nil), "00:00:00")
+		}
+	}
+	for _, template := range isoTemplates() {
+		if item, err := r.timeItem(template, text); err == nil {
+			return item
+		}
+	}
+	return nil
 }
 
 // timeItem reads a date, a time or both, and notes the value of the item that it returns.

@@ -94,6 +94,12 @@ func (r *pathRun) each(n *jsonpath.Node, v *jsonb.Value, unwrap bool, yield sink
 		return r.method(n, v, yield)
 	case jsonpath.Datetime:
 		return r.datetime(n, v, yield)
+	case jsonpath.Conversion:
+		item, err := r.convert(n, v)
+		if err != nil {
+			return err
+		}
+		return r.next(n, item, yield)
 	case jsonpath.Plus, jsonpath.Minus:
 		return r.sign(n, v, yield)
 	case jsonpath.Add, jsonpath.Sub, jsonpath.Mul, jsonpath.Div, jsonpath.Mod:
@@ -111,7 +117,7 @@ func (r *pathRun) each(n *jsonpath.Node, v *jsonb.Value, unwrap bool, yield sink
 // takesElements reports whether a lax path applies a step to an array's elements.
 func takesElements(n *jsonpath.Node) bool {
 	switch n.Op {
-	case jsonpath.Key, jsonpath.AnyKey, jsonpath.Filter, jsonpath.Datetime:
+	case jsonpath.Key, jsonpath.AnyKey, jsonpath.Filter, jsonpath.Datetime, jsonpath.Conversion:
 		return true
 	case jsonpath.Method:
 		return n.Str != "size" && n.Str != "type"

@@ -12,8 +12,18 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
+// castOf18 is the code of the function behind a cast that came with PostgreSQL 18.
+func castOf18(from, to types.OID) core.Code {
+	return one(func(d types.Datum) (types.Datum, error) {
+		return types.Cast(d, from, to, types.NoTypmod, types.Explicit, types.Env{Version: 18})
+	})
+}
+
 func bytesOf() map[string]core.Code {
 	return map[string]core.Code{
+		"int2_bytea": castOf18(types.Int2, types.Bytea), "bytea_int2": castOf18(types.Bytea, types.Int2),
+		"int4_bytea": castOf18(types.Int4, types.Bytea), "bytea_int4": castOf18(types.Bytea, types.Int4),
+		"int8_bytea": castOf18(types.Int8, types.Bytea), "bytea_int8": castOf18(types.Bytea, types.Int8),
 		"byteaGetByte": two(func(b []byte, n int32) (types.Datum, error) {
 			if err := within(int64(n), int64(len(b))); err != nil {
 				return nil, err

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
@@ -105,7 +106,7 @@ func jsonVector(_ *core.Context, config textsearch.Config, args []types.Datum) (
 			return nil, err
 		}
 	}
-	return config.Vector(appendParts(nil, document, parts)...), nil
+	return config.Vector(appendParts(nil, document, parts)...)
 }
 
 // jsonParts has the kinds of items by their flags. Object stands for keys.
@@ -175,7 +176,7 @@ func lexemeRows(_ *core.Context, args []types.Datum) (rows [][]types.Datum) {
 	return rows
 }
 
-func arrayVector(_ *core.Context, args []types.Datum) (types.Datum, error) {
+func arrayVector(c *core.Context, args []types.Datum) (types.Datum, error) {
 	var list []textsearch.Lexeme
 	for _, item := range args[0].(*types.Array).Items {
 		switch item {
@@ -186,7 +187,10 @@ func arrayVector(_ *core.Context, args []types.Datum) (types.Datum, error) {
 		}
 		list = append(list, textsearch.Lexeme{Word: item.(string)})
 	}
-	return textsearch.NewVector(list), nil
+	if c.Values.Version < pgdata.V18 {
+		return textsearch.NewVector(list), nil
+	}
+	return textsearch.NewVector(list).Checked()
 }
 
 func lexize(c *core.Context, args []types.Datum) (types.Datum, error) {

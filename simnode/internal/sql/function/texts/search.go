@@ -152,7 +152,7 @@ func searches() map[string]core.Code {
 			return args[0].(*textsearch.Query).Rewrite(args[1].(*textsearch.Query), args[2].(*textsearch.Query)), nil
 		}},
 		"tsvector_concat": vectorFn(func(v *textsearch.Vector, args []types.Datum) (types.Datum, error) {
-			return v.Concat(args[1].(*textsearch.Vector)), nil
+			return v.Concat(args[1].(*textsearch.Vector)).Checked()
 		}),
 		"tsvector_strip": vectorFn(func(v *textsearch.Vector, _ []types.Datum) (types.Datum, error) { return v.Strip(), nil }),
 		"tsvector_length": vectorFn(func(v *textsearch.Vector, _ []types.Datum) (types.Datum, error) {
@@ -191,18 +191,25 @@ func addMatches(out map[string]core.Code) {
 	}
 	out["ts_match_vq"] = core.Code{Fn: func(_ *core.Context, args []types.Datum) (types.Datum, error) { return match(args[0], args[1]) }}
 	out["ts_match_qv"] = core.Code{Fn: func(_ *core.Context, args []types.Datum) (types.Datum, error) { return match(args[1], args[0]) }}
+	matchText := func(config textsearch.Config, text, q types.Datum) (types.Datum, error) {
+		v, err := config.Vector(text.(string))
+		if err != nil {
+			return nil, err
+		}
+		return match(v, q)
+	}
 	out["ts_match_tq"] = withConfig(func(_ *core.Context, config textsearch.Config, args []types.Datum) (types.Datum, error) {
-		return match(config.Vector(args[0].(string)), args[1])
+		return matchText(config, args[0], args[1])
 	})
 	out["ts_match_tt"] = withConfig(func(_ *core.Context, config textsearch.Config, args []types.Datum) (types.Datum, error) {
-		return match(config.Vector(args[0].(string)), config.Plain(args[1].(string), textsearch.And))
+		return matchText(config, args[0], config.Plain(args[1].(string), textsearch.And))
 	})
 }
 
 func addConfigured(out map[string]core.Code) {
 	for name, f := range map[string]func(c *core.Context, config textsearch.Config, text string) (types.Datum, error){
 		"to_tsvector": func(_ *core.Context, config textsearch.Config, text string) (types.Datum, error) {
-			return config.Vector(text), nil
+			return config.Vector(text)
 		},
 		"to_tsquery": func(_ *core.Context, config textsearch.Config, text string) (types.Datum, error) {
 			q, err := config.Query(text)
@@ -212,13 +219,13 @@ func addConfigured(out map[string]core.Code) {
 			return q, nil
 		},
 		"plainto_tsquery": func(_ *core.Context, config textsearch.Config, text string) (types.Datum, error) {
-			return config.Plain(text, textsearch.And), nil
+			return config.Plain(text, textsearch.And).Checked(text)
 		},
 		"phraseto_tsquery": func(_ *core.Context, config textsearch.Config, text string) (types.Datum, error) {
-			return config.Plain(text, textsearch.Phrase), nil
+			return config.Plain(text, textsearch.Phrase).Checked(text)
 		},
 		"websearch_to_tsquery": func(_ *core.Context, config textsearch.Config, text string) (types.Datum, error) {
-			return config.Web(text), nil
+			return config.Web(text).Checked(text)
 		},
 	} {
 		out[name], out[name+"_byid"] = configured(f), configured(f)

@@ -344,8 +344,12 @@ func (s *scope) cast(e *ast.Cast) (tree.Expr, error) {
 		return nil, sqlerr.Placed(err, e.Position())
 	}
 	if !s.CanCoerce(arg.Type(), to, types.Explicit) {
-		return nil, sqlerr.New("42846", "cannot cast type %s to %s", s.NameOf(arg.Type()), s.NameOf(to)).
+		err := sqlerr.New("42846", "cannot cast type %s to %s", s.NameOf(arg.Type()), s.NameOf(to)).
 			At(ast.Locate(&ast.Cast{At: e.At, Arg: &ast.Const{}, Type: ast.TypeName{}}))
+		if since := types.CastSince(arg.Type(), to); since != 0 {
+			err = err.SimulatedSince(int(since), "This cast")
+		}
+		return nil, err
 	}
 	out, err := s.Coerce(arg, to, types.Explicit, ast.Locate(e.Arg))
 	if err != nil {

@@ -114,10 +114,8 @@ func (s *scope) compound(e ast.Expr) (tree.Expr, error) {
 	case *ast.Grouping:
 		return s.groupingCall(e)
 	case *ast.Star:
-		if e.Table != "" {
-			if x := s.wholeRow(e.Schema, e.Table, e.Position()); x != nil {
-				return x, s.requireOrderedRow(e.Schema, e.Table)
-			}
+		if it, _, _ := s.starRelation(e); it != nil { // star reports an ambiguous name
+			return s.wholeRow(e.Schema, e.Table, e.Position()), s.requireOrderedRow(e.Schema, e.Table)
 		}
 		es, columns, err := s.star(e)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // rewriteGrouped makes sure that a grouped query looks at nothing that differs within a
@@ -83,6 +84,12 @@ func (g *grouped) expr(e tree.Expr) tree.Expr {
 		return g.ref(found)
 	}
 	switch e := e.(type) {
+	case *tree.Cast:
+		// In n::numeric(3, 1), the conversion alone may be a grouping expression.
+		conversion := &tree.Cast{To: e.To, TypMod: types.NoTypmod, Arg: e.Arg}
+		if e.TypMod >= 0 && e.Arg.Type() != e.To && slices.ContainsFunc(g.query.Groups, func(x tree.Expr) bool { return tree.Same(x, conversion) }) {
+			return &tree.Cast{To: e.To, TypMod: e.TypMod, Arg: g.expr(conversion), Explicit: e.Explicit}
+		}
 	case *tree.GroupingRef:
 		if e.Up > 0 {
 			return e

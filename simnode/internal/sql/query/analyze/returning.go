@@ -41,8 +41,8 @@ func (s *scope) returningList(items []*item, ts []ast.Target) ([]tree.Expr, []tr
 	return exprs, columns, s.settleTargets(exprs, columns, places)
 }
 
-// withRowVersions adds OLD and NEW of PostgreSQL 18. A table, an alias or a variable of such a name
-// goes first, so that a statement of an earlier version keeps its meaning.
+// withRowVersions adds OLD and NEW of PostgreSQL 18. A table or an alias of such a name goes first. A
+// trigger's variable doesn't, and so is ambiguous.
 func (s *scope) withRowVersions(items []*item) []*item {
 	out := slices.Clip(items)
 	for _, version := range []tree.RowVersion{tree.OldRow, tree.NewRow} {
@@ -65,12 +65,6 @@ func (s *scope) versionItem(it item, version tree.RowVersion) *item {
 	}
 	for i := range it.columns {
 		it.columns[i].version = version
-	}
-	if s.Variables != nil {
-		it.shadowed = func() bool {
-			v, err := s.namedValue([]string{it.name}, 0)
-			return v != nil || err != nil
-		}
 	}
 	return &it
 }

@@ -60,9 +60,6 @@ type item struct {
 	reordered *catalog.Table
 	// version is set for OLD and NEW in RETURNING.
 	version tree.RowVersion
-	// shadowed reports whether a variable hides the name; it may be nil. It is asked only for a name
-	// that the statement uses, because the variable then becomes a parameter.
-	shadowed func() bool
 }
 
 type itemColumn struct {
@@ -191,8 +188,7 @@ func (s *scope) find(c *ast.ColumnRef) (*itemColumn, error) {
 }
 
 func (it *item) answersTo(schema, table string) bool {
-	matches := it.named && it.name == table && (schema == "" || schema == it.schema)
-	return matches && (it.shadowed == nil || !it.shadowed())
+	return it.named && it.name == table && (schema == "" || schema == it.schema)
 }
 
 // named finds what a qualifier means, at this level or around it.
@@ -342,7 +338,10 @@ func (s *scope) noRelation(schema, name string, position int32) error {
 func (s *scope) star(e *ast.Star) ([]tree.Expr, []tree.OutputColumn, error) {
 	from, up := s.items, 0
 	if e.Table != "" {
-		it, level := s.named(e.Schema, e.Table)
+		it, level, err := s.starRelation(e)
+		if err != nil {
+			return nil, nil, err
+		}
 		if it == nil && s.Variables != nil {
 			if es, cs, err := s.variableStar(e); es != nil || err != nil {
 				return es, cs, sqlerr.Placed(err, e.Position())

@@ -3,6 +3,7 @@ package analyze
 import (
 	"errors"
 	"iter"
+	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -100,12 +101,32 @@ func (s *scope) columnOrVariable(c *ast.ColumnRef) (tree.Expr, error) {
 	case v == nil || err == nil && precedence == ColumnFirst:
 		return x, err
 	case err == nil:
-		return nil, sqlerr.New("42702", "column reference \"%s\" is ambiguous", c.Name).
-			WithDetail("It could refer to either a PL/pgSQL variable or a table column.").At(c.Position())
+		return nil, errVariableOrColumn(names, c.Position())
 	case errors.As(err, &e) && (e.Code == "42703" || e.Code == "42P01"):
 		return v, nil
 	}
 	return nil, err
+}
+
+func errVariableOrColumn(names []string, position int32) error {
+	return sqlerr.New("42702", "column reference \"%s\" is ambiguous", strings.Join(names, ".")).
+		WithDetail("It could refer to either a PL/pgSQL variable or a table column.").At(position)
+}
+
+// starRelation is named for the qualifier of a star. It returns nil if a record variable of that name goes first.
+func (s *scope) starRelation(e *ast.Star) (it *item, up int, err error) {
+	it, up = s.named(e.Schema, e.Table)
+	if it == nil || s.Variables == nil || s.Variables.Precedence() == ColumnFirst {
+		return it, up, nil
+	}
+	switch fields, _, _ := s.variableStar(e); {
+	case fields == nil:
+		return it, up, nil
+	case s.Variables.Precedence() == VariableFirst:
+		return nil, 0, nil
+	default:
+		return nil, 0, errVariableOrColumn([]string{e.Table, "*"}, e.Position())
+	}
 }
 
 // variableStar expands a record to its fields; nil if the name is no variable's.

@@ -47,6 +47,8 @@ func (w *writer) syntax(e *tree.Call) bool {
 		w.put(" IS", normalForm(" ", e), " NORMALIZED)")
 	case e.Fn.Name == "normalize":
 		w.words("NORMALIZE(", a[0], normalForm(", ", e), ")")
+	case e.Fn.Name == "system_user":
+		w.put("SYSTEM_USER")
 	case e.Fn.Name == "pg_collation_for":
 		w.words("COLLATION FOR (", a[0], ")")
 	default:

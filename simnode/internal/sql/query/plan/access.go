@@ -178,7 +178,7 @@ func (p *search) relScan(rel int, quals []qual, alone bool) *RelScan {
 	_, quals = split(quals, func(q qual) bool {
 		barred := guarded && !rewrite.Compares(q.expr, rel)
 		guarded = guarded || q.guard
-		if barred || q.rels != setOf(rel) && p.volatile(setOf(rel)) || len(p.plans) > maxPlans || p.stopped() {
+		if barred || q.rels != setOf(rel) && (p.volatile(setOf(rel)) || tree.Volatile(q.expr)) || len(p.plans) > maxPlans || p.stopped() {
 			return false
 		}
 		pushed := rewrite.PushDown(n.Of, rel, q.expr)

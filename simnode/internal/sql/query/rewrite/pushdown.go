@@ -11,15 +11,21 @@ import (
 // PushDown gives a subquery or a set operation that checks a condition on its result itself,
 // nil if it can't. r is relation number rel of the condition's query. The result is lateral
 // if the condition reads other relations.
+//
+// As in PostgreSQL, a volatile condition moves too. Below a sort it then runs for all rows, whatever the LIMIT above.
 func PushDown(r *tree.Rel, rel int, cond tree.Expr) *tree.Rel {
 	if r.Query == nil && (r.Set == nil || r.Set.Kind == ast.SetExcept) {
 		return nil
 	}
 	columns, ok := columnsRead(cond, 0, rel)
-	if !ok || len(columns) == 0 || tree.Volatile(cond) {
+	switch {
+	case !ok:
 		return nil
-	}
-	if (barrier(r) || slices.ContainsFunc(columns, hasVariants)) && !Compares(cond, rel) {
+	case tree.Volatile(cond):
+		if barrier(r) || tree.Has[*tree.Subquery](cond) {
+			return nil
+		}
+	case len(columns) == 0, (barrier(r) || slices.ContainsFunc(columns, hasVariants)) && !Compares(cond, rel):
 		return nil
 	}
 	out := *r
@@ -70,6 +76,9 @@ func filtered(q *tree.Query, rel int, cond tree.Expr, columns []*tree.Column) *t
 	if swells(q, columns) {
 		return nil
 	}
+	if tree.Volatile(cond) {
+		return filteredLast(q, rel, cond, columns)
+	}
 	by := make([]tree.Expr, len(q.Targets))
 	for _, c := range columns {
 		if by[c.Attr] = q.Ungrouped(q.Targets[c.Attr]); !decidesEarly(q, c.Attr) || !standsFor(by[c.Attr], c) {
@@ -80,6 +89,25 @@ func filtered(q *tree.Query, rel int, cond tree.Expr, columns []*tree.Column) *t
 	out.Where, out.Having = liftHaving(q)
 	// A lateral subquery never reads its own row, so the raised columns of rel are all cond's.
 	out.Where = both(out.Where, replacing(1, rel, by).expr(raise(cond, 1), 0))
+	return &out
+}
+
+// filteredLast is filtered for a volatile condition, which must run once for each row that q returns.
+func filteredLast(q *tree.Query, rel int, cond tree.Expr, columns []*tree.Column) *tree.Query {
+	if q.Distinct || len(q.WindowCalls)+len(q.SetCalls) > 0 {
+		return nil
+	}
+	for _, c := range columns {
+		if output := q.Targets[c.Attr]; tree.Volatile(output) || !standsFor(output, c) {
+			return nil
+		}
+	}
+	out, moved := *q, replacing(1, rel, q.Targets).expr(raise(cond, 1), 0)
+	if q.Grouped || q.Having != nil {
+		out.Having = both(q.Having, moved)
+	} else {
+		out.Where = both(q.Where, moved)
+	}
 	return &out
 }
 

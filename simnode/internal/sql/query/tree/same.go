@@ -3,10 +3,13 @@ package tree
 import (
 	"fmt"
 	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
-// Same reports whether two expressions of one query are written alike, so that they have
-// the same value for a row.
+// Same reports whether two expressions of one query resolve alike, so that they have the same value
+// for a row. As in PostgreSQL, it doesn't matter how a cast is written, but an operator differs from its function.
 func Same(a, b Expr) bool {
 	if a == b {
 		return true
@@ -47,7 +50,11 @@ func (p *printer) expr(e Expr) {
 	case *WholeRow:
 		fmt.Fprintf(p, "row%d.%d%s", e.Up, e.Rel, e.Version)
 	case *Call:
-		fmt.Fprintf(p, "call%d:%d", e.Fn.OID, e.T)
+		if cast := castOf(e); cast != nil {
+			p.cast(cast)
+			return
+		}
+		fmt.Fprintf(p, "call%d:%d:%t", e.Fn.OID, e.T, e.Operator() != "")
 		if e.Fn.OID == 0 { // the analyzer's own functions have only names
 			fmt.Fprintf(p, "%q", e.Fn.Name)
 		}
@@ -57,7 +64,8 @@ func (p *printer) expr(e Expr) {
 	case *Held:
 		fmt.Fprintf(p, "held%d", p.slot(e.Slot))
 	case *Cast:
-		fmt.Fprintf(p, "cast%d:%d:%v", e.To, e.TypMod, e.Explicit)
+		p.cast(e)
+		return
 	case *IsNull:
 		fmt.Fprintf(p, "null%v", e.Not)
 	case *IsBool:
@@ -81,6 +89,29 @@ func (p *printer) expr(e Expr) {
 		p.WriteByte(',')
 	}
 	p.WriteByte(')')
+}
+
+// cast writes a conversion and a type modifier as two steps. Only the modifier depends on whether the cast is
+// explicit, which cuts a value that is too long.
+func (p *printer) cast(e *Cast) {
+	if e.TypMod >= 0 {
+		fmt.Fprintf(p, "typmod%d:%t:", e.TypMod, e.Explicit)
+	}
+	if e.Arg.Type() != e.To {
+		fmt.Fprintf(p, "cast%d:", e.To)
+	}
+	p.expr(e.Arg)
+}
+
+// castOf returns the cast that a call of a cast's function stands for, such as date(at). It returns nil for other calls.
+func castOf(e *Call) *Cast {
+	if len(e.Args) != 1 || e.Operator() != "" {
+		return nil
+	}
+	if cast := pgdata.FindCast(e.Args[0].Type(), e.T); cast == nil || cast.Method != 'f' || cast.Proc != e.Fn.OID {
+		return nil
+	}
+	return &Cast{To: e.T, TypMod: types.NoTypmod, Arg: e.Args[0]}
 }
 
 func (p *printer) other(e Expr) {

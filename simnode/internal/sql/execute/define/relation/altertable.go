@@ -184,7 +184,7 @@ func (d *draft) carryOut(a *ast.AlterCommand) error {
 	case ast.AlterConstraint:
 		return d.alterConstraint(a)
 	case ast.ChangeOwner:
-		owner, err := d.RoleName(ast.Role{Name: a.Name, Current: a.Name == ""})
+		owner, err := d.OwnerName(a.Owner)
 		if err != nil {
 			return err
 		}

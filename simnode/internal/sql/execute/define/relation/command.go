@@ -55,16 +55,31 @@ func (c *Command) FindRole(name string) (*catalog.Relation, error) {
 	return nil, sqlerr.New("42704", "role \"%s\" does not exist", name).ForRole(name)
 }
 
-// RoleName gives the name of a role that must be there.
-func (c *Command) RoleName(r ast.Role) (string, error) {
-	if r.Current {
-		return c.Env.User, nil
+// NameOfRole gives the name that a role stands for, whether or not such a role exists.
+func (c *Command) NameOfRole(r ast.Role) string {
+	switch {
+	case r.Current:
+		return c.Env.User
+	case r.Session:
+		return c.Env.SessionUser
+	default:
+		return r.Name
 	}
-	if r.Public {
-		return r.Name, nil
+}
+
+// RoleName gives the name of a role that must be there, or of PUBLIC.
+func (c *Command) RoleName(r ast.Role) (string, error) {
+	if r.Name == "" || r.Public {
+		return c.NameOfRole(r), nil
 	}
 	_, err := c.FindRole(r.Name)
 	return r.Name, err
+}
+
+// OwnerName is RoleName for a place that doesn't take PUBLIC.
+func (c *Command) OwnerName(r ast.Role) (string, error) {
+	r.Public = false
+	return c.RoleName(r)
 }
 
 // Skips reports whether an error says that something does not exist, and tells the client

@@ -348,7 +348,7 @@ func (c *Command) alterAsTable(rel *catalog.Relation, commands []ast.AlterComman
 		case ast.SetLogged, ast.SetUnlogged:
 			s.Unlogged = a.Action == ast.SetUnlogged
 		case ast.ChangeOwner:
-			if s.Owner, err = c.RoleName(ast.Role{Name: a.Name, Current: a.Name == ""}); err != nil {
+			if s.Owner, err = c.OwnerName(a.Owner); err != nil {
 				return err
 			}
 			s.ACL = s.ACL.OwnedBy(c.RoleOID(s.Owner))
