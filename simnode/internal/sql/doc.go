@@ -13,6 +13,9 @@
 // base/pgdata/data/16. "bash .ci/run pg18" compares them with servers, and runs the scripts of
 // testdata/sessions16 to sessions18 on both.
 //
+// TestVersion18RefusesMutants changes one token of each valid statement of the scripts, and demands that the
+// simulator refuses what PostgreSQL 18 refuses. For other mutants, give it -mutation.seed and -mutation.rate.
+//
 // Where to look:
 //
 //   - query/plan/match.go: why a query reads the whole table. EXPLAIN shows the plan.

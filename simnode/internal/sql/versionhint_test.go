@@ -98,9 +98,9 @@ var laterSQL = []struct {
 	{18, true, "42601", "alter table t add b int generated always as (id)"},
 	{18, false, "42601", "create table u (a int check (a > 0) not enforced)"},
 	{18, false, "42601", "alter table t add foreign key (id) references t enforced"},
-	{18, false, "42601", "create table u (a int4range, b daterange, primary key (a, b without overlaps))"},
+	{18, true, "42601", "create table u (a int4range, b daterange, primary key (a, b without overlaps))"},
 	{18, false, "42601", "create table u (a int4range, b daterange, foreign key (a, period b) references u, primary key (a, b without overlaps))"},
-	{18, false, "42601", "alter table t add constraint c not null j not valid"},
+	{18, true, "42601", "alter table t add constraint c not null j not valid"},
 	{18, false, "42601", "create table u (a int, not null a)"},
 	{18, false, "42601", "create table u (a int not null no inherit)"},
 	{18, false, "42601", "alter table t alter constraint t_id_not_null inherit"},
@@ -174,13 +174,11 @@ func TestMissingSQLIsNamed(t *testing.T) {
 			{17, "MERGE … RETURNING", "with m as (merge into t using t u on true when matched then delete returning t.*) table m"},
 			{17, "BY SOURCE", "merge into t using t u on true when not matched by source then delete"},
 			{17, "AT LOCAL", "select now() at local"},
-			{18, "WITHOUT OVERLAPS", "alter table t add unique (id, j without overlaps)"},
 			{18, "NOT ENFORCED", "alter table t add constraint c check (id > 0) not valid not enforced"},
 			{18, "NOT ENFORCED", "create table u (a int references t not enforced)"},
 			{18, "NOT ENFORCED", "create table u (a int, foreign key (a) references t (id) on delete cascade not enforced)"},
 			{18, "NOT ENFORCED", "alter table t alter constraint c not enforced"},
-			{18, "NOT NULL … NOT VALID", "alter table t add not null j not valid"},
-			{18, "NOT NULL … NOT VALID", `alter table only public.t add constraint "C" not null "j" no inherit not valid`},
+			{18, "NOT NULL as a table constraint", `create table u (j int, constraint "C" not null "j" no inherit)`},
 		} {
 			for _, sql := range []string{c.sql, "do $$ begin " + c.sql + "; end $$"} {
 				e := errorOfTrial(t, conn, sql)

@@ -8,9 +8,11 @@ import "slices"
 type NotNullConstraint struct {
 	OID       uint32
 	Name      string
-	Inherited bool   `json:",omitempty"` // only the table's parents define it
-	NoInherit bool   `json:",omitempty"`
-	Comment   string `json:",omitempty"`
+	Inherited bool `json:",omitempty"` // only the table's parents define it
+	NoInherit bool `json:",omitempty"`
+	// NotValid is set if rows that are older than the constraint may have NULL.
+	NotValid bool   `json:",omitempty"`
+	Comment  string `json:",omitempty"`
 }
 
 // Is reports whether the constraint exists and has a name.

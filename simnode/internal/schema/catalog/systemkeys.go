@@ -28,7 +28,7 @@ var systemKeys = map[string][]string{
 // KeyColumns returns the columns of the primary key, nil if there is none. A catalog has one, though
 // it has no index here.
 func (t *Table) KeyColumns() (out []int) {
-	if key := t.Primary(); key != nil {
+	if key := t.DeclaredPrimary(); key != nil {
 		return key.Columns
 	}
 	if t.system != KindTable || t.Schema != SchemaCatalog {

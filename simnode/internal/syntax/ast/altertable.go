@@ -64,7 +64,7 @@ type AlterCommand struct {
 	// Column is that of ADD COLUMN, and the type, collation and default of others. Using is
 	// the expression of ALTER TYPE, whose text is UsingSQL.
 	Column       ColumnDef
-	Constraints  []Constraint // those of the column, or the one to be added
+	Constraints  []Constraint // those of the column, or the one to be added, also by SetNotNull
 	Using        Expr
 	UsingSQL     string
 	Options      []SequenceOption // of SetIdentity

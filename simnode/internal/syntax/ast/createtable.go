@@ -115,8 +115,10 @@ type Constraint struct {
 	Deferred   bool
 	// NullsNotDistinct belongs to UNIQUE.
 	NullsNotDistinct bool
-	References       References // of FOREIGN KEY
-	Exclusion        *Excluding // of EXCLUDE
+	// WithoutOverlaps belongs to the last column of PRIMARY KEY or UNIQUE.
+	WithoutOverlaps bool
+	References      References // of FOREIGN KEY
+	Exclusion       *Excluding // of EXCLUDE
 }
 
 // Excluding says which rows can't be together: those for which all operators hold.

@@ -76,7 +76,7 @@ func Parse(text string, v pgdata.Version) (*pgquery.ParseResult, error) {
 	}
 	tree, err := parseAs(text, v)
 	if err != nil && v >= pgdata.V18 {
-		tree, err = parseVirtual(text, v, err)
+		tree, err = parseAs18(text, v, err)
 	}
 	if err != nil {
 		return nil, withVersionHint(textError(err), text, v)

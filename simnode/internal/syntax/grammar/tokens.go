@@ -28,6 +28,8 @@ type Token struct {
 	Text string
 }
 
+func (t Token) isName() bool { return t.Kind == TokenWord || t.Kind == TokenQuoted }
+
 // Tokens takes a text apart by PostgreSQL's own rules; comments are left out. The error is
 // a *sqlerr.Error.
 func Tokens(text string) ([]Token, error) {

@@ -22,8 +22,8 @@ func WithKeywordHint(err *sqlerr.Error, word string, v pgdata.Version) *sqlerr.E
 	return err.SimulatedSince(int(laterKeywords[word]), strings.ToUpper(word))
 }
 
-// lookahead is the number of tokens in the longest form: NOT NULL c NO INHERIT NOT VALID.
-const lookahead = 7
+// lookahead is the number of tokens in the longest form, such as NOT NULL c.
+const lookahead = 3
 
 // withVersionHint names the version in a syntax error, if the text has the syntax of a later one.
 func withVersionHint(err *sqlerr.Error, text string, v pgdata.Version) *sqlerr.Error {
@@ -37,7 +37,7 @@ func withVersionHint(err *sqlerr.Error, text string, v pgdata.Version) *sqlerr.E
 	for _, form := range syntaxOf18() {
 		switch {
 		case !form.pattern.MatchString(before + " @" + after + " "):
-		case form.name != virtualColumn:
+		case !slices.Contains(respelledForms, form.name):
 			return err.RefuseUnsimulated(int(v), 18, form.name)
 		case v < pgdata.V18:
 			return err.SimulatedSince(18, form.name)
@@ -99,7 +99,14 @@ type syntaxForm struct {
 	pattern *regexp.Regexp
 }
 
-const virtualColumn = "A virtual generated column"
+const (
+	virtualColumn = "A virtual generated column"
+	temporalKey   = "WITHOUT OVERLAPS"
+	addedNotNull  = "ADD NOT NULL"
+)
+
+// respelledForms has the syntax that parseAs18 reads.
+var respelledForms = []string{virtualColumn, temporalKey, addedNotNull}
 
 // syntaxOf18 has what PostgreSQL 18 has added. The grammar at hand is that of 17, and can't tell.
 var syntaxOf18 = sync.OnceValue(func() []syntaxForm {
@@ -107,10 +114,10 @@ var syntaxOf18 = sync.OnceValue(func() []syntaxForm {
 		{virtualColumn, regexp.MustCompile(` generated always as \(\) @ ($|(virtual|not|null|check|constraint|collate|unique|primary|references|[,;)]) )`)},
 		{"NOT ENFORCED", regexp.MustCompile(` (check|references|constraint) [^;]*(@ not|not @) enforced `)},
 		{"ENFORCED", regexp.MustCompile(` (check|references|constraint) [^;]*@ enforced `)},
-		{"WITHOUT OVERLAPS", regexp.MustCompile(` @ without overlaps `)},
+		{temporalKey, regexp.MustCompile(` @ without overlaps `)},
 		{"PERIOD in a foreign key", regexp.MustCompile(` foreign key [^;]* , period @ `)},
-		{"NOT NULL … NOT VALID", regexp.MustCompile(` table [^;]* (add|constraint \S+|[,(]) @ not null \S+ (no inherit )?not valid `)},
-		{"NOT NULL as a table constraint", regexp.MustCompile(` table [^;]* (add|constraint \S+|[,(]) @ not null [\pL_]`)},
+		{addedNotNull, regexp.MustCompile(` table [^;]* add (constraint \S+ )?@ not null [\pL_]`)},
+		{"NOT NULL as a table constraint", regexp.MustCompile(` table [^;]* [,(] (constraint \S+ )?@ not null [\pL_]`)},
 		{"NOT NULL … NO INHERIT", regexp.MustCompile(` not null @ no inherit `)},
 		{"ALTER CONSTRAINT … INHERIT", regexp.MustCompile(` alter constraint \S+ @ inherit `)},
 		{"RETURNING WITH", regexp.MustCompile(` returning @ with \(`)},

@@ -30,21 +30,15 @@ type virtualClause struct {
 // virtualClauses finds the clauses of a text. The grammar has yet to tell whether each belongs to a column.
 func virtualClauses(text string) (out []virtualClause) {
 	tokens, _ := Tokens(text)
-	is := func(i int, word string) bool {
-		return i >= 0 && i < len(tokens) && tokens[i].Kind != TokenQuoted && tokens[i].Text == word
-	}
 	for i := 0; i < len(tokens); i++ {
-		if !is(i, "generated") || !is(i+1, "always") || !is(i+2, "as") || !is(i+3, "(") {
+		if !isWords(tokens, i, "generated", "always", "as", "(") {
 			continue
 		}
-		c := virtualClause{start: tokens[i].Start, from: tokens[i].Start, to: tokens[i+2].End, spelling: "CHECK"}
-		if is(i-2, "constraint") {
-			c.start = tokens[i-2].Start
-		}
-		if i = closing(tokens, i+3); i == len(tokens) || is(i+1, "stored") {
+		c := virtualClause{start: tokens[constraintStart(tokens, i)].Start, from: tokens[i].Start, to: tokens[i+2].End, spelling: "CHECK"}
+		if i = closing(tokens, i+3); i == len(tokens) || isWords(tokens, i+1, "stored") {
 			continue
 		}
-		if c.end = tokens[i].End; is(i+1, "virtual") {
+		if c.end = tokens[i].End; isWords(tokens, i+1, "virtual") {
 			c.from, c.to, c.spelling = tokens[i+1].Start, tokens[i+1].End, "STORED"
 		}
 		out = append(out, c)

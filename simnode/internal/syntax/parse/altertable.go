@@ -24,9 +24,27 @@ func (t *translator) createIndex(s *pgquery.IndexStmt) *ast.CreateIndex {
 		out.Keys = append(out.Keys, t.indexKey(n.GetIndexElem()))
 	}
 	for _, n := range s.IndexIncludingParams {
-		out.Include = append(out.Include, n.GetIndexElem().GetName())
+		out.Include = append(out.Include, t.includedColumn(n.GetIndexElem()))
 	}
 	return out
+}
+
+// includedColumn reads a column of INCLUDE. The grammar takes all that a key may have there.
+func (t *translator) includedColumn(e *pgquery.IndexElem) string {
+	refuse := func(what string) { t.fail(sqlerr.New("42P17", "including column does not support %s", what)) }
+	switch {
+	case e.Expr != nil:
+		t.fail(sqlerr.New("0A000", "expressions are not supported in included columns"))
+	case e.Collation != nil:
+		refuse("a collation")
+	case e.Opclass != nil:
+		refuse("an operator class")
+	case e.Ordering != pgquery.SortByDir_SORTBY_DEFAULT:
+		refuse("ASC/DESC options")
+	case e.NullsOrdering != pgquery.SortByNulls_SORTBY_NULLS_DEFAULT:
+		refuse("NULLS FIRST/LAST options")
+	}
+	return e.Name
 }
 
 func (t *translator) dropIndex(s *pgquery.DropStmt) *ast.DropIndex {
@@ -114,7 +132,12 @@ func (t *translator) alterCommand(c *pgquery.AlterTableCmd, table string) ast.Al
 	case pgquery.AlterTableType_AT_AlterColumnType:
 		t.alterType(&out, c.Def.GetColumnDef())
 	case pgquery.AlterTableType_AT_AddConstraint:
-		out.Action, out.Constraints = ast.AddConstraint, []ast.Constraint{t.constraint(c.Def.GetConstraint())}
+		if k := c.Def.GetConstraint(); k.Contype == pgquery.ConstrType_CONSTR_NOTNULL {
+			out.Action, out.Name = ast.SetNotNull, t.name(k.Keys[0])
+			out.Constraints = []ast.Constraint{{Name: k.Conname, NotValid: k.SkipValidation, NoInherit: k.IsNoInherit}}
+		} else {
+			out.Action, out.Constraints = ast.AddConstraint, []ast.Constraint{t.constraint(k)}
+		}
 	case pgquery.AlterTableType_AT_AlterConstraint:
 		d := c.Def.GetConstraint()
 		out.Action, out.Name = ast.AlterConstraint, d.GetConname()

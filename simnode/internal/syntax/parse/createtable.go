@@ -207,7 +207,7 @@ func (t *translator) constraint(c *pgquery.Constraint) ast.Constraint {
 	out := ast.Constraint{
 		At: t.at(c.Location), Name: c.Conname, Columns: t.names(c.Keys), Include: t.names(c.Including), Index: c.Indexname,
 		NotValid: c.SkipValidation, NoInherit: c.IsNoInherit, Deferrable: c.Deferrable, Deferred: c.Initdeferred,
-		With: t.parametersOfStorage(c.Options), NullsNotDistinct: c.NullsNotDistinct,
+		With: t.parametersOfStorage(c.Options), NullsNotDistinct: c.NullsNotDistinct, WithoutOverlaps: c.AccessMethod == grammar.WithoutOverlaps,
 	}
 	switch c.Contype {
 	case pgquery.ConstrType_CONSTR_PRIMARY:

@@ -16,7 +16,11 @@ func (t *translator) partitionBy(s *pgquery.PartitionSpec) *ast.PartitionBy {
 	for _, n := range s.PartParams {
 		p := n.GetPartitionElem()
 		t.carry(p, "name", "expr", "location", "opclass")
-		out.Keys = append(out.Keys, ast.IndexKey{At: t.at(p.GetLocation()), Column: p.GetName(), Expr: t.optional(p.GetExpr()), SQL: t.sql(p.GetExpr())})
+		key := ast.IndexKey{At: t.at(p.GetLocation()), Column: p.GetName(), Expr: t.optional(p.GetExpr()), SQL: t.sql(p.GetExpr())}
+		if len(p.GetOpclass()) > 0 {
+			key.Class.Schema, key.Class.Name = t.qualified(p.Opclass)
+		}
+		out.Keys = append(out.Keys, key)
 	}
 	return out
 }

@@ -49,13 +49,8 @@ func (t *translator) createRoutine(s *pgquery.CreateFunctionStmt) ast.Node {
 		result := t.typeName(s.ReturnType)
 		out.Returns = &result
 	}
-	seen := map[string]bool{}
-	for _, n := range s.Options {
+	for _, n := range t.distinctOptions(s.Options) {
 		d := n.GetDefElem()
-		if seen[d.GetDefname()] && d.GetDefname() != "set" {
-			t.fail(sqlerr.New("42601", "conflicting or redundant options").At(int32(t.at(d.GetLocation()))))
-		}
-		seen[d.GetDefname()] = true
 		switch d.GetDefname() {
 		case "as":
 			out.Body = t.names(t.list(d.Arg))
@@ -186,7 +181,7 @@ func (t *translator) number(n *pgquery.Node) string {
 func (t *translator) alterRoutine(s *pgquery.AlterFunctionStmt) ast.Node {
 	t.carry(s, "objtype", "func", "actions")
 	out := &ast.AlterRoutine{Kind: routineKind(s.Objtype), Name: t.routineName(s.Func)}
-	for _, n := range s.Actions {
+	for _, n := range t.distinctOptions(s.Actions) {
 		t.routineOption(&out.RoutineOptions, n.GetDefElem())
 	}
 	return out
@@ -242,7 +237,7 @@ func (t *translator) dropRoutine(s *pgquery.DropStmt) ast.Node {
 func (t *translator) do(s *pgquery.DoStmt) ast.Node {
 	t.carry(s, "args")
 	out := &ast.Do{}
-	for _, n := range s.Args {
+	for _, n := range t.distinctOptions(s.Args) {
 		switch d := n.GetDefElem(); d.GetDefname() {
 		case "as":
 			out.Body = t.name(d.Arg)

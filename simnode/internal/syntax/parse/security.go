@@ -57,7 +57,7 @@ func (t *translator) securityCommand(n *pgquery.Node) ast.Node {
 		return t.createExtension(s.CreateExtensionStmt)
 	case *pgquery.Node_AlterExtensionStmt:
 		out := &ast.UpdateExtension{Name: s.AlterExtensionStmt.Extname}
-		for _, option := range s.AlterExtensionStmt.Options { // the grammar has no option but TO
+		for _, option := range t.distinctOptions(s.AlterExtensionStmt.Options) { // the grammar has no option but TO
 			out.Version = t.name(option.GetDefElem().GetArg())
 		}
 		return out
@@ -75,7 +75,7 @@ func (t *translator) roles(ns []*pgquery.Node) []ast.Role {
 
 func (t *translator) roleOptions(ns []*pgquery.Node) []ast.RoleOption {
 	out := make([]ast.RoleOption, len(ns))
-	for i, n := range ns {
+	for i, n := range t.distinctOptions(ns) {
 		d := n.GetDefElem()
 		out[i] = ast.RoleOption{Name: d.GetDefname(), On: d.GetArg().GetBoolean().GetBoolval()}
 		switch d.GetDefname() {
@@ -148,7 +148,7 @@ func (t *translator) defaultPrivileges(s *pgquery.AlterDefaultPrivilegesStmt) *a
 	t.carry(s, "options", "action")
 	out := t.grant(s.Action)
 	out.Default, out.Objects = true, nil
-	for _, n := range s.Options {
+	for _, n := range t.distinctOptions(s.Options) {
 		d := n.GetDefElem()
 		if d.GetDefname() == "schemas" {
 			out.Schemas = t.names(t.list(d.Arg))
@@ -162,7 +162,7 @@ func (t *translator) defaultPrivileges(s *pgquery.AlterDefaultPrivilegesStmt) *a
 func (t *translator) createExtension(s *pgquery.CreateExtensionStmt) *ast.CreateExtension {
 	t.carry(s, "extname", "if_not_exists", "options")
 	out := &ast.CreateExtension{Name: s.Extname, IfNotExists: s.IfNotExists}
-	for _, n := range s.Options {
+	for _, n := range t.distinctOptions(s.Options) {
 		switch d := n.GetDefElem(); d.GetDefname() {
 		case "schema":
 			out.Schema = t.name(d.Arg)

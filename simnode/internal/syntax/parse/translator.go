@@ -213,6 +213,19 @@ func (t *translator) statement(n *pgquery.Node) string {
 	return text
 }
 
+// distinctOptions returns a command's options, and fails if one of them is given twice. Only a function's SET may be.
+func (t *translator) distinctOptions(options []*pgquery.Node) []*pgquery.Node {
+	seen := map[string]bool{}
+	for _, n := range options {
+		d := n.GetDefElem()
+		if seen[d.GetDefname()] {
+			t.fail(sqlerr.New("42601", "conflicting or redundant options").At(int32(t.at(d.GetLocation()))))
+		}
+		seen[d.GetDefname()] = d.GetDefname() != "set"
+	}
+	return options
+}
+
 // nonEmpty leaves out the empty nodes that the grammar pads some lists with.
 func nonEmpty(ns []*pgquery.Node) []*pgquery.Node {
 	var out []*pgquery.Node

@@ -17,6 +17,9 @@ func (t *translator) viewCommand(n *pgquery.Node) ast.Node {
 		t.carry(c, "query", "into", "objtype", "if_not_exists", "is_select_into")
 		out := t.tableAs(c.Into, c.Query)
 		out.IfNotExists, out.Materialized = c.IfNotExists, c.Objtype == pgquery.ObjectType_OBJECT_MATVIEW
+		if out.Materialized && t.params > 0 {
+			t.fail(sqlerr.New("0A000", "materialized views may not be defined using bound parameters"))
+		}
 		return out
 	case *pgquery.Node_RefreshMatViewStmt:
 		r := s.RefreshMatViewStmt

@@ -1,6 +1,7 @@
 package pgcatalog
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
@@ -58,7 +59,7 @@ func (s *Source) constraints(to *rows) error {
 
 func notNullConstraint(k catalog.NotNullConstraint) []any {
 	return []any{
-		"oid", k.OID, "conname", k.Name, "contype", "n", "convalidated", true, "conislocal", !k.Inherited, "connoinherit", k.NoInherit,
+		"oid", k.OID, "conname", k.Name, "contype", "n", "convalidated", !k.NotValid, "conislocal", !k.Inherited, "connoinherit", k.NoInherit,
 		"confupdtype", " ", "confdeltype", " ", "confmatchtype", " ",
 	}
 }
@@ -71,12 +72,16 @@ func keyConstraint(t *catalog.Table, ix *catalog.Index) []any {
 	case ix.Primary:
 		kind = "p"
 	case ix.Operators != nil:
-		kind = "x"
+		kind = cmp.Or(string(ix.Temporal), "x")
 	}
-	return []any{
+	out := []any{
 		"oid", ix.OID, "conname", ix.Name, "contype", kind, "condeferrable", ix.Deferrable, "condeferred", ix.Deferred,
 		"conindid", ix.OID, "conkey", numbers(numbersOf(t, ix.Columns)), "confupdtype", " ", "confdeltype", " ", "confmatchtype", " ",
 	}
+	if ix.Temporal != "" { // earlier versions lack the column
+		out = append(out, "conperiod", true)
+	}
+	return out
 }
 
 // columnsOf gives the numbers of the columns that an expression reads.

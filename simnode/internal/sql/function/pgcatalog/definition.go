@@ -35,7 +35,7 @@ func (s *Source) IndexDefinition(oid uint32, pretty bool) (string, error) {
 	}
 	var b strings.Builder
 	b.WriteString("CREATE ")
-	if ix.Unique {
+	if ix.Unique || ix.Temporal != "" {
 		b.WriteString("UNIQUE ")
 	}
 	b.WriteString("INDEX " + s.Quote(ix.Name) + " ON ")
@@ -213,19 +213,15 @@ func (s *Source) tableOf(table string, oid uint32, column string) *catalog.Table
 func (s *Source) ConstraintOf(t *catalog.Table, oid uint32, pretty bool) (string, error) {
 	for i := range t.Indexes {
 		if ix := &t.Indexes[i]; ix.OID == oid && (ix.Constraint || ix.Primary) {
-			if ix.Operators != nil {
+			if ix.Operators != nil && ix.Temporal == "" {
 				return s.exclusionDefinition(t, ix, pretty)
 			}
 			return s.keyDefinition(t, ix), nil
 		}
 	}
 	for i := range t.Columns {
-		switch c := &t.Columns[i]; {
-		case c.NotNullConstraint.OID != oid:
-		case c.NotNullConstraint.NoInherit:
-			return "NOT NULL " + s.Quote(c.Name) + " NO INHERIT", nil
-		default:
-			return "NOT NULL " + s.Quote(c.Name), nil
+		if c := &t.Columns[i]; c.NotNullConstraint.OID == oid {
+			return s.notNullDefinition(c), nil
 		}
 	}
 	for i := range t.Checks {
@@ -269,15 +265,30 @@ func deferring(deferrable, deferred bool) string {
 	return out
 }
 
+func (s *Source) notNullDefinition(c *catalog.Column) string {
+	out := "NOT NULL " + s.Quote(c.Name)
+	if c.NotNullConstraint.NoInherit {
+		out += " NO INHERIT"
+	}
+	if c.NotNullConstraint.NotValid {
+		out += " NOT VALID"
+	}
+	return out
+}
+
 func (s *Source) keyDefinition(t *catalog.Table, ix *catalog.Index) string {
 	out := "UNIQUE "
-	if ix.Primary {
+	if ix.IsDeclaredPrimary() {
 		out = "PRIMARY KEY "
 	}
 	if ix.NullsNotDistinct {
 		out += "NULLS NOT DISTINCT "
 	}
-	out += "(" + s.columnList(t, ix.Columns) + ")"
+	out += "(" + s.columnList(t, ix.Columns)
+	if ix.Temporal != "" {
+		out += " WITHOUT OVERLAPS"
+	}
+	out += ")"
 	if len(ix.Include) > 0 {
 		out += " INCLUDE (" + s.columnList(t, ix.Include) + ")"
 	}

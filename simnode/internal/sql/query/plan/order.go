@@ -151,7 +151,7 @@ func holdsUnique(ix *catalog.Index) bool { return ix.Unique && !ix.Deferrable &&
 
 // nullable reports whether a key can be NULL in a row that meets the conditions.
 func (t *table) nullable(key int, conds []condition) bool {
-	if key < len(t.Columns) && t.Columns[key].NotNull {
+	if key < len(t.Columns) && t.Columns[key].NotNull && !t.Columns[key].NotNullConstraint.NotValid {
 		return false
 	}
 	return !slices.ContainsFunc(conds, func(c condition) bool { return c.column == key && !c.values.Null })

@@ -19,6 +19,9 @@ func (d *draft) alterColumn(i int, a *ast.AlterCommand) error {
 	case ast.SetDefault, ast.DropDefault:
 		return d.alterDefault(i, a)
 	case ast.SetNotNull:
+		if a.Constraints != nil {
+			return d.addNotNullConstraint(i, &a.Constraints[0])
+		}
 		return d.setNotNull(i)
 	case ast.SetStorage:
 		return d.setStorage(c, a.Value)
@@ -89,7 +92,7 @@ func (d *draft) dropNotNull(i int) error {
 	if c.Identity != 0 {
 		return sqlerr.New("42601", "column \"%s\" of relation \"%s\" is an identity column", c.Name, d.Name)
 	}
-	if pk := d.Primary(); pk != nil && slices.Contains(pk.Columns, i) {
+	if d.isInPrimaryKey(i) {
 		return sqlerr.New("42P16", "column \"%s\" is in a primary key", c.Name)
 	}
 	if ix := d.Index(d.ReplicaIndex); ix != nil && slices.Contains(ix.Columns, i) {

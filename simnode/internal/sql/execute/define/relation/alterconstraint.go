@@ -48,7 +48,8 @@ func (d *draft) validateConstraint(name string) error {
 			return nil
 		}
 	}
-	if _, ok := d.NotNullColumn(name); ok {
+	if i, ok := d.NotNullColumn(name); ok {
+		d.validateNotNull(i)
 		return nil
 	}
 	if d.hasConstraint(name) {

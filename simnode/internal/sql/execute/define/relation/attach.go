@@ -145,6 +145,8 @@ func placesIn(part, parent *catalog.Table) ([]int, error) {
 			return nil, sqlerr.New("42804", "child table \"%s\" has different type for column \"%s\"", part.Name, c.Name)
 		case !sameCollation(&part.Columns[i], &c):
 			return nil, sqlerr.New("42P21", "child table \"%s\" has different collation for column \"%s\"", part.Name, c.Name)
+		case parent.PassesNotNull(c.Name) && part.Columns[i].NotNullConstraint.NotValid && !c.NotNullConstraint.NotValid:
+			return nil, sqlerr.New("42P17", "constraint \"%s\" conflicts with NOT VALID constraint on child table \"%s\"", part.Columns[i].NotNullConstraint.Name, part.Name)
 		case parent.PassesNotNull(c.Name) && !part.Columns[i].NotNull:
 			return nil, sqlerr.New("42804", "column \"%s\" in child table must be marked NOT NULL", c.Name)
 		}

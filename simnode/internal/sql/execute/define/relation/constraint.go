@@ -29,7 +29,13 @@ func (d *draft) addConstraint(k *ast.Constraint) error {
 	if err != nil {
 		return err
 	}
-	return d.addIndex(ix, "key")
+	if err := d.addIndex(ix, "key"); err != nil {
+		return err
+	}
+	if k.WithoutOverlaps {
+		d.exclusions = append(d.exclusions, ix.OID)
+	}
+	return nil
 }
 
 // keyIndex makes the index of PRIMARY KEY or UNIQUE, which isn't added yet. others are those
@@ -38,9 +44,9 @@ func (d *draft) keyIndex(k *ast.Constraint, others []*newIndex) (*newIndex, erro
 	primary, kind := k.Kind == ast.PrimaryKey, "unique"
 	if primary {
 		kind = "primary key"
-		if d.Primary() != nil || slices.ContainsFunc(others, func(o *newIndex) bool { return o.Primary }) {
+		if d.DeclaredPrimary() != nil || slices.ContainsFunc(others, (*newIndex).IsDeclaredPrimary) {
 			err := d.secondPrimary()
-			if d.old == nil && d.Primary() == nil { // both are written in the command
+			if d.old == nil && d.DeclaredPrimary() == nil { // both are written in the command
 				err = err.At(k.Position())
 			}
 			return nil, err
@@ -65,6 +71,9 @@ func (d *draft) keyIndex(k *ast.Constraint, others []*newIndex) (*newIndex, erro
 			d.requireValue(i)
 		}
 	}
+	if k.WithoutOverlaps {
+		return ix, d.makeTemporal(ix, k)
+	}
 	return ix, nil
 }
 
@@ -82,7 +91,7 @@ func (d *draft) useIndex(k *ast.Constraint) error {
 	switch name := cmp.Or(k.Name, ix.Name); {
 	case d.Kind() == catalog.KindPartitioned:
 		return sqlerr.New("0A000", "ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables")
-	case primary && d.Primary() != nil:
+	case primary && d.DeclaredPrimary() != nil:
 		return d.secondPrimary()
 	case primary && ix.NullsNotDistinct && catalog.ServerVersion(d.Tx) >= pgdata.V16:
 		return sqlerr.New("42P16", "primary keys cannot use NULLS NOT DISTINCT indexes")

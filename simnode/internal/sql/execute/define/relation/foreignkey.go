@@ -159,7 +159,7 @@ func (d *draft) referenced(parent *catalog.Table, k *ast.Constraint) ([]int, err
 	if k.References.Columns != nil {
 		return d.keyColumns(parent, k.References.Columns)
 	}
-	primary := parent.Primary()
+	primary := parent.DeclaredPrimary()
 	if primary == nil {
 		return nil, sqlerr.New("42704", "there is no primary key for referenced table \"%s\"", parent.Name)
 	}

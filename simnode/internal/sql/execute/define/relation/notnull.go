@@ -26,6 +26,10 @@ func (d *draft) settleNotNull() error {
 		switch {
 		case !c.NotNull || !d.notNullIsConstraint():
 			*k = catalog.NotNullConstraint{}
+		case k.NotValid && d.isInPrimaryKey(i):
+			return sqlerr.New("55000", "cannot create primary key on column \"%s\"", c.Name)
+		case k.NotValid && c.Identity != 0:
+			return errNotValid(k, d.Name)
 		case k.OID != 0:
 			k.Inherited = k.Inherited && d.NotNullParents(d.Tx, c.Name) > 0
 		case k.Name == "" || k.Inherited && d.hasConstraint(k.Name):
@@ -105,7 +109,48 @@ func (d *draft) setNotNull(i int) error {
 	}
 	k.Inherited = false
 	d.requireValue(i)
+	d.validateNotNull(i)
 	return nil
+}
+
+// addNotNullConstraint is ADD [CONSTRAINT name] NOT NULL of PostgreSQL 18.
+func (d *draft) addNotNullConstraint(i int, added *ast.Constraint) error {
+	c := &d.Columns[i]
+	switch k := &c.NotNullConstraint; {
+	case d.Partition != nil || d.Heirs(d.Tx) != nil:
+		return sqlerr.Unsupported("ADD NOT NULL on a partition, or on a table with child tables")
+	case !c.NotNull:
+		*k = catalog.NotNullConstraint{Name: added.Name, NoInherit: added.NoInherit, NotValid: added.NotValid}
+		if c.NotNull = added.NotValid; !added.NotValid {
+			d.requireValue(i)
+		}
+	case k.NoInherit != added.NoInherit:
+		return sqlerr.New("55000", "cannot change NO INHERIT status of NOT NULL constraint \"%s\" on relation \"%s\"", k.Name, d.Name)
+	case k.NotValid && !added.NotValid:
+		return errNotValid(k, d.Name)
+	case added.Name != "" && added.Name != k.Name:
+		return sqlerr.New("55000", "cannot create not-null constraint \"%s\" on column \"%s\" of table \"%s\"", added.Name, c.Name, d.Name)
+	default:
+		k.Inherited = false
+	}
+	return nil
+}
+
+func errNotValid(k *catalog.NotNullConstraint, table string) error {
+	return sqlerr.New("55000", "incompatible NOT VALID constraint \"%s\" on relation \"%s\"", k.Name, table)
+}
+
+// validateNotNull has the rows checked if the column's constraint is NOT VALID.
+func (d *draft) validateNotNull(i int) {
+	if c := &d.Columns[i]; c.NotNullConstraint.NotValid {
+		c.NotNullConstraint.NotValid = false
+		d.notNull = append(d.notNull, c.Name)
+	}
+}
+
+func (d *draft) isInPrimaryKey(column int) bool {
+	key := d.DeclaredPrimary()
+	return key != nil && slices.Contains(key.Columns, column)
 }
 
 // withNotNullDrops returns the command with DROP NOT NULL in place of each DROP CONSTRAINT that names one.
@@ -121,7 +166,7 @@ func (c *Command) withNotNullDrops(t *catalog.Table, n *ast.AlterTable) (*ast.Al
 		if err := c.checkOwnNotNull(t, column); err != nil {
 			return nil, err
 		}
-		if key := t.Primary(); column.Identity != 0 && (key == nil || !slices.Contains(key.Columns, i)) {
+		if key := t.DeclaredPrimary(); column.Identity != 0 && (key == nil || !slices.Contains(key.Columns, i)) {
 			return nil, sqlerr.New("55000", "column \"%s\" of relation \"%s\" is an identity column", column.Name, t.Name)
 		}
 		out.Commands[at] = ast.AlterCommand{Action: ast.DropNotNull, Name: column.Name}
