@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/anywriter/anywriter/internal/simsupport/secret"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/control/address"
@@ -84,7 +85,7 @@ func (r *Registry) beforeStatement(_ context.Context, st hook.Statement) hook.Ac
 	v := r.evaluate(func(rules *ruleSet) verdict { return rules.evaluateStatement(st.Session, q) })
 	for _, hit := range v.hits {
 		r.cfg.Log(address.OfNode(st.Node).String(), "hit", hit.entry.Text,
-			evlog.F("pid", st.PID), evlog.F("fault", hit.entry.ID), evlog.F("statement", q))
+			evlog.F("pid", st.PID), evlog.F("fault", hit.entry.ID), evlog.F("statement", secret.HideInSQL(q.String())))
 	}
 	return v.action
 }
