@@ -247,7 +247,7 @@ func (s *Sim) Injections() []Injection {
 	faults := s.faults.List()
 	list := make([]Injection, len(faults))
 	for i, f := range faults {
-		list[i] = Injection(f)
+		list[i] = Injection{ID: f.ID, Kind: f.Kind, Node: f.Node, Part: f.Part, Text: f.Text, Hits: f.Hits, Active: f.Active}
 	}
 	return list
 }

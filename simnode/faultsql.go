@@ -24,7 +24,9 @@ func (c sqlCluster) AddNode(ctx context.Context) (int, error) {
 	return n.number, nil
 }
 
-func (c sqlCluster) CheckRemovable(n int) error { return c.removable(c.Node(n)) }
+func (c sqlCluster) CheckAddable() error { return c.addableNow() }
+
+func (c sqlCluster) CheckRemovable(n int) error { return c.removableNow(c.Node(n)) }
 
 func (c sqlCluster) HoldJobs() error {
 	_, err := c.Sim.HoldJobs()

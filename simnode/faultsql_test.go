@@ -295,3 +295,24 @@ func TestNodesKillEachOtherBySQL(t *testing.T) {
 		}
 	})
 }
+
+func TestAChangeOfMembersBySQLDoesNotWaitForAnOutage(t *testing.T) {
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 1)
+		refused := func(call, cause string) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := conn.Exec(ctx, "select simnode."+call)
+			require.ErrorContains(t, err, cause)
+			require.ErrorContains(t, err, "55000")
+		}
+		simbed.Exec(t, conn, "select simnode.freeze(2), simnode.kill(3)")
+		refused("add_node()", "majority")
+		<-time.After(time.Second)
+		simbed.Exec(t, conn, "select simnode.thaw(2), simnode.add_node()") // node 1 hasn't heard node 2 yet
+
+		simbed.Exec(t, conn, "select simnode.stop_az(1), simnode.stop_az(2)")
+		refused("add_node()", "2 of 6 storage nodes")
+		refused("remove_node(2)", "2 of 6 storage nodes")
+	})
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/control/address"
+	"github.com/anywriter/anywriter/simnode/internal/control/fault"
 	"github.com/anywriter/anywriter/simnode/internal/node"
 )
 
@@ -165,6 +166,26 @@ func (s *Sim) removable(n *Node) error {
 		return fmt.Errorf("simnode: RemoveNode: node %d is the single writer; call Failover first", n.number)
 	}
 	return nil
+}
+
+// addableNow names the outage that would keep AddNode waiting, for callers whose user wouldn't know why.
+func (s *Sim) addableNow() error {
+	outage := s.storage.Outage()
+	if outage == "" && s.controller == nil { // a replica needs no majority
+		outage = s.network.Outage()
+	}
+	if outage != "" {
+		return fmt.Errorf("simnode: no node can be added during %w: %s", fault.ErrOutage, outage)
+	}
+	return nil
+}
+
+// removableNow is removable, and also names the outage that would keep RemoveNode waiting.
+func (s *Sim) removableNow(n *Node) error {
+	if outage := s.storage.Outage(); outage != "" && s.controller == nil { // the storage records only members
+		return fmt.Errorf("simnode: node %d can't be removed during %w: %s", n.number, fault.ErrOutage, outage)
+	}
+	return s.removable(n)
 }
 
 // changeMembers waits until no other change of members is under way.

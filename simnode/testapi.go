@@ -3,6 +3,7 @@ package simnode
 import (
 	"context"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/anywriter/anywriter/internal/friend"
@@ -12,7 +13,9 @@ import (
 	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/control/fault"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/server/adminsql"
 )
 
 // testAPI has the functions that the simulator's own tests, simtest, explore and the command need, and users don't.
@@ -70,6 +73,28 @@ func (testAPI) TryCommit(ctx context.Context, n *Node) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// ActiveFaults returns the active faults, oldest first.
+func (testAPI) ActiveFaults(s *Sim) []fault.Injection { return s.faults.Active() }
+
+// StorageOutage says why the storage can take no commit, if the states of its parts show that.
+func (testAPI) StorageOutage(s *Sim) string { return s.storage.Outage() }
+
+// CheckAddable returns the outage that would keep Sim.AddNode waiting, or nil.
+func (testAPI) CheckAddable(s *Sim) error { return s.addableNow() }
+
+// CheckRemovable returns the reason why Sim.RemoveNode would refuse a node or wait, or nil.
+func (testAPI) CheckRemovable(s *Sim, n *Node) error { return s.removableNow(n) }
+
+// PresentNodes is Sim.Nodes with the nodes that are being added or removed.
+func (testAPI) PresentNodes(s *Sim) []*Node {
+	return slices.DeleteFunc(slices.Clone(s.everyNode()), func(n *Node) bool { return n.removed.Load() })
+}
+
+// WatchAdminSQL shows watch the statements that name the schema simnode, which no hook sees.
+func (testAPI) WatchAdminSQL(s *Sim, watch adminsql.Watcher) (stop func()) {
+	return s.adminSQL.Watch(watch)
 }
 
 // MaintenanceUser returns the login to a cluster with Config.DSQL for the tools' own SQL. Its sessions

@@ -83,3 +83,25 @@ func Complement(g Group, nodes []int) Group {
 
 // Contains reports whether addr is in the group.
 func (g Group) Contains(addr fabric.Addr) bool { return slices.Contains(g.Addrs, addr) }
+
+// AimedAt returns the numbers of the nodes that a fault between two groups is aimed at. Those are the nodes of the
+// smaller group, such as the one node that is cut off from the rest. They are the nodes of both groups if the groups
+// are of one size, or if the smaller has no node.
+func AimedAt(a, b Group) []int {
+	if len(a.Addrs) > len(b.Addrs) {
+		a, b = b, a
+	}
+	if nodes := a.nodes(); nodes != nil && len(a.Addrs) < len(b.Addrs) {
+		return nodes
+	}
+	return Union(a, b).nodes()
+}
+
+func (g Group) nodes() (numbers []int) {
+	for _, addr := range g.Addrs {
+		if addr.Kind == fabric.KindNode {
+			numbers = append(numbers, int(addr.ID))
+		}
+	}
+	return numbers
+}

@@ -33,13 +33,13 @@ func NewNetwork(registry *Registry, f *fabric.Fabric, baseline fabric.Link, node
 
 // Partition cuts every link between two groups, in both directions.
 func (n *Network) Partition(a, b address.Group) func() {
-	f := Injection{Kind: "partition", Text: a.Name + " | " + b.Name}
+	f := Injection{Kind: "partition", Text: a.Name + " | " + b.Name, Nodes: address.AimedAt(a, b)}
 	return n.AddDisruption("partition", f, n.fabric.Partition(a.Addrs, b.Addrs))
 }
 
 // PartitionOneWay cuts the links from one group to another.
 func (n *Network) PartitionOneWay(from, to address.Group) func() {
-	f := Injection{Kind: "partition_one_way", Text: from.Name + " > " + to.Name}
+	f := Injection{Kind: "partition_one_way", Text: from.Name + " > " + to.Name, Nodes: address.AimedAt(from, to)}
 	return n.AddDisruption("partition", f, n.fabric.PartitionOneWay(from.Addrs, to.Addrs))
 }
 
@@ -72,7 +72,8 @@ func (n *Network) setLinks(event string, a, b address.Group, change func(*fabric
 		}
 	}
 	undo := func() { callAll(undos) }
-	f := Injection{Kind: "set_" + event, Text: fmt.Sprintf("%v - %v latency=%v jitter=%v loss=%v", a, b, link.Latency, link.Jitter, link.Loss)}
+	text := fmt.Sprintf("%v - %v latency=%v jitter=%v loss=%v", a, b, link.Latency, link.Jitter, link.Loss)
+	f := Injection{Kind: "set_" + event, Text: text, Nodes: address.AimedAt(a, b)}
 	if clients := address.Clients().Addrs; slices.Equal(a.Addrs, clients) || slices.Equal(b.Addrs, clients) {
 		return n.add(event, f, undo), nil // the nodes still hear each other
 	}

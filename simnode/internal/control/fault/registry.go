@@ -9,7 +9,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 )
 
-// Injection describes one fault. simnode.Injection has the same fields, and documents them.
+// Injection describes one fault. simnode.Injection has the same fields but Nodes, and documents them.
 type Injection struct {
 	ID     int
 	Kind   string
@@ -18,6 +18,8 @@ type Injection struct {
 	Text   string
 	Hits   int
 	Active bool
+	// Nodes has the nodes that a fault between two groups is aimed at; see address.AimedAt.
+	Nodes []int
 }
 
 // Config connects a Registry to its cluster.
@@ -130,4 +132,9 @@ func (r *Registry) List() []Injection {
 		list[i] = e.Injection
 	}
 	return list
+}
+
+// Active returns the active faults, oldest first.
+func (r *Registry) Active() []Injection {
+	return slices.DeleteFunc(r.List(), func(f Injection) bool { return !f.Active })
 }

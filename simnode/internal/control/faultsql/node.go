@@ -52,6 +52,9 @@ func (s *schema) nodeFunctions() []adminsql.Function {
 		}},
 		{Name: "add_node", Returns: "integer", Plan: func(*adminsql.Args) adminsql.Action {
 			return adminsql.Action{Do: func(ctx context.Context) (string, error) {
+				if err := s.Cluster.CheckAddable(); err != nil {
+					return "", withSQLState(err)
+				}
 				ctx, cancel := s.Clock.WithTimeout(ctx, readyTimeout, context.DeadlineExceeded)
 				defer cancel()
 				n, err := s.Cluster.AddNode(ctx)

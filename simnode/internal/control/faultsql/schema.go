@@ -27,9 +27,11 @@ type Config struct {
 // Cluster is the part of simnode.Sim that package fault doesn't cover. It must be safe for concurrent use.
 type Cluster interface {
 	Nodes() []Node
+	// CheckAddable returns the outage that would keep AddNode waiting, or nil.
+	CheckAddable() error
 	// AddNode returns the number of the new node.
 	AddNode(ctx context.Context) (int, error)
-	// CheckRemovable returns the reason why RemoveNode would refuse node n, or nil.
+	// CheckRemovable returns the reason why RemoveNode would refuse node n or wait, or nil.
 	CheckRemovable(n int) error
 	RemoveNode(ctx context.Context, n int) error
 	EndFaults(ctx context.Context) error
@@ -129,7 +131,7 @@ func withSQLState(err error) error {
 		return nil
 	case errors.Is(err, fault.ErrNotSimulated):
 		code = "0A000"
-	case errors.Is(err, fault.ErrClosed) || errors.Is(err, context.DeadlineExceeded) || errors.As(err, &known):
+	case errors.Is(err, fault.ErrClosed), errors.Is(err, fault.ErrOutage), errors.Is(err, context.DeadlineExceeded), errors.As(err, &known):
 		code = "55000"
 	}
 	return sqlerr.New(code, "%s", strings.TrimPrefix(err.Error(), "simnode: "))

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
 )
@@ -22,7 +23,12 @@ type Handler struct {
 	running sync.WaitGroup
 	// deferredDone is closed when the latest actions that have waited for an answer are done.
 	deferredDone atomic.Pointer[chan struct{}]
+	watcher      atomic.Pointer[Watcher]
 }
+
+// Watcher is told of a control statement that has ended, and of the time that it took. Of the statement's
+// session it gets the node and the PID.
+type Watcher func(hook.Statement, hook.Result, time.Duration)
 
 // NewHandler makes a Handler, which calls define at most once. failed hears of the errors of actions that
 // no client waits for.
@@ -37,6 +43,19 @@ func NewHandler(define func() *Schema, failed func(error)) *Handler {
 func (h *Handler) Close() {
 	h.cancel()
 	h.running.Wait()
+}
+
+// Watch sets the Watcher, in place of an earlier one, until stop is called.
+func (h *Handler) Watch(w Watcher) (stop func()) {
+	h.watcher.Store(&w)
+	return func() { h.watcher.CompareAndSwap(&w, nil) }
+}
+
+// Report passes a control statement that has ended to the Watcher, if there is one.
+func (h *Handler) Report(s hook.Statement, r hook.Result, spent time.Duration) {
+	if w := h.watcher.Load(); w != nil {
+		(*w)(s, r, spent)
+	}
 }
 
 // start runs work on a goroutine of its own. The work's context ends with ctx and with the handler.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/server/adminsql"
 	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
@@ -21,7 +22,7 @@ type adminSQL struct {
 	sess  *adminsql.Session
 	aside *conn // decodes messages for sess, and encodes its answers to said
 	said  *bytes.Buffer
-	names map[target]bool // the statements and portals that are sess's
+	names map[target]string // has the texts of the statements and portals that are sess's
 }
 
 // target is a prepared statement (S) or a portal (P).
@@ -52,11 +53,11 @@ func (s *adminSQL) Claims(kind byte, data []byte) bool {
 		return s.controls(second)
 	case 'B':
 		delete(s.names, target{'P', string(first)})
-		return s.names[target{'S', string(second)}]
+		return s.names[target{'S', string(second)}] != ""
 	case 'E':
-		return s.names[target{'P', string(first)}]
+		return s.names[target{'P', string(first)}] != ""
 	case 'D', 'C':
-		return len(first) > 0 && s.names[target{first[0], string(first[1:])}]
+		return len(first) > 0 && s.names[target{first[0], string(first[1:])}] != ""
 	}
 	return false
 }
@@ -79,7 +80,7 @@ func (s *adminSQL) deallocated(sql []byte) (statement target, ok bool) {
 	if found := deallocate.FindSubmatch(sql); found != nil {
 		statement = target{'S', string(found[1])}
 	}
-	return statement, s.names[statement]
+	return statement, s.names[statement] != ""
 }
 
 // Lead implements relay.AdminSQL.
@@ -94,6 +95,12 @@ func (s *adminSQL) Lead(query []byte) (lead, rest string) {
 
 // Answer implements relay.AdminSQL.
 func (s *adminSQL) Answer(ctx context.Context, kind byte, data []byte, status byte, superuser bool) (said []byte, rest string, err error) {
+	sql, began := s.textOf(kind, data), time.Now()
+	defer func() {
+		if kind == 'Q' || kind == 'E' || err != nil { // as on the seam, another message counts only if it fails
+			s.report(sql, err, time.Since(began))
+		}
+	}()
 	switch {
 	case kind != 'C' && status == 'E':
 		return nil, "", txblock.Aborted()
@@ -107,13 +114,46 @@ func (s *adminSQL) Answer(ctx context.Context, kind byte, data []byte, status by
 		_ = s.sess.Sync(ctx) // it only ends the transaction of the last statement
 	}
 	s.said.Reset()
-	s.aside.ctx = ctx
-	rest, err = s.carryOut(kind, data)
+	s.aside.ctx, s.aside.out.tag = ctx, ""
+	rest, err = s.carryOut(kind, data, sql)
 	_ = s.aside.out.flush() // to a buffer
 	if err != nil {
 		err = explained(asError(err))
 	}
 	return s.said.Bytes(), rest, err
+}
+
+// textOf returns the control statements that a claimed message is about.
+func (s *adminSQL) textOf(kind byte, data []byte) string {
+	first, rest := cut(data)
+	second, _ := cut(rest)
+	switch kind {
+	case 'Q':
+		control, _, _ := s.client.cfg.AdminSQL.Split(string(first))
+		return control
+	case 'P':
+		return string(second)
+	case 'B':
+		return s.names[target{'S', string(second)}]
+	case 'E':
+		return s.names[target{'P', string(first)}]
+	default:
+		return s.names[target{first[0], string(first[1:])}]
+	}
+}
+
+// report tells the handler's Watcher how a control statement has ended.
+func (s *adminSQL) report(sql string, err error, spent time.Duration) {
+	var result hook.Result
+	if err == nil {
+		result.Tag = s.aside.out.tag
+	} else {
+		e := asError(err)
+		result.Code, result.Message = e.Code, e.Message
+	}
+	c := s.client
+	who := hook.Session{Node: c.cfg.Node, PID: c.server.infoOf(c).PID}
+	c.cfg.AdminSQL.Report(hook.Statement{Session: who, SQL: sql}, result, spent)
 }
 
 func (s *adminSQL) open() error {
@@ -124,13 +164,14 @@ func (s *adminSQL) open() error {
 	out := &output{w: said, beforeWrite: func() error { return nil }}
 	sess, err := c.cfg.AdminSQL.Open(c.intr.base, c.cfg.Node, c.server.infoOf(c).PID, out)
 	if err == nil {
-		s.sess, s.said, s.names = sess, said, map[target]bool{}
+		s.sess, s.said, s.names = sess, said, map[target]string{}
 		s.aside = &conn{cfg: c.cfg, sess: sess.Session, out: out}
 	}
 	return err
 }
 
-func (s *adminSQL) carryOut(kind byte, data []byte) (rest string, err error) {
+// carryOut handles a claimed message. sql is its textOf.
+func (s *adminSQL) carryOut(kind byte, data []byte, sql string) (rest string, err error) {
 	defer func() {
 		if p := recover(); p != nil { // as guarded, which a relayed client doesn't pass
 			s.sess.Fail()
@@ -144,16 +185,18 @@ func (s *adminSQL) carryOut(kind byte, data []byte) (rest string, err error) {
 		if statement, ok := s.deallocated(first); ok {
 			delete(s.names, statement)
 		}
-		control, _, rest := s.client.cfg.AdminSQL.Split(name)
-		return rest, s.sess.Query(s.aside.ctx, control, s.aside.out)
+		_, _, rest := s.client.cfg.AdminSQL.Split(name)
+		return rest, s.sess.Query(s.aside.ctx, sql, s.aside.out)
 	case 'P':
 		s.sess.CloseStatement(name) // DEALLOCATE ALL goes to the client's own session
-		err = s.aside.parse(data)
-		s.names[target{'S', name}] = err == nil
+		if err = s.aside.parse(data); err == nil {
+			s.names[target{'S', name}] = sql
+		}
 	case 'B':
 		s.sess.ClosePortal(name)
-		err = s.aside.bind(data)
-		s.names[target{'P', name}] = err == nil
+		if err = s.aside.bind(data); err == nil {
+			s.names[target{'P', name}] = sql
+		}
 	case 'D':
 		err = s.aside.describe(data)
 	case 'E':
