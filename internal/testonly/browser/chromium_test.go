@@ -22,7 +22,7 @@ var screenshots = flag.String("screenshots", "", "directory for pictures of the 
 
 type object = map[string]any
 
-// tab is the one tab of a Chromium process.
+// tab is the newest tab of a Chromium process.
 type tab struct {
 	t        *testing.T
 	to, from *os.File
@@ -59,6 +59,13 @@ func openTab(t *testing.T) *tab {
 		_ = cmd.Wait()
 	})
 	b := &tab{t: t, to: to, from: from, reader: bufio.NewReader(from)}
+	b.addTab()
+	return b
+}
+
+// addTab opens a tab, which gets all later commands. The earlier tabs stay open, and count as visible.
+func (b *tab) addTab() {
+	b.session = ""
 	var ids struct{ TargetID, SessionID string }
 	b.call("Target.createTarget", object{"url": "about:blank"}, &ids)
 	b.call("Target.attachToTarget", object{"targetId": ids.TargetID, "flatten": true}, &ids)
@@ -68,7 +75,6 @@ func openTab(t *testing.T) *tab {
 	}
 	b.call("Emulation.setFocusEmulationEnabled", object{"enabled": true}, nil)
 	b.resize(1280, 920)
-	return b
 }
 
 // try sends a command, notes the events before its answer, and returns the browser's refusal.

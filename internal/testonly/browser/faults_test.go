@@ -51,6 +51,11 @@ func (p simPage) exec(sql string) {
 	require.NoError(p.t, p.psql(patience, 1, sql)())
 }
 
+// awaitFrames lets the time of some frames pass, for a test of what must not happen. A busy machine can't fail such a test.
+func (p simPage) awaitFrames(count int) {
+	p.until("new Promise((resolve) => setTimeout(resolve, %d * 500, true))", count)
+}
+
 // hangingInsert is the time after which an insert counts as failed, if a fault lets it hang. It exceeds the
 // time for which the page waits for a commit.
 const hangingInsert = 2500 * time.Millisecond
@@ -234,5 +239,73 @@ func TestNothingIsOutOfSightInANarrowWindow(t *testing.T) {
 		assert.Empty(t, p.eval(`[...document.querySelectorAll("main button, main td")]
 			.filter((e) => e.getBoundingClientRect().right > e.closest(".card").getBoundingClientRect().right)
 			.map((e) => e.ariaLabel ?? e.textContent)`), "%d pixels", width)
+	}
+}
+
+func TestAPausedViewSaysSo(t *testing.T) {
+	t.Parallel()
+	p := openSimPage(t)
+	p.click("#pause")
+	require.Regexp(t, "^The view is paused", p.eval(`$("#summary").textContent`))
+	p.click(button("Kill node 1"))
+	p.click(button("Kill node 2"))
+	p.awaitFrames(4)
+	p.shows("#summary", "^The view is paused")
+	p.shows(field("node 1", "state"), "Up")
+	p.click("#pause")
+	p.shows("#summary", "^No write commits")
+}
+
+func TestControlsWithoutAMajority(t *testing.T) {
+	t.Parallel()
+	p := openSimPage(t)
+	p.click(button("Kill node 1"))
+	p.click(button("Kill node 2"))
+	p.shows("#summary", "^No write commits")
+	p.click(button("Add node"))
+	p.shows("#alert", "majority")
+	p.resize(400, 800)
+	p.picture("refusal")
+	p.click("#close-alert")
+	p.until(`$("#alert").textContent == "" && !$("#close-alert").checkVisibility()`)
+	p.click(button("Remove node 3"))
+	p.click("#confirm")
+	p.until(`$("#nodes").children.length == 2`)
+}
+
+func TestACardShowsAFaultBySQL(t *testing.T) {
+	t.Parallel()
+	p := openSimPage(t)
+	p.exec("select simnode.set_max_connections(2, 1), simnode.partition(3)")
+	p.shows(field("node 2", "note"), "takes 1 connection")
+	p.shows("#statements tbody", "set_max_connections")
+	p.shows(field("node 2", "state"), "Fault|Unusable")
+	p.picture("sqlfaults")
+	p.click(button("Rejoin node 3"))
+	p.shows("#summary", "1 fault is active: node 2 takes 1 connection")
+}
+
+func TestTheBannerDoesNotHideTheFocus(t *testing.T) {
+	t.Parallel()
+	p := openSimPage(t)
+	p.resize(400, 500)
+	const focusIsBelowBanner = `document.activeElement.getBoundingClientRect().top >= $("#banner").getBoundingClientRect().bottom`
+	p.until(`{
+		$('[aria-label="Slow node 3"]').focus();
+		document.activeElement.scrollIntoView({block: "start"});
+		return innerWidth == 400;
+	}`)
+	p.exec("select simnode.isolate(2), simnode.partition(3), simnode.partition(1)")
+	p.shows("#summary", "^No write commits")
+	p.until(`Boolean($("#alert").textContent = "A long error. ".repeat(12))`)
+	p.until(focusIsBelowBanner) // the banner has grown
+
+	for _, label := range []string{"Slow node 2", "Slow node 1"} {
+		p.eval(fmt.Sprintf(`{
+			const b = $(%q);
+			scrollBy(0, b.getBoundingClientRect().bottom - $("#banner").offsetHeight + 5);
+			b.focus();
+		}`, button(label)))
+		p.until(focusIsBelowBanner)
 	}
 }

@@ -7,7 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/simsupport/secret"
 	"github.com/anywriter/anywriter/internal/stmtclass"
+	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
@@ -39,7 +42,7 @@ type load struct {
 	spent                     time.Duration
 }
 
-// clients records what the simulator's clients do. A statement costs two short locks and no allocation.
+// clients records what the simulator's clients do. A statement costs three short locks and no allocation.
 type clients struct {
 	mu     sync.Mutex
 	begun  map[uint32]time.Time // by PID
@@ -63,7 +66,11 @@ func (e *ended) failed() bool { return e.cut || e.code != "" }
 
 func newClients() *clients { return &clients{begun: map[uint32]time.Time{}, loads: map[int]load{}} }
 
-func (c *clients) hooks() hook.Set { return hook.Set{Before: c.before, After: c.after} }
+// watch records the statements of a simulator's clients until stop is called.
+func (c *clients) watch(sim *simnode.Sim) (stop func()) {
+	unhook, unwatch := sim.Intercept(hook.Set{Before: c.before, After: c.after}), friend.Of(sim).WatchAdminSQL(sim, c.record)
+	return func() { unhook(); unwatch() }
+}
 
 // ignored is true for the page's own driver, and for the probes of any anywriter driver.
 func ignored(s hook.Statement) bool {
@@ -84,7 +91,19 @@ func (c *clients) after(s hook.Statement, r hook.Result) {
 	if ignored(s) {
 		return
 	}
-	e := ended{time.Now(), -1, s.Node, s.PID, shortened(s.SQL), r.Tag, r.Code, shortened(r.Message), r.Cut}
+	spent := time.Duration(-1)
+	c.mu.Lock()
+	if begun, ok := c.begun[s.PID]; ok {
+		delete(c.begun, s.PID)
+		spent = time.Since(begun)
+	}
+	c.mu.Unlock()
+	c.record(s, r, spent)
+}
+
+// record adds a statement that has ended. spent is negative if it is unknown.
+func (c *clients) record(s hook.Statement, r hook.Result, spent time.Duration) {
+	e := ended{time.Now(), spent, s.Node, s.PID, shortened(strings.TrimSpace(s.SQL)), r.Tag, r.Code, shortened(r.Message), r.Cut}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := c.loads[s.Node]
@@ -92,10 +111,8 @@ func (c *clients) after(s hook.Statement, r hook.Result) {
 	if e.failed() {
 		l.failed++
 	}
-	if begun, ok := c.begun[s.PID]; ok {
-		delete(c.begun, s.PID)
-		e.spent = e.at.Sub(begun)
-		l.timed, l.spent = l.timed+1, l.spent+e.spent
+	if spent >= 0 {
+		l.timed, l.spent = l.timed+1, l.spent+spent
 	}
 	c.loads[s.Node], c.latest[c.count%keptStatements] = l, e
 	c.count++
@@ -108,7 +125,7 @@ func shortened(text string) string {
 	return strings.ToValidUTF8(text[:longestText], "") + "…"
 }
 
-// take returns each node's load since the last call, and the latest statements, the newest first.
+// take returns each node's load since the last call, and the latest statements without their secrets, the newest first.
 func (c *clients) take() (loads map[int]load, statements []statement) {
 	c.mu.Lock()
 	loads, latest, count := c.loads, c.latest, c.count
@@ -117,11 +134,11 @@ func (c *clients) take() (loads map[int]load, statements []statement) {
 	statements = []statement{}
 	for id := count; id > max(count-keptStatements, 0); id-- {
 		e := latest[(id-1)%keptStatements]
-		s := statement{ID: id, Time: e.at, Node: e.node, PID: e.pid, SQL: e.sql, Outcome: e.tag, Failed: e.failed()}
+		s := statement{ID: id, Time: e.at, Node: e.node, PID: e.pid, SQL: secret.HideInSQL(e.sql), Outcome: e.tag, Failed: e.failed()}
 		if e.cut {
 			s.Outcome = "connection cut"
 		} else if e.code != "" {
-			s.Outcome = fmt.Sprintf("%s (%s)", e.message, e.code)
+			s.Outcome = fmt.Sprintf("%s (%s)", secret.HideInError(e.message, e.sql), e.code)
 		}
 		if e.spent >= 0 {
 			s.Millis = new(e.spent.Seconds() * 1000)

@@ -1,12 +1,16 @@
 package page
 
 import (
+	"encoding/json"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -35,7 +39,7 @@ func TestThePageShowsOtherClients(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		r := recorder{config: Simulated("sim", sim, own), clients: newClients()}
-		defer sim.Intercept(r.clients.hooks())()
+		defer r.clients.watch(sim)()
 		next := func() frame { return r.next(t.Context()) }
 		next()
 
@@ -70,4 +74,45 @@ func TestAStatementCostsThePageNoAllocation(t *testing.T) {
 	_, statements := c.take()
 	require.Len(t, statements, keptStatements)
 	require.Equal(t, 101, statements[0].ID)
+}
+
+func TestCallsOfTheSchemaSimnodeAreListedWithTheirOutcomes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := openSimPage(t)
+		for range 2 { // the second call finds the statement prepared
+			require.NoError(t, p.exec("select simnode.thaw($1)", 2))
+		}
+		require.Error(t, p.exec("select simnode.kill(9)"))
+		require.Error(t, p.exec("select simnode.absent($1)", 1))
+		require.NoError(t, p.exec("select 1; select simnode.thaw(3)"))
+		var listed []string
+		for _, s := range slices.Backward(p.frameAfter(0).Statements) {
+			assert.Equal(t, p.client.PgConn().PID(), s.PID)
+			listed = append(listed, fmt.Sprintf("%d: %s: %.18s", s.Node, s.SQL, s.Outcome))
+		}
+		require.Equal(t, []string{
+			"1: select simnode.thaw($1): SELECT 1",
+			"1: select simnode.thaw($1): SELECT 1",
+			"1: select simnode.kill(9): there is no node 9",
+			"1: select simnode.absent($1): function simnode.a",
+			"1: select 1;: SELECT 1",
+			"1: select simnode.thaw(3): SELECT 1",
+		}, listed)
+	})
+}
+
+func TestNoPartOfAFrameHasAPassword(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := openSimPage(t)
+		require.NoError(t, p.exec("select simnode.delay('%role%', '1ms', times => 0)")) // its hits quote the statement
+		require.NoError(t, p.exec("create role r password 'sesame'"))
+		require.Error(t, p.exec("alter role r passwort 'sesame'"))
+		require.Error(t, p.exec("alter role r password = 'sesame"))
+		require.NoError(t, p.exec("alter role r password '"+strings.Repeat("sesame", longestText)+"'"))
+		f := p.frameAfter(0)
+		data, err := json.Marshal(f)
+		require.NoError(t, err)
+		require.NotContains(t, string(data), "sesame")
+		require.Equal(t, "create role r password (hidden)", f.Statements[3].SQL)
+	})
 }

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/sliceset"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -16,9 +18,6 @@ const (
 	cacheLag    = 100 * time.Millisecond
 	storageLoss = 0.3
 )
-
-// memberPatience bounds a change of members or the start of a node, which a fault of the storage can hold up.
-const memberPatience = 15 * time.Second
 
 // wholeCluster is the owner of the switches that aren't faults.
 const wholeCluster = "cluster"
@@ -40,11 +39,9 @@ type control struct {
 	// action is set for a button, which is never on.
 	action bool
 
-	// kind is the Injection.Kind of the switch's fault, or "".
-	kind string
 	// shows, if not nil, reports whether a fault belongs to the switch, whatever has set it: the page,
-	// SQL or the demo's schedule. Without it the switch has only the fault that it has set itself.
-	shows func(simnode.Injection) bool
+	// SQL or the demo's schedule.
+	shows func(fault) bool
 	// own is the ID of the last fault that the switch has set.
 	own int
 
@@ -53,31 +50,24 @@ type control struct {
 }
 
 // faults returns the IDs of the switch's active faults.
-func (c *control) faults(all []simnode.Injection) (ids []int) {
-	for _, f := range all {
-		if f.Active && (f.ID == c.own || c.shows != nil && c.shows(f)) {
+func (c *control) faults(active []fault) (ids []int) {
+	for _, f := range active {
+		if c.shows != nil && c.shows(f) {
 			ids = append(ids, f.ID)
 		}
 	}
 	return ids
 }
 
-func (c *control) on(all []simnode.Injection) bool { return c.stop != nil || len(c.faults(all)) > 0 }
+func (c *control) on(active []fault) bool { return c.stop != nil || len(c.faults(active)) > 0 }
 
 func (c *control) turnOn(sim *simnode.Sim) error {
-	before := sim.Injections()
-	if c.on(before) {
+	if c.on(activeFaults(sim)) {
 		return nil
 	}
-	lastID := 0
-	if len(before) > 0 {
-		lastID = before[len(before)-1].ID
-	}
 	err := c.start()
-	for _, f := range sim.Injections() {
-		if f.ID > lastID && f.Kind == c.kind {
-			c.own = f.ID
-		}
+	for _, id := range c.faults(activeFaults(sim)) {
+		c.own = id
 	}
 	return err
 }
@@ -86,7 +76,7 @@ func (c *control) turnOff(sim *simnode.Sim) {
 	if c.stop != nil {
 		c.stop()
 	}
-	for _, id := range c.faults(sim.Injections()) {
+	for _, id := range c.faults(activeFaults(sim)) {
 		sim.EndFault(id)
 	}
 }
@@ -108,28 +98,25 @@ func newControls(config Config) *controls {
 	if config.Traffic != nil {
 		c.all = append(c.all, background(wholeCluster, "Send traffic", config.Traffic))
 	}
-	c.all = append(c.all, action(wholeCluster, "Add node", func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), memberPatience)
-		defer cancel()
-		_, err := sim.AddNode(ctx)
-		return err
-	}))
+	c.all = append(c.all, action(wholeCluster, "Add node", func() error { return addNode(sim) }))
 	c.all = append(c.all, storageControls(sim)...)
 	c.followNodes()
 	return c
 }
 
-// followNodes gives switches to the nodes that have joined.
+// followNodes gives switches to the nodes that have joined, and takes them from those that were removed.
 func (cs *controls) followNodes() {
 	if cs.sim == nil {
 		return
 	}
-	for _, n := range cs.sim.Nodes() {
-		if !slices.Contains(cs.nodes, n) {
-			cs.nodes = append(cs.nodes, n)
-			cs.all = append(cs.all, nodeControls(cs.sim, n)...)
-		}
+	present := friend.Of(cs.sim).PresentNodes(cs.sim)
+	for _, n := range sliceset.Without(cs.nodes, present) {
+		cs.all = slices.DeleteFunc(cs.all, func(c *control) bool { return c.of == nodeName(n) })
 	}
+	for _, n := range sliceset.Without(present, cs.nodes) {
+		cs.all = append(cs.all, nodeControls(cs.sim, n)...)
+	}
+	cs.nodes = present
 }
 
 func headName(h simnode.HeadStatus) string       { return fmt.Sprint("head ", h.Number) }
@@ -141,12 +128,12 @@ func errOf(_ simnode.Undo, err error) error { return err }
 
 func nodeControls(sim *simnode.Sim, n *simnode.Node) []*control {
 	of, here := nodeName(n), simnode.AtNode(n.Number())
-	fault := func(name, kind string, start func() error) *control {
-		shows := func(f simnode.Injection) bool { return f.Kind == kind && f.Node == n.Number() }
-		return &control{of: of, name: name, kind: kind, start: start, shows: shows}
+	toggle := func(name string, start func() error, kinds ...string) *control {
+		shows := func(f fault) bool { return slices.Contains(kinds, f.kind) && f.actsOn(n.Number()) }
+		return &control{of: of, name: name, start: start, shows: shows}
 	}
-	sure := func(fault func() simnode.Undo) func() error {
-		return func() error { return errOf(fault(), nil) }
+	sure := func(inject func() simnode.Undo) func() error {
+		return func() error { return errOf(inject(), nil) }
 	}
 	partition := func() simnode.Undo {
 		var others []simnode.Endpoint
@@ -158,49 +145,44 @@ func nodeControls(sim *simnode.Sim, n *simnode.Node) []*control {
 		return sim.Partition([]simnode.Endpoint{here}, others)
 	}
 	out := []*control{
-		fault("Kill", "kill", sure(n.Kill)),
-		fault("Freeze", "freeze", sure(n.Freeze)),
-		fault("Isolate", "isolate", sure(n.Isolate)),
-		// A fault between two groups belongs to no single node, so these two show only their own.
-		{of: of, name: "Partition", kind: "partition", start: sure(partition)},
-		{of: of, name: "Slow", kind: "set_latency", start: func() error { return errOf(sim.SetLatency(simnode.AtClients(), here, slowLatency, 0)) }},
-		fault("Read-only", "set_read_only", sure(n.SetReadOnly)),
-		action(of, "Remove", func() error {
-			ctx, cancel := context.WithTimeout(context.Background(), memberPatience)
-			defer cancel()
-			return sim.RemoveNode(ctx, n.Number())
-		}),
+		toggle("Kill", sure(n.Kill), "kill"),
+		toggle("Freeze", sure(n.Freeze), "freeze"),
+		toggle("Isolate", sure(n.Isolate), "isolate"),
+		toggle("Partition", sure(partition), "partition", "partition_one_way"),
+		toggle("Slow", func() error { return errOf(sim.SetLatency(simnode.AtClients(), here, slowLatency, 0)) }, "set_latency"),
+		toggle("Read-only", sure(n.SetReadOnly), "set_read_only"),
+		action(of, "Remove", func() error { return removeNode(sim, n) }),
 	}
 	if sim.Storage() == nil {
 		return out // in front of PostgreSQL nodes have no caches
 	}
-	return append(out, fault("Lag", "set_lag", func() error { return n.SetLag(cacheLag) }))
+	return append(out, toggle("Lag", func() error { return n.SetLag(cacheLag) }, "set_lag"))
 }
 
 func storageControls(sim *simnode.Sim) (out []*control) {
-	fault := func(of string, part int, name, kind string, start func(int) (simnode.Undo, error)) *control {
+	toggle := func(of string, part int, name, kind string, start func(int) (simnode.Undo, error)) *control {
 		return &control{
-			of: of, name: name, kind: kind, start: func() error { return errOf(start(part)) },
-			shows: func(f simnode.Injection) bool { return f.Kind == kind && f.Part == part },
+			of: of, name: name, start: func() error { return errOf(start(part)) },
+			shows: func(f fault) bool { return f.kind == kind && f.part == part },
 		}
 	}
 	for _, h := range sim.Heads() {
 		of, n := headName(h), h.Number
 		out = append(out,
-			fault(of, n, "Kill", "kill_head", sim.KillHead),
-			fault(of, n, "Freeze", "freeze_head", sim.FreezeHead),
-			fault(of, n, "Isolate", "isolate_head", sim.IsolateHead),
+			toggle(of, n, "Kill", "kill_head", sim.KillHead),
+			toggle(of, n, "Freeze", "freeze_head", sim.FreezeHead),
+			toggle(of, n, "Isolate", "isolate_head", sim.IsolateHead),
 		)
 	}
 	for _, s := range sim.Storage() {
 		of, n := storageName(s), s.Number
-		stop := fault(of, n, "Stop", "stop_storage", sim.StopStorage)
+		stop := toggle(of, n, "Stop", "stop_storage", sim.StopStorage)
 		alone := stop.shows
-		stop.shows = func(f simnode.Injection) bool { return alone(f) || f.Kind == "stop_az" && f.Part == s.AZ }
+		stop.shows = func(f fault) bool { return alone(f) || f.kind == "stop_az" && f.part == s.AZ }
 		out = append(out,
 			stop,
-			fault(of, n, "Slow", "slow_storage", func(n int) (simnode.Undo, error) { return sim.SlowStorage(n, slowLatency) }),
-			fault(of, n, "Lossy", "fail_storage", func(n int) (simnode.Undo, error) { return sim.FailStorage(n, storageLoss) }),
+			toggle(of, n, "Slow", "slow_storage", func(n int) (simnode.Undo, error) { return sim.SlowStorage(n, slowLatency) }),
+			toggle(of, n, "Lossy", "fail_storage", func(n int) (simnode.Undo, error) { return sim.FailStorage(n, storageLoss) }),
 			action(of, "Replace", func() error { return sim.ReplaceStorage(n) }),
 		)
 	}
@@ -266,7 +248,7 @@ func (cs *controls) states() []switchState {
 	if cs.sim == nil {
 		return out
 	}
-	faults := cs.sim.Injections()
+	faults := activeFaults(cs.sim)
 	for _, c := range cs.all {
 		out = append(out, switchState{c.of, c.name, c.on(faults), c.action})
 	}
@@ -281,9 +263,7 @@ func (cs *controls) heal() error {
 	if sim == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), memberPatience)
-	defer cancel()
-	return sim.EndFaults(ctx)
+	return withPatience("not all nodes serve", sim.EndFaults)
 }
 
 // endFault ends the fault with an ID, if it is active.

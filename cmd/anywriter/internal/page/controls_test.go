@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -99,5 +100,67 @@ func TestDialsToAnUnreachableNodeAreNoConnections(t *testing.T) {
 		require.LessOrEqual(t, int64(sim.Node(2).Status().Connections), before)
 		thaw()
 		require.NotNil(t, shown())
+	})
+}
+
+func TestARemovedNodeLeavesThePageWithoutAMajority(t *testing.T) {
+	for _, fault := range []string{"Kill", "Freeze", "Isolate", "Partition"} {
+		for _, removed := range []string{"node 2", "node 3"} {
+			synctest.Test(t, func(t *testing.T) {
+				p := openSimPage(t)
+				p.press(fault, "node", 2)
+				p.frameAfter(time.Second)
+				began := time.Now()
+				require.NoError(t, p.switches.set(removed, "Remove", true))
+				assert.Less(t, time.Since(began), 3*time.Second, "%s, %s", fault, removed)
+				for range 2 {
+					f := p.frameAfter(time.Second)
+					assert.Len(t, f.Nodes, 2, "%s, %s", fault, removed)
+					assert.NotContains(t, f.Headline, removed+" is Down")
+				}
+				assert.ErrorContains(t, p.switches.set(removed, "Kill", true), "there is no switch")
+			})
+		}
+	}
+}
+
+func TestAChangeOfMembersThatCannotFinishIsRefusedAtOnce(t *testing.T) {
+	for _, c := range []struct {
+		fault, part string
+		count       int
+		refusal     string
+	}{
+		{"Kill", "node", 2, "majority"},
+		{"Freeze", "node", 2, "majority"},
+		{"Isolate", "node", 2, "majority"},
+		{"Partition", "node", 2, "majority"},
+		{"Stop", "storage", 3, "3 of 6 storage nodes"},
+		{"Kill", "head", 3, "every head"},
+		{"Freeze", "head", 3, "every head"},
+		{"Isolate", "head", 3, "every head"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := openSimPage(t)
+			p.press(c.fault, c.part, c.count)
+			began := time.Now()
+			assert.ErrorContains(t, p.switches.set(wholeCluster, "Add node", true), c.refusal, c)
+			if c.part != "node" {
+				assert.ErrorContains(t, p.switches.set("node 3", "Remove", true), c.refusal, c)
+			}
+			assert.Zero(t, time.Since(began), c)
+
+			require.NoError(t, p.switches.heal())
+			require.NoError(t, p.switches.set(wholeCluster, "Add node", true), c)
+			assert.Equal(t, 4, p.sim.Nodes()[3].Number(), "a refusal uses no number up")
+		})
+	}
+}
+
+func TestAChangeOfMembersThatTimesOutSaysSo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := openSimPage(t)
+		require.NoError(t, p.exec("select simnode.slow_storage(node, '1min') from simnode.storage"))
+		require.EqualError(t, p.switches.set(wholeCluster, "Add node", true),
+			"no node was added: the cluster didn't respond within 15s; end the faults, and try again")
 	})
 }

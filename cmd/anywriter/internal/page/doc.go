@@ -1,8 +1,8 @@
 // Package page serves a live view of a cluster to a browser.
 //
-// One goroutine takes a frame at each interval (frame.go), and every browser gets the
-// latest as a server-sent event (server.go). With a simulator the page also has switches
-// for faults and traffic (controls.go), lists the faults (faults.go), checks that writes commit
-// (writes.go, headline.go), and shows what its clients do (clients.go). The files in assets are embedded as
+// One goroutine takes a frame at each interval (frame.go, samples.go), and every browser asks for the
+// latest (server.go). With a simulator the page also has switches for faults, members and traffic
+// (controls.go, members.go), lists the faults (faults.go), checks that writes commit (writes.go,
+// headline.go), and shows what its clients do (clients.go). The files in assets are embedded as
 // they are and load nothing from elsewhere. guard.go decides which requests are answered.
 package page

@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -19,6 +20,8 @@ const keptEvents = 100
 
 // frame is all that the page shows at one moment.
 type frame struct {
+	// Number counts the frames from 1.
+	Number    int       `json:"number"`
 	Title     string    `json:"title"`
 	Time      time.Time `json:"time"`
 	Simulated bool      `json:"simulated"`
@@ -31,17 +34,20 @@ type frame struct {
 	Writers int `json:"writers"`
 	// FailedRate is the statements per second that have failed for good since the previous frame. It is nil
 	// without a simulator.
-	FailedRate *float64      `json:"failed_rate"`
+	FailedRate *float64      `json:"-"`
 	Faults     []fault       `json:"faults"`
 	Nodes      []node        `json:"nodes"`
 	Heads      []head        `json:"heads"`
 	Storage    []storage     `json:"storage"`
 	Switches   []switchState `json:"switches"`
-	Events     []event       `json:"events"` // the oldest first
+	Events     []event       `json:"events"`  // the oldest first
+	Samples    []sample      `json:"samples"` // the oldest first
 	// Statements is the latest of other clients, the newest first; nil without Config.Clients.
 	Statements []statement `json:"statements"`
 	// unsent is the result of Config.Unsent.
 	unsent int64
+	// storageOutage says why a simulator's storage can take no commit, or is "".
+	storageOutage string
 	// problem says why writes wait, fail or don't replicate although nodes take them, or is "". warning is a
 	// lesser finding, such as a check that couldn't be made.
 	problem, warning string
@@ -63,6 +69,8 @@ type node struct {
 	Process string `json:"process"`
 	// Blocked says why the writes of a running node don't commit, or is "".
 	Blocked string `json:"blocked"`
+	// Faults has the texts of the active faults that act on the node, except those that Process shows.
+	Faults []string `json:"faults"`
 	// FailedRate is the part of Rate that has failed, and wasn't retried.
 	FailedRate   *float64 `json:"failed_rate"`
 	Proposals    int64    `json:"proposals"`
@@ -108,17 +116,13 @@ type recorder struct {
 func (r *recorder) next(ctx context.Context) frame {
 	report := r.config.Report(ctx)
 	f := frame{
-		Title: r.config.Title, Time: report.Time, Simulated: r.config.Sim != nil, IntervalMillis: r.config.Interval.Milliseconds(),
-		Nodes: []node{}, Heads: []head{}, Storage: []storage{}, Faults: []fault{},
+		Number: r.previous.Number + 1, Title: r.config.Title, Time: report.Time, Simulated: r.config.Sim != nil,
+		IntervalMillis: r.config.Interval.Milliseconds(), Nodes: []node{}, Heads: []head{}, Storage: []storage{}, Faults: []fault{},
 	}
 	for _, n := range report.Nodes {
 		// The driver avoids a slow node, which still takes the writes of a simulator's other clients.
 		getsWrites := slices.Contains(report.Writes, n.Addr) || f.Simulated && status.WriterInUse(n.Stats)
-		name := n.Addr
-		if before := r.previous.find(n.Addr); before != nil {
-			name = before.Name // a simulator no longer lists a node that is being removed
-		}
-		f.Nodes = append(f.Nodes, node{Node: n, Name: name, Server: n.Server(), getsWrites: getsWrites})
+		f.Nodes = append(f.Nodes, node{Node: n, Name: n.Addr, Server: n.Server(), getsWrites: getsWrites})
 	}
 	if f.Simulated {
 		r.addSimulator(&f)
@@ -128,6 +132,7 @@ func (r *recorder) next(ctx context.Context) frame {
 	f.addFindings(report)
 	f.Headline, f.Alarm = f.headline(), f.Writers == 0 || f.problem != ""
 	f.measure(&r.previous)
+	f.addSample(r.previous.Samples)
 	r.noteChanges(&f)
 	f.Events, r.previous = append([]event{}, r.events...), f
 	return f
@@ -195,7 +200,7 @@ func (r *recorder) note(at time.Time, source, text string) {
 func (r *recorder) addSimulator(f *frame) {
 	sim := r.config.Sim
 	log := sim.LogLength()
-	f.Faults = activeFaults(sim)
+	f.Faults, f.storageOutage = activeFaults(sim), friend.Of(sim).StorageOutage(sim)
 	if r.config.Unsent != nil {
 		f.unsent = r.config.Unsent()
 	}
@@ -209,13 +214,19 @@ func (r *recorder) addSimulator(f *frame) {
 	if r.clients != nil {
 		loads, f.Statements = r.clients.take()
 	}
-	for _, simulated := range sim.Nodes() {
+	present := friend.Of(sim).PresentNodes(sim)
+	// The driver keeps a removed node until another one takes writes.
+	f.Nodes = slices.DeleteFunc(f.Nodes, func(n node) bool {
+		return !slices.ContainsFunc(present, func(simulated *simnode.Node) bool { return simulated.Addr() == n.Addr })
+	})
+	for _, simulated := range present {
 		n, s := f.find(simulated.Addr()), simulated.Status()
 		if n == nil {
 			continue
 		}
 		n.Name, n.Connections = nodeName(simulated), new(int64(s.Connections))
 		n.Process = f.processOf(s.State, "isolate", simulated.Number())
+		n.Faults = f.faultsOn(simulated.Number())
 		n.explainSilence()
 		if s.State == simnode.StateFrozen {
 			n.Connections = nil // its count includes the clients that have gone since

@@ -41,8 +41,7 @@ func (g guard) ownHost(hostPort string) bool {
 	return err == nil || strings.EqualFold(host, "localhost") || strings.EqualFold(host, g.host)
 }
 
-// withToken refuses requests without the token. It stands in the query, because an
-// EventSource can't set headers.
+// withToken refuses requests without the token.
 func (g guard) withToken(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if subtle.ConstantTimeCompare([]byte(r.URL.Query().Get("token")), []byte(g.token)) != 1 {

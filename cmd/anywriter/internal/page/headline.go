@@ -26,9 +26,9 @@ func (f *frame) headline() string {
 		}
 	}
 	if n := len(f.Faults); n == 1 {
-		parts = append(parts, "1 fault is active")
+		parts = append(parts, "1 fault is active: "+f.Faults[0].Text)
 	} else if n > 1 {
-		parts = append(parts, fmt.Sprint(n, " faults are active"))
+		parts = append(parts, fmt.Sprint(n, " faults are active, the latest: ", f.Faults[n-1].Text))
 	}
 	if f.warning != "" {
 		parts = append(parts, f.warning)
@@ -42,8 +42,8 @@ func (f *frame) outage() string {
 	if !f.Simulated || f.Writers > 0 || isStarting {
 		return ""
 	}
-	if cause := f.storageOutage(); cause != "" {
-		return cause
+	if f.storageOutage != "" {
+		return f.storageOutage
 	}
 	var causes []string
 	names := map[string][]string{}

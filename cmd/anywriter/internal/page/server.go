@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,14 +60,14 @@ type Server struct {
 	controls *controls
 	latest   atomic.Pointer[message]
 	cancel   context.CancelFunc
-	unhook   simnode.Undo
+	unhook   func()
 	joined   sync.WaitGroup
 }
 
-// message is an encoded frame, or none at first.
+// message is an encoded frame.
 type message struct {
-	data       []byte
-	superseded chan struct{}
+	number int // 0 before the first frame
+	data   []byte
 }
 
 // Start listens on a TCP address.
@@ -81,11 +82,11 @@ func Start(addr string, config Config) (*Server, error) {
 		guard: guard{host: host, token: rand.Text()}, addr: listener.Addr().(*net.TCPAddr),
 		controls: newControls(config), cancel: cancel, unhook: func() {},
 	}
-	s.latest.Store(&message{superseded: make(chan struct{})})
+	s.latest.Store(&message{})
 	files, _ := fs.Sub(assets, "assets") // the name is valid
 	mux := http.NewServeMux()
 	mux.Handle("GET /", http.FileServerFS(files))
-	mux.Handle("GET /events", s.guard.withToken(s.stream))
+	mux.Handle("GET /frame", s.guard.withToken(s.sendFrame))
 	mux.Handle("POST /switch", s.guard.withToken(s.flip))
 	mux.Handle("POST /heal", s.guard.withToken(s.heal))
 	mux.Handle("POST /end", s.guard.withToken(s.endFault))
@@ -93,7 +94,7 @@ func Start(addr string, config Config) (*Server, error) {
 	r := recorder{config: config}
 	if config.Clients {
 		r.clients = newClients()
-		s.unhook = config.Sim.Intercept(r.clients.hooks())
+		s.unhook = r.clients.watch(config.Sim)
 	}
 	s.joined.Go(func() { _ = s.http.Serve(listener) }) // ends with Close
 	s.joined.Go(func() { s.publish(ctx, r) })          // ends with Close
@@ -127,7 +128,7 @@ func (s *Server) publish(ctx context.Context, r recorder) {
 		f := r.next(ctx)
 		f.Switches = s.controls.states()
 		if data, err := json.Marshal(f); err == nil {
-			close(s.latest.Swap(&message{data, make(chan struct{})}).superseded)
+			s.latest.Store(&message{f.Number, data})
 		}
 		select {
 		case <-ctx.Done():
@@ -137,23 +138,16 @@ func (s *Server) publish(ctx context.Context, r recorder) {
 	}
 }
 
-// stream sends frames to one browser. A slow one skips some.
-func (s *Server) stream(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Content-Type", "text/event-stream")
-	for control := http.NewResponseController(w); r.Method != http.MethodHead; {
-		m := s.latest.Load()
-		if m.data != nil {
-			_ = control.SetWriteDeadline(time.Now().Add(clientPatience))
-			if _, err := fmt.Fprintf(w, "data: %s\n\n", m.data); err != nil || control.Flush() != nil {
-				return
-			}
-		}
-		select {
-		case <-r.Context().Done():
-			return
-		case <-m.superseded:
-		}
+// sendFrame sends the latest frame, unless the browser has that one. It never waits for a frame; assets/frames.js says why.
+func (s *Server) sendFrame(w http.ResponseWriter, r *http.Request) {
+	m := s.latest.Load()
+	if m.number == 0 || strconv.Itoa(m.number) == r.URL.Query().Get("after") {
+		w.WriteHeader(http.StatusNoContent)
+		return
 	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(clientPatience))
+	_, _ = w.Write(m.data) // the browser asks again
 }
 
 // flip sets a switch.
@@ -162,7 +156,7 @@ func (s *Server) flip(w http.ResponseWriter, r *http.Request) {
 	if on, err := strconv.ParseBool(query.Get("on")); err != nil {
 		http.Error(w, "on must be true or false", http.StatusBadRequest)
 	} else if err := s.controls.set(query.Get("of"), query.Get("name"), on); err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
+		http.Error(w, strings.TrimPrefix(err.Error(), "simnode: "), http.StatusBadRequest)
 	}
 }
 

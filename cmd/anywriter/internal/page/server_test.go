@@ -40,7 +40,7 @@ func TestOnlyItsOwnPageCanAct(t *testing.T) {
 		{"POST", own + stop + token, "null", 403},
 		{"POST", "http://localhost.example" + stop + token, "http://localhost.example", 403},
 		{"GET", own + stop + token, "", 404},
-		{"GET", own + "/events", "", 403},
+		{"GET", own + "/frame", "", 403},
 		{"POST", own + "/heal", own, 403},
 		{"POST", own + "/switch?of=node+9&name=Kill&on=true&token=" + token, own, 400},
 		{"POST", own + "/switch?of=storage+1&name=Stop&token=" + token, own, 400},

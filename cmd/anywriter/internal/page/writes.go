@@ -14,12 +14,8 @@ import (
 
 // A node without storage still responds to the driver's probes, so the driver's view doesn't show whether writes commit.
 
-const (
-	// writeQuorum is the number of storage nodes that a commit needs.
-	writeQuorum = 4
-	// commitPatience is twice the time after which a node reports a commit as in doubt.
-	commitPatience = 2 * time.Second
-)
+// commitPatience is twice the time after which a node reports a commit as in doubt.
+const commitPatience = 2 * time.Second
 
 var errSlowCommit = fmt.Errorf("a commit takes more than %v", commitPatience)
 
@@ -28,13 +24,12 @@ var errSlowCommit = fmt.Errorf("a commit takes more than %v", commitPatience)
 func (f *frame) checkCommits(ctx context.Context, sim *simnode.Sim) {
 	ctx, cancel := context.WithTimeoutCause(ctx, commitPatience, errSlowCommit)
 	defer cancel()
-	outage := f.storageOutage()
 	var trials sync.WaitGroup
 	for _, simulated := range sim.Nodes() {
 		switch n := f.find(simulated.Addr()); {
 		case n == nil, n.Process != running:
-		case outage != "":
-			n.Blocked = outage
+		case f.storageOutage != "":
+			n.Blocked = f.storageOutage
 		case n.getsWrites && len(f.Faults) > 0:
 			trials.Go(func() { // ends with ctx
 				if err := friend.Of(sim).TryCommit(ctx, simulated); err != nil && !errors.Is(err, context.Canceled) {
@@ -44,21 +39,6 @@ func (f *frame) checkCommits(ctx context.Context, sim *simnode.Sim) {
 		}
 	}
 	trials.Wait()
-}
-
-// storageOutage says why the storage can take no commit, if the states of its parts show that.
-func (f *frame) storageOutage() string {
-	if len(f.Storage) == 0 {
-		return ""
-	}
-	ready := count(f.Storage, func(s storage) bool { return s.Running && !s.Refilling })
-	switch {
-	case ready < writeQuorum:
-		return fmt.Sprintf("%d of %d storage nodes are running, and a commit needs %d", ready, len(f.Storage), writeQuorum)
-	case count(f.Heads, func(h head) bool { return h.Process == running }) == 0:
-		return "every head of the storage is killed, frozen or isolated"
-	}
-	return ""
 }
 
 // takesWrites reports whether the driver would send the node a write, and nothing is known to keep that from committing.

@@ -50,7 +50,7 @@ func TestTrialsOfCommitsLeaveOtherFaultsAlone(t *testing.T) {
 
 			_, err = sim.RejectCommits(1)
 			require.NoError(t, err)
-			require.Equal(t, healthy.Headline+"; 1 fault is active", r.next(t.Context()).Headline, name)
+			require.Equal(t, healthy.Headline+"; 1 fault is active: reject with 40001: commits", r.next(t.Context()).Headline, name)
 			require.Zero(t, sim.Injections()[0].Hits, name)
 
 			for storage := 1; storage <= 3; storage++ {
@@ -65,17 +65,12 @@ func TestTrialsOfCommitsLeaveOtherFaultsAlone(t *testing.T) {
 func TestTimeLineFollowsANodeFromStartToRemoval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t)
-		addr, isListed := sim.Node(1).Addr(), true
+		addr := sim.Node(1).Addr()
 		r := recorder{config: Config{Sim: sim, Report: func(context.Context) status.Report {
-			if !isListed {
-				return status.Report{}
-			}
 			return status.Of(cluster.Stats{Nodes: []cluster.NodeStats{{Addr: addr}}}, time.Now())
 		}}}
 		require.NotContains(t, r.next(t.Context()).Headline, "No write commits", "the driver hasn't heard from any node yet")
 		require.NoError(t, sim.RemoveNode(t.Context(), 1))
-		require.Equal(t, "node 1", r.next(t.Context()).Nodes[0].Name)
-		isListed = false
 		events := r.next(t.Context()).Events
 		require.Equal(t, "node 1 has left the cluster", events[len(events)-1].Text)
 	})

@@ -45,7 +45,7 @@ export function logarithmic(greatest) {
   };
 }
 
-// drawChart draws one field of the nodes over samples, each of which is {time, nodes, failed}.
+// drawChart draws one field of the nodes over samples, each of which is {time, nodes, failed} with the time in milliseconds.
 // With withFailures it also draws failed, as an area.
 export function drawChart(svg, samples, { field, scale, unit, withFailures }) {
   const { clientWidth: width, clientHeight: height } = svg;
@@ -61,11 +61,11 @@ export function drawChart(svg, samples, { field, scale, unit, withFailures }) {
     shape("line", { x1: margin.left, x2: width, y1: y(value), y2: y(value) }),
     shape("text", { x: margin.left - 6, y: y(value) + 4, "text-anchor": "end" }, figure(value)),
   ]);
-  const lines = latest.nodes.map(({ addr }, index) => {
+  const lines = latest.nodes.map(({ name }, index) => {
     let d = "";
     let gap = true;
     for (const sample of samples) {
-      const value = sample.nodes.find((n) => n.addr === addr)?.[field];
+      const value = sample.nodes.find((n) => n.name === name)?.[field];
       // "h0" makes a point between two gaps visible.
       if (value != null) d += `${gap ? "M" : "L"}${x(sample.time)} ${y(value)}h0`;
       gap = value == null;

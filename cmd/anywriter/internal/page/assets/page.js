@@ -2,12 +2,11 @@
 // reader's position survive. Texts from servers are only ever set as textContent.
 
 import { drawChart, figure, linear, logarithmic, styleLine } from "./chart.js";
+import { followFrames } from "./frames.js";
 
-const keptSamples = 120;
-// silenceMillis exceeds the time for which the trial of a commit can hold up a frame.
-const silenceMillis = 3000;
 const token = location.hash.slice(1);
-const samples = [];
+// latest is the newest frame, which a paused view doesn't show.
+let latest;
 // A switch has the label "on" while it is on. An action has the label "busy" while it runs, and a
 // "warning" if it can't be undone.
 const controls = {
@@ -55,14 +54,20 @@ function showList(parent, template, items, key, show) {
   });
 }
 
+// showAlert shows an error, or none for "". The user can close the error of a click.
+function showAlert(text, isClosable) {
+  setText($("#alert"), text);
+  $("#close-alert").hidden = !text || !isClosable;
+}
+
 // post asks the server to act, and returns whether it did.
 async function post(path, parameters) {
   try {
     const response = await fetch(`${path}?${new URLSearchParams({ token, ...parameters })}`, { method: "POST" });
-    setText($("#alert"), await response.text());
+    showAlert(await response.text(), true);
     return response.ok;
   } catch {
-    setText($("#alert"), "The command doesn't answer.");
+    showAlert("The command doesn't answer.", true);
     return false;
   }
 }
@@ -133,9 +138,21 @@ function showFaults({ faults }) {
   });
 }
 
+function stateOf(node) {
+  if (node.state !== "Up") return node.state;
+  if (node.blocked) return "Can't commit";
+  if (node.has_problem) return "Problem";
+  return node.faults?.length ? "Fault" : "Up";
+}
+
+function noteOf(node) {
+  const faults = (node.faults ?? []).map((text) => `Fault: ${text}`);
+  return [node.blocked ? `No write commits here: ${node.blocked}` : node.note, ...faults].filter(Boolean).join(" · ");
+}
+
 function showNodes(frame) {
   showList($("#nodes"), "#node", frame.nodes, "name", (card, n, index) => {
-    const state = n.state !== "Up" ? n.state : n.blocked ? "Can't commit" : n.has_problem ? "Problem" : "Up";
+    const state = stateOf(n);
     card.dataset.state = state;
     styleLine($("path", card), index);
     const about = frame.simulated ? [n.addr, n.role, n.process] : [n.server, n.role, n.zone && `zone ${n.zone}`];
@@ -154,7 +171,7 @@ function showNodes(frame) {
       proposals: figure(n.proposals),
       for: figure(n.votes_for),
       against: figure(n.votes_against),
-      note: n.blocked ? `No write commits here: ${n.blocked}` : n.note,
+      note: noteOf(n),
     });
     showSwitches($(".switches", card), frame, n.name);
   });
@@ -187,18 +204,20 @@ function showStatements({ statements }) {
   });
 }
 
-function showChart(section, chart) {
+function showChart(section, samples, chart) {
   fill(section, { unit: chart.unit });
   drawChart($("svg", section), samples, chart);
 }
 
-function showCharts({ statements, simulated }) {
+function showCharts(frame) {
+  const { statements, simulated } = frame;
+  const samples = frame.samples.map((s) => ({ ...s, time: Date.parse(s.time) }));
   const recent = samples.slice(-6); // statements that wait for a commit fail in bursts
   const failedRate = recent.reduce((sum, s) => sum + (s.failed ?? 0), 0) / recent.length;
   const unit = statements ? "statements per second" : simulated ? "this driver's statements per second" : "each server's transactions per second";
-  showChart($("#traffic"), { field: "rate", scale: linear, unit, withFailures: true });
+  showChart($("#traffic"), samples, { field: "rate", scale: linear, unit, withFailures: true });
   fill($("#traffic"), { failed: samples.some((s) => s.failed) ? `failed: ${figure(failedRate, "/s")}` : "" });
-  showChart($("#latency"), { field: "latency_ms", scale: logarithmic, unit: simulated ? "mean of a statement in ms" : "round trip in ms" });
+  showChart($("#latency"), samples, { field: "latency_ms", scale: logarithmic, unit: simulated ? "mean of a statement in ms" : "round trip in ms" });
 }
 
 function showSummary(text, isBad) {
@@ -212,7 +231,6 @@ function show(frame) {
   $("main").classList.toggle("simulated", frame.simulated);
   $("#heal").hidden = !frame.simulated;
   setText($("#title"), frame.title);
-  showSummary(frame.headline, frame.alarm);
   showSwitches($("#cluster-switches"), frame, "cluster");
   showNodes(frame);
   showFaults(frame);
@@ -224,33 +242,37 @@ function show(frame) {
   });
 }
 
+const isStale = () => $("main").classList.contains("stale");
+
 // showStale says why the page isn't live.
 function showStale(reason) {
   $("main").classList.add("stale");
   showSummary("Not connected", true);
-  setText($("#alert"), reason);
+  showAlert(reason, false);
 }
 
-function connect() {
-  const stream = new EventSource(`events?${new URLSearchParams({ token })}`);
-  let watchdog;
-  stream.onmessage = ({ data }) => {
-    const frame = JSON.parse(data);
-    const wasStale = $("main").classList.contains("stale");
-    $("main").classList.remove("stale");
-    if (wasStale) setText($("#alert"), "");
-    // A suspended command keeps its connection open.
-    clearTimeout(watchdog);
-    watchdog = setTimeout(showStale, 2 * frame.interval_ms + silenceMillis, "The command has stopped sending, and may be suspended. This is the last state that it sent.");
-    if (samples.push({ time: Date.parse(frame.time), nodes: frame.nodes, failed: frame.failed_rate }) > keptSamples) samples.shift();
-    if (wasStale || !pressed($("#pause"))) show(frame);
-  };
-  stream.onerror = () => {
-    clearTimeout(watchdog);
-    showStale(stream.readyState === EventSource.CLOSED
-      ? "The token is missing or wrong. Open the whole address that the command printed."
-      : "The command has ended or can't be reached. This is the last state that it sent.");
-  };
+// showLatest shows the newest frame, or says that the view is paused.
+function showLatest() {
+  if (!latest || isStale()) return;
+  const isPaused = pressed($("#pause"));
+  showSummary(isPaused ? "The view is paused. The cluster goes on, and may have changed." : latest.headline, !isPaused && latest.alarm);
+  if (!isPaused) show(latest);
+}
+
+function receive(frame) {
+  latest = frame;
+  if (isStale()) showAlert("");
+  $("main").classList.remove("stale");
+  showLatest();
+}
+
+// followBanner keeps the focused element clear of the banner, whose height depends on its text and on the window.
+function followBanner() {
+  const banner = $("#banner").getBoundingClientRect();
+  document.documentElement.style.setProperty("--banner-height", `${banner.height}px`);
+  const focused = $("main :focus");
+  const { top, bottom } = focused?.getBoundingClientRect() ?? {};
+  if (top < banner.bottom && bottom > 0) focused.scrollIntoView({ block: "nearest" });
 }
 
 const prefersDark = matchMedia("(prefers-color-scheme: dark)");
@@ -261,7 +283,11 @@ function setDark(on) {
 
 prefersDark.onchange = () => setDark(prefersDark.matches);
 $("#dark").onclick = () => setDark(!pressed($("#dark")));
-$("#pause").onclick = () => press($("#pause"), !pressed($("#pause")));
+$("#pause").onclick = () => {
+  press($("#pause"), !pressed($("#pause")));
+  showLatest();
+};
+$("#close-alert").onclick = () => showAlert("");
 onClick($("#heal"), async () => {
   setText($("#heal"), "Healing…");
   await post("heal");
@@ -269,4 +295,5 @@ onClick($("#heal"), async () => {
 });
 addEventListener("hashchange", () => location.reload());
 setDark(prefersDark.matches);
-connect();
+new ResizeObserver(followBanner).observe($("#banner"));
+followFrames(token, receive, showStale);

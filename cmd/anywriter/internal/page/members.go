@@ -1,0 +1,42 @@
+package page
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+// memberPatience bounds a change of members or the start of a node, which a fault of the storage can hold up.
+const memberPatience = 15 * time.Second
+
+func addNode(sim *simnode.Sim) error {
+	if err := friend.Of(sim).CheckAddable(sim); err != nil {
+		return err
+	}
+	return withPatience("no node was added", func(ctx context.Context) error {
+		_, err := sim.AddNode(ctx)
+		return err
+	})
+}
+
+func removeNode(sim *simnode.Sim, n *simnode.Node) error {
+	if err := friend.Of(sim).CheckRemovable(sim, n); err != nil {
+		return err
+	}
+	return withPatience(nodeName(n)+" was not removed", func(ctx context.Context) error { return sim.RemoveNode(ctx, n.Number()) })
+}
+
+// withPatience runs a step that waits for the cluster. failure begins the error if the time runs out.
+func withPatience(failure string, step func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), memberPatience)
+	defer cancel()
+	err := step(ctx)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("%s: the cluster didn't respond within %v; end the faults, and try again", failure, memberPatience)
+	}
+	return err
+}
