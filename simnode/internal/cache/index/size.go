@@ -1,7 +1,6 @@
 package index
 
 import (
-	"iter"
 	"slices"
 	"strings"
 
@@ -59,7 +58,7 @@ func CheckSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 	for _, c := range ix.Include {
 		e.types = append(e.types, table.Columns[c].Type)
 	}
-	for e := range e.storedIn(ix) {
+	for _, e := range e.storedIn(ix) {
 		leastSize := func(d types.Datum) int { return leastSize(d, limit) }
 		if e.size(plainSize) > limit && e.size(leastSize) > limit {
 			return errTooLarge(table, ix, e.size(leastDefaultSize))
@@ -70,32 +69,27 @@ func CheckSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 
 // storedIn returns the entries that an index makes of a row's values, as far as they can be large. GIN has one for each
 // element of an array, and for each key and value of an hstore. Of a GiST's keys, only strings are stored whole.
-func (e entry) storedIn(ix *catalog.Index) iter.Seq[entry] {
+func (e entry) storedIn(ix *catalog.Index) (entries []entry) {
 	isWholeString := func(i int) bool {
 		_, isString := asString(e.values[i])
 		return isString && !(i < len(ix.Classes) && strings.HasSuffix(ix.Classes[i], "_trgm_ops"))
 	}
-	return func(yield func(entry) bool) {
-		switch ix.Method {
-		case "gin":
-			for i, d := range e.values {
-				for _, key := range ginKeys(d, isWholeString(i)) {
-					if isLong(key) && !yield(entry{[]types.Datum{key}, []types.OID{types.Text}}) {
-						return
-					}
-				}
+	if ix.Method != "gin" {
+		for i := range ix.Columns {
+			if ix.Method == "gist" && !isWholeString(i) {
+				e.values[i] = nil
 			}
-		case "gist":
-			for i := range ix.Columns {
-				if !isWholeString(i) {
-					e.values[i] = nil
-				}
+		}
+		return []entry{e}
+	}
+	for i, d := range e.values {
+		for _, key := range ginKeys(d, isWholeString(i)) {
+			if isLong(key) {
+				entries = append(entries, entry{[]types.Datum{key}, []types.OID{types.Text}})
 			}
-			yield(e)
-		default:
-			yield(e)
 		}
 	}
+	return entries
 }
 
 // ginKeys returns the keys that GIN stores whole for a value. It hashes the long ones of a jsonb.
