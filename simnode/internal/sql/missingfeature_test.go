@@ -34,7 +34,7 @@ func TestNoHandlerCatchesAMissingFeature(t *testing.T) {
 
 	later := simbed.Connect(t, simbed.Start(t, simnode.Config{InMemory: true, Nodes: 1, ServerVersion: 17}), 1)
 	simbed.Exec(t, later, createWorks)
-	simbed.Fails(t, later, "0A000", "select works($$explain (memory) select 1$$)")
+	simbed.Fails(t, later, "0A000", "select works($$select 'a' collate pg_c_utf8$$)")
 }
 
 // These commands would get another result than PostgreSQL's.
