@@ -30,7 +30,12 @@ func whyDeserted(writer *Server) string {
 		"stop it and run anywriter mesh handover --lost " + writer.Addr + ", or take the other servers off the list"
 }
 
+// whyNoSuccessor says why no reserve succeeds a deserted writer. deserted is nil if the instance has never seen its record.
 func whyNoSuccessor(deserted *Server) string {
-	return "the other servers have dropped their subscriptions to " + deserted.Addr + ", and nothing shows which has the most of its commits; " +
-		"run anywriter mesh handover --lost " + deserted.Addr
+	name, argument := "the last writer", "with that server, and list it for the command"
+	if deserted != nil {
+		name, argument = deserted.Addr, deserted.Addr
+	}
+	return "the other servers have dropped their subscriptions to " + name + ", and nothing shows which has the most of its commits; " +
+		"run anywriter mesh handover --lost " + argument
 }

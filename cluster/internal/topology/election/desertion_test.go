@@ -13,6 +13,12 @@ func (s *script) giveUp(server *modelServer) {
 	server.lost = len(server.commits)
 }
 
+// nameSuccessor nominates a server, as anywriter mesh handover --lost does.
+func (s *script) nameSuccessor(server *modelServer) {
+	server.record.Nominee, server.record.Ballot = true, s.term+1
+	server.record.Serial++
+}
+
 func TestWriterThatAllReservesHaveLeftGetsNoWrites(t *testing.T) {
 	drops := map[string]func(*script){
 		"at once": func(s *script) { s.unlink(s.a) },
@@ -42,14 +48,31 @@ func TestWriterThatAllReservesHaveLeftGetsNoWrites(t *testing.T) {
 				s.a.kill()
 				s.giveUp(s.a)
 				require.Contains(t, s.writesWait(), "anywriter mesh handover --lost a")
-				s.b.record.Nominee, s.b.record.Ballot = true, s.term+1 // as that command does
-				s.b.record.Serial++
+				s.nameSuccessor(s.b)
 				s.writesGoTo(s.b, 2*failoverTime)
 				s.run(time.Second)
 				require.False(t, s.b.record.Overtaken)
 				require.Equal(t, name == "one reserve after the other", s.c.record.Overtaken)
 			})
 		}
+	}
+}
+
+// Such an instance has never seen the writer's record.
+func TestNewInstanceNamesNoSuccessorOfADesertedWriter(t *testing.T) {
+	for name, list := range map[string][]int{"listed": {0, 1, 2}, "not listed": {1, 2}} {
+		t.Run(name, func(t *testing.T) {
+			s := newScript(t, withTable)
+			s.unlink(s.a)
+			s.writesWait()
+			s.a.kill()
+			s.giveUp(s.a)
+			s.restart(0, list)
+			s.restart(1, list)
+			require.Contains(t, s.writesWait(), "anywriter mesh handover --lost")
+			s.nameSuccessor(s.c)
+			s.writesGoTo(s.c, 2*failoverTime)
+		})
 	}
 }
 
