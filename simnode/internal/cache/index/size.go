@@ -1,6 +1,7 @@
 package index
 
 import (
+	"errors"
 	"iter"
 	"slices"
 	"strings"
@@ -33,9 +34,18 @@ var entryLimits = map[string]int{"": MaxBTreeEntryBytes, "btree": MaxBTreeEntryB
 // CheckSize returns 54000 if PostgreSQL certainly refuses a row's entry in an index as too large. Any
 // other error is that of the index's expressions. The table must be computed (catalog.Table).
 //
-// Only the methods of entryLimits have a limit here. A non-unique index with an expression or a predicate that only
-// some partitions have has none.
+// Only the methods of entryLimits are checked. A non-unique index with an expression or a predicate isn't checked if
+// some partitions lack it.
 func CheckSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
+	err := checkSize(table, ix, row)
+	// The simulator stores no keys for GIN and GiST, so their expressions may use a feature that it lacks.
+	if e, ok := errors.AsType[*sqlerr.Error](err); ok && e.Missing != "" && (ix.Method == "gin" || ix.Method == "gist") {
+		return nil
+	}
+	return err
+}
+
+func checkSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 	limit := entryLimits[ix.Method]
 	if limit == 0 || !mayBeLarge(ix, row) {
 		return nil
