@@ -113,14 +113,14 @@ func errVariableOrColumn(names []string, position int32) error {
 		WithDetail("It could refer to either a PL/pgSQL variable or a table column.").At(position)
 }
 
-// starRelation is named for the qualifier of a star. It returns nil if a record variable of that name goes first.
+// starRelation finds the relation that qualifies a star. It returns nil if a record variable of that name goes first.
 func (s *scope) starRelation(e *ast.Star) (it *item, up int, err error) {
 	it, up = s.named(e.Schema, e.Table)
 	if it == nil || s.Variables == nil || s.Variables.Precedence() == ColumnFirst {
 		return it, up, nil
 	}
-	switch fields, _, _ := s.variableStar(e); {
-	case fields == nil:
+	switch v, _ := s.starVariable(e); {
+	case v == nil, v.Type() != types.RecordOID && fieldsOf(v, s.analyzer) == nil: // an unassigned record has no fields yet
 		return it, up, nil
 	case s.Variables.Precedence() == VariableFirst:
 		return nil, 0, nil
@@ -129,13 +129,17 @@ func (s *scope) starRelation(e *ast.Star) (it *item, up int, err error) {
 	}
 }
 
+// starVariable is namedValue for the qualifier of a star.
+func (s *scope) starVariable(e *ast.Star) (tree.Expr, error) {
+	if e.Schema != "" {
+		return s.namedValue([]string{e.Schema, e.Table}, e.At)
+	}
+	return s.namedValue([]string{e.Table}, e.At)
+}
+
 // variableStar expands a record to its fields; nil if the name is no variable's.
 func (s *scope) variableStar(e *ast.Star) ([]tree.Expr, []tree.OutputColumn, error) {
-	names := []string{e.Table}
-	if e.Schema != "" {
-		names = []string{e.Schema, e.Table}
-	}
-	v, err := s.namedValue(names, e.At)
+	v, err := s.starVariable(e)
 	if v == nil || err != nil {
 		return nil, nil, err
 	}
