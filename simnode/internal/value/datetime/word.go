@@ -150,6 +150,14 @@ func (e Env) usesAbbreviation(word string) bool {
 	return usesIn(e.Location, strings.ToUpper(word)) != nil
 }
 
+// IsAbbreviation reports whether a word is the abbreviation of a zone, such as PDT, and not its name.
+func (e Env) IsAbbreviation(word string) bool {
+	word = strings.ToLower(word)
+	_, isFixed := fixedZones[word]
+	_, isChanging := changingZones[word]
+	return isFixed || isChanging || e.usesAbbreviation(word)
+}
+
 // zoneNamed finds what AT TIME ZONE takes: an abbreviation or a name. abbrev is set if the
 // zone only explains it.
 func (e Env) zoneNamed(name string) (zone *time.Location, abbrev string, err error) {

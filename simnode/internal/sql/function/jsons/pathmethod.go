@@ -167,8 +167,9 @@ func (r *pathRun) datetime(n *jsonpath.Node, v *jsonb.Value, yield sink) error {
 // abbreviation such as Z may follow the seconds.
 func (r *pathRun) isoItem(text string) *jsonb.Value {
 	clock := strings.TrimRightFunc(text, unicode.IsLetter)
-	if clock != text && !strings.HasSuffix(clock, " ") && r.c.Values.Version >= pgdata.V17 {
-		if midnight, err := types.ParseTextIn(types.Timetz, types.NoTypmod, "00:00 "+text[len(clock):], r.c.Values); err == nil {
+	zone := text[len(clock):]
+	if r.c.Values.Version >= pgdata.V17 && r.c.Values.Dates().IsAbbreviation(zone) && !strings.HasSuffix(clock, " ") {
+		if midnight, err := types.ParseTextIn(types.Timetz, types.NoTypmod, "00:00 "+zone, r.c.Values); err == nil {
 			text = clock + strings.TrimPrefix(types.FormatText(types.Timetz, midnight, nil), "00:00:00")
 		}
 	}

@@ -26,3 +26,5 @@ select left(try('1', p), 5) from unnest('{$.date(1),$.time(-1),$.time(1.5),"$.ti
 create table t (p jsonpath default '$.integer()', n int check (to_jsonb(n) @@ '$.string() != "0"')); insert into t (n) values (1); table t
 
 insert into t (n) values (0)
+
+select z, try(to_jsonb('2020-06-01T10:20:30' || z), '$.datetime()') from unnest('{z,UTC,PDT,am,Japan}'::text[]) z
