@@ -21,7 +21,7 @@ func (e *Entry) Publishes(action string) bool {
 func (t *Table) IdentityIndex() *Index {
 	ix := t.Index(t.ReplicaIndex)
 	if cmp.Or(t.Replica, 'd') == 'd' {
-		ix = t.Primary()
+		ix = t.DeclaredPrimary()
 	}
 	if ix == nil || ix.Deferrable {
 		return nil

@@ -14,6 +14,9 @@ const (
 // IsDeclaredPrimary reports whether SQL calls the index the primary key, also if that is WITHOUT OVERLAPS.
 func (ix *Index) IsDeclaredPrimary() bool { return ix.Primary || ix.Temporal == TemporalPrimary }
 
+// IsDeclaredUnique reports whether SQL calls the index unique, also if it belongs to a key WITHOUT OVERLAPS.
+func (ix *Index) IsDeclaredUnique() bool { return ix.Unique || ix.Temporal != "" }
+
 // DeclaredPrimary returns the index for which IsDeclaredPrimary holds, or nil.
 func (t *Table) DeclaredPrimary() *Index {
 	if i := slices.IndexFunc(t.Indexes, func(ix Index) bool { return ix.IsDeclaredPrimary() }); i >= 0 {

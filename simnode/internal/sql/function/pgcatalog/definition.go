@@ -35,7 +35,7 @@ func (s *Source) IndexDefinition(oid uint32, pretty bool) (string, error) {
 	}
 	var b strings.Builder
 	b.WriteString("CREATE ")
-	if ix.Unique || ix.Temporal != "" {
+	if ix.IsDeclaredUnique() {
 		b.WriteString("UNIQUE ")
 	}
 	b.WriteString("INDEX " + s.Quote(ix.Name) + " ON ")

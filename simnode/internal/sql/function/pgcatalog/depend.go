@@ -186,8 +186,8 @@ func (s *Source) viewLinks(to *rows, t *catalog.Table) {
 	to.link(rule, object{class: classClass, oid: t.OID}, "i")
 	to.link(rule, object{class: classClass, oid: t.OID}, "n")
 	for _, read := range t.View.Tables {
-		if rel, ok := s.Reader.RelationByOID(read.OID); ok && read.Keyed && rel.Table.Primary() != nil {
-			to.link(rule, object{class: constraintClass, oid: rel.Table.Primary().OID}, "n")
+		if rel, ok := s.Reader.RelationByOID(read.OID); ok && read.Keyed && rel.Table.DeclaredPrimary() != nil {
+			to.link(rule, object{class: constraintClass, oid: rel.Table.DeclaredPrimary().OID}, "n")
 		}
 		if len(read.Used) == 0 {
 			to.link(rule, object{class: classClass, oid: read.OID}, "n")
@@ -341,8 +341,8 @@ func (s *Source) functionLinks(to *rows, f *catalog.Function) {
 		for _, oid := range slices.Sorted(maps.Values(table.Constraints)) {
 			to.link(of, object{class: constraintClass, oid: oid}, "n")
 		}
-		if rel, ok := s.Reader.RelationByOID(table.OID); ok && table.Keyed && rel.Table.Primary() != nil {
-			to.link(of, object{class: constraintClass, oid: rel.Table.Primary().OID}, "n")
+		if rel, ok := s.Reader.RelationByOID(table.OID); ok && table.Keyed && rel.Table.DeclaredPrimary() != nil {
+			to.link(of, object{class: constraintClass, oid: rel.Table.DeclaredPrimary().OID}, "n")
 		}
 	}
 	s.uses(to, of, slices.Concat(named, f.Args, f.AllArgs, []uint32{f.Result}, catalog.BoundObjects(f.Defaults...))...)

@@ -224,7 +224,7 @@ func (s *Source) indexes(to *rows) error {
 			collations, classes, options = append(collations, of), append(classes, class), append(options, option(ix, i))
 		}
 		to.add("indexrelid", r.OID, "indrelid", t.OID, "indnatts", int16(len(columns)), "indnkeyatts", int16(len(ix.Columns)),
-			"indisunique", ix.Unique || ix.Temporal != "", "indnullsnotdistinct", ix.NullsNotDistinct, "indisprimary", ix.IsDeclaredPrimary(), "indimmediate", !ix.Deferrable,
+			"indisunique", ix.IsDeclaredUnique(), "indnullsnotdistinct", ix.NullsNotDistinct, "indisprimary", ix.IsDeclaredPrimary(), "indimmediate", !ix.Deferrable,
 			"indisexclusion", ix.Operators != nil, "indisreplident", t.ReplicaIndex == r.OID, "indisclustered", t.ClusterOn == r.OID,
 			"indisvalid", !ix.Invalid && t.IndexIsComplete(s.Reader, r.OID), "indisready", !ix.Unready, "indislive", true,
 			"indkey", types.NewVector(types.Int2, datums(append(keys, numbersOf(t, ix.Include)...))),

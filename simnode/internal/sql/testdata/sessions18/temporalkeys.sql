@@ -51,3 +51,14 @@ alter table d add unique (p without overlaps)
 
 create function code(sql text) returns text language plpgsql as $$ begin execute sql; return null; exception when others then return sqlstate; end $$;
 select code('alter table d add unique (p, a without overlaps)'), code('alter table d add unique (a without overlaps, p)'), code('alter table d add unique (a) include (p without overlaps)'), code('create unique index on d (a, p without overlaps)')
+
+create table e (a int, p int4range, x int, primary key (a, p without overlaps), constraint k unique (x, p without overlaps)); insert into e values (1, '[1,5)', 1);
+set client_min_messages = error; create publication e for table e
+
+update e set x = 2; select pg_get_replica_identity_index('e')
+
+alter table e alter x set not null, replica identity using index k; update e set x = 3; select pg_get_replica_identity_index('e')
+
+create view v as select x from e group by a, p
+
+select conname from pg_depend join pg_constraint k on k.oid = refobjid where classid = 'pg_rewrite'::regclass and refclassid = 'pg_constraint'::regclass

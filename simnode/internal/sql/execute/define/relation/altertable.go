@@ -385,7 +385,7 @@ func (d *draft) replicaIdentity(a *ast.AlterCommand) error {
 	switch {
 	case i < 0:
 		return sqlerr.New("42704", "index \"%s\" for table \"%s\" does not exist", a.Name, d.Name)
-	case !d.Indexes[i].Unique:
+	case !d.Indexes[i].IsDeclaredUnique():
 		return sqlerr.New("42809", "cannot use non-unique index \"%s\" as replica identity", a.Name)
 	}
 	d.ReplicaIndex = d.Indexes[i].OID
