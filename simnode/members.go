@@ -168,7 +168,7 @@ func (s *Sim) removable(n *Node) error {
 	return nil
 }
 
-// addableNow names the outage that would keep AddNode waiting, for callers whose user wouldn't know why.
+// addableNow returns an error that names the outage, if one would keep AddNode waiting.
 func (s *Sim) addableNow() error {
 	outage := s.storage.Outage()
 	if outage == "" && s.controller == nil { // a replica needs no majority
@@ -182,7 +182,7 @@ func (s *Sim) addableNow() error {
 
 // removableNow is removable, and also names the outage that would keep RemoveNode waiting.
 func (s *Sim) removableNow(n *Node) error {
-	if outage := s.storage.Outage(); outage != "" && s.controller == nil { // the storage records only members
+	if outage := s.storage.Outage(); outage != "" && s.controller == nil { // removing a replica writes nothing to the storage
 		return fmt.Errorf("simnode: node %d can't be removed during %w: %s", n.number, fault.ErrOutage, outage)
 	}
 	return s.removable(n)

@@ -9,7 +9,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 )
 
-// Injection describes one fault. simnode.Injection has the same fields but Nodes, and documents them.
+// Injection describes one fault. simnode.Injection documents all its fields except Nodes.
 type Injection struct {
 	ID     int
 	Kind   string

@@ -203,7 +203,7 @@ func (s *scope) distinct(e *ast.Distinct) (tree.Expr, error) {
 		return nil, err
 	}
 	for i, x := range args { // NULL needs no operator
-		_, isParameter := args[1-i].(*tree.Param) // and so gives a parameter no type
+		_, isParameter := args[1-i].(*tree.Param) // in $1 IS DISTINCT FROM NULL, nothing gives $1 a type
 		if c, ok := x.(*tree.Const); ok && c.T == types.Unknown && c.Value == nil && (args[1-i].Type() != types.Unknown || isParameter) {
 			return &tree.IsNull{Arg: args[1-i], Not: !e.Not}, nil
 		}

@@ -114,7 +114,7 @@ func (s *scope) compound(e ast.Expr) (tree.Expr, error) {
 	case *ast.Grouping:
 		return s.groupingCall(e)
 	case *ast.Star:
-		if it, _, _ := s.starRelation(e); it != nil { // star reports an ambiguous name
+		if it, _, _ := s.starRelation(e); it != nil { // s.star below reports an error
 			return s.wholeRow(e.Schema, e.Table, e.Position()), s.requireOrderedRow(e.Schema, e.Table)
 		}
 		es, columns, err := s.star(e)
