@@ -2,7 +2,6 @@ package index
 
 import (
 	"errors"
-	"iter"
 	"slices"
 	"strings"
 
@@ -69,7 +68,7 @@ func checkSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 	for _, c := range ix.Include {
 		e.types = append(e.types, table.Columns[c].Type)
 	}
-	for e := range e.storedIn(ix) {
+	for _, e := range e.storedIn(ix) {
 		leastSize := func(d types.Datum) int { return leastSize(d, limit) }
 		if e.size(plainSize) > limit && e.size(leastSize) > limit {
 			return errTooLarge(table, ix, e.size(leastDefaultSize))
@@ -80,32 +79,29 @@ func checkSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 
 // storedIn returns the entries that an index makes of a row's values, as far as they can be large. GIN has one for each
 // element of an array, and for each key and value of an hstore. Of a GiST's keys, only strings are stored whole.
-func (e entry) storedIn(ix *catalog.Index) iter.Seq[entry] {
+func (e entry) storedIn(ix *catalog.Index) (stored []entry) {
 	isWholeString := func(i int) bool {
 		_, isString := asString(e.values[i])
 		return isString && !(i < len(ix.Classes) && strings.HasSuffix(ix.Classes[i], "_trgm_ops"))
 	}
-	return func(yield func(entry) bool) {
-		switch ix.Method {
-		case "gin":
-			for i, d := range e.values {
-				for _, key := range ginKeys(d, isWholeString(i)) {
-					if isLong(key) && !yield(entry{[]types.Datum{key}, []types.OID{types.Text}}) {
-						return
-					}
+	switch ix.Method {
+	case "gin":
+		for i, d := range e.values {
+			for _, key := range ginKeys(d, isWholeString(i)) {
+				if isLong(key) {
+					stored = append(stored, entry{[]types.Datum{key}, []types.OID{types.Text}})
 				}
 			}
-		case "gist":
-			for i := range ix.Columns {
-				if !isWholeString(i) {
-					e.values[i] = nil
-				}
+		}
+		return stored
+	case "gist":
+		for i := range ix.Columns {
+			if !isWholeString(i) {
+				e.values[i] = nil
 			}
-			yield(e)
-		default:
-			yield(e)
 		}
 	}
+	return []entry{e}
 }
 
 // ginKeys returns the keys that GIN stores whole for a value. It hashes the long ones of a jsonb.
