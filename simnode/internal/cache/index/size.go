@@ -1,6 +1,7 @@
 package index
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
@@ -32,9 +33,18 @@ var entryLimits = map[string]int{"": MaxBTreeEntryBytes, "btree": MaxBTreeEntryB
 // CheckSize returns 54000 if PostgreSQL certainly refuses a row's entry in an index as too large. Any
 // other error is that of the index's expressions. The table must be computed (catalog.Table).
 //
-// Only the methods of entryLimits have a limit here. A non-unique index with an expression or a predicate that only
-// some partitions have has none.
+// Only the methods of entryLimits are checked. A non-unique index with an expression or a predicate isn't checked if
+// some partitions lack it.
 func CheckSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
+	err := checkSize(table, ix, row)
+	// The simulator stores no keys for GIN and GiST, so their expressions may use a feature that it lacks.
+	if e, ok := errors.AsType[*sqlerr.Error](err); ok && e.Missing != "" && (ix.Method == "gin" || ix.Method == "gist") {
+		return nil
+	}
+	return err
+}
+
+func checkSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 	limit := entryLimits[ix.Method]
 	if limit == 0 || !mayBeLarge(ix, row) {
 		return nil
@@ -69,27 +79,29 @@ func CheckSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 
 // storedIn returns the entries that an index makes of a row's values, as far as they can be large. GIN has one for each
 // element of an array, and for each key and value of an hstore. Of a GiST's keys, only strings are stored whole.
-func (e entry) storedIn(ix *catalog.Index) (entries []entry) {
+func (e entry) storedIn(ix *catalog.Index) (stored []entry) {
 	isWholeString := func(i int) bool {
 		_, isString := asString(e.values[i])
 		return isString && !(i < len(ix.Classes) && strings.HasSuffix(ix.Classes[i], "_trgm_ops"))
 	}
-	if ix.Method != "gin" {
+	switch ix.Method {
+	case "gin":
+		for i, d := range e.values {
+			for _, key := range ginKeys(d, isWholeString(i)) {
+				if isLong(key) {
+					stored = append(stored, entry{[]types.Datum{key}, []types.OID{types.Text}})
+				}
+			}
+		}
+		return stored
+	case "gist":
 		for i := range ix.Columns {
-			if ix.Method == "gist" && !isWholeString(i) {
+			if !isWholeString(i) {
 				e.values[i] = nil
 			}
 		}
-		return []entry{e}
 	}
-	for i, d := range e.values {
-		for _, key := range ginKeys(d, isWholeString(i)) {
-			if isLong(key) {
-				entries = append(entries, entry{[]types.Datum{key}, []types.OID{types.Text}})
-			}
-		}
-	}
-	return entries
+	return []entry{e}
 }
 
 // ginKeys returns the keys that GIN stores whole for a value. It hashes the long ones of a jsonb.
