@@ -479,7 +479,7 @@ func TestPoolAllocations(t *testing.T) {
 func sessionTimes(b *testing.B, server *pgtest.Server, sessions string) map[string]time.Duration {
 	times := map[string]time.Duration{}
 	for pid := range strings.FieldsSeq(drivertest.Control(b, server, "select pid from pg_stat_activity where "+sessions)) {
-		if used, err := processCPUTime(pid); err == nil { // the session may have ended
+		if used, err := pgtest.ProcessCPUTime(pid); err == nil { // the session may have ended
 			times[pid] = used
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -92,7 +91,7 @@ func (s fleetServers) awaitEmpty(t testing.TB) {
 func (s fleetServers) cpuTime(t testing.TB) (sum time.Duration) {
 	for i := range s.servers {
 		for _, pid := range s.processes(t, i) {
-			used, err := processCPUTime(pid)
+			used, err := pgtest.ProcessCPUTime(pid)
 			if err != nil {
 				t.Skip(err)
 			}
@@ -100,15 +99,6 @@ func (s fleetServers) cpuTime(t testing.TB) (sum time.Duration) {
 		}
 	}
 	return sum
-}
-
-// processCPUTime returns the processor time that a process has used. It needs Linux.
-func processCPUTime(pid string) (used time.Duration, err error) {
-	stat, err := os.ReadFile("/proc/" + pid + "/schedstat")
-	if err == nil {
-		_, err = fmt.Sscan(string(stat), &used)
-	}
-	return used, err
 }
 
 // admitsVisitor reports whether another program can log in to every server.

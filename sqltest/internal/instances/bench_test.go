@@ -2,8 +2,6 @@ package instances
 
 import (
 	"database/sql"
-	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
 // inBothModes runs a benchmark on a mesh with the table, and on one without.
@@ -195,10 +194,7 @@ func (m *mesh) sessionTimes(b *testing.B) map[string]time.Duration {
 	times := map[string]time.Duration{}
 	for _, s := range m.servers {
 		for pid := range strings.FieldsSeq(value[string](b, s, "select coalesce(string_agg(pid::text, ' '), '') from pg_stat_activity where usename = 'app'")) {
-			text, err := os.ReadFile("/proc/" + pid + "/schedstat")
-			require.NoError(b, err)
-			var used time.Duration
-			_, err = fmt.Sscan(string(text), &used)
+			used, err := pgtest.ProcessCPUTime(pid)
 			require.NoError(b, err)
 			times[pid] = used
 		}
