@@ -50,7 +50,19 @@ func Normalize(d *apd.Decimal) (*apd.Decimal, error) {
 	return d, nil
 }
 
+// smallPowers are the powers of ten that fit an int64.
+var smallPowers = func() (powers [19]apd.BigInt) {
+	for i, power := 0, int64(1); i < len(powers); i, power = i+1, power*10 {
+		powers[i].SetInt64(power)
+	}
+	return powers
+}()
+
+// powerOfTen returns a number that must not be changed.
 func powerOfTen(n int32) *apd.BigInt {
+	if n >= 0 && int(n) < len(smallPowers) {
+		return &smallPowers[n]
+	}
 	return new(apd.BigInt).Exp(apd.NewBigInt(10), apd.NewBigInt(int64(n)), nil)
 }
 
@@ -70,14 +82,12 @@ func Round(d *apd.Decimal, scale int32) *apd.Decimal { return rescale(d, scale, 
 func Trunc(d *apd.Decimal, scale int32) *apd.Decimal { return rescale(d, scale, false) }
 
 func rescale(d *apd.Decimal, scale int32, round bool) *apd.Decimal {
-	if d.Form != apd.Finite {
+	drop := -d.Exponent - scale
+	if d.Form != apd.Finite || drop == 0 {
 		return d
 	}
 	r := &apd.Decimal{Negative: d.Negative, Exponent: -scale}
-	drop := -d.Exponent - scale
 	switch {
-	case drop == 0:
-		return d
 	case drop < 0:
 		r.Coeff.Mul(&d.Coeff, powerOfTen(-drop))
 	case int64(drop) > d.NumDigits():

@@ -79,6 +79,7 @@ type sumNumeric struct {
 	average bool
 	n       int64
 	sum     apd.Decimal
+	integer apd.Decimal // integer holds a term that isn't a numeric while it is added
 	nan     bool
 	posInf  bool
 	negInf  bool
@@ -89,7 +90,10 @@ func (a *sumNumeric) Add(args []types.Datum) error {
 	if args[0] == nil {
 		return nil
 	}
-	v := asNumeric(args[0])
+	v, ok := args[0].(*apd.Decimal)
+	if !ok {
+		v = a.integer.SetInt64(toInt64(args[0]))
+	}
 	a.n++
 	switch {
 	case isNaN(v):
@@ -100,7 +104,7 @@ func (a *sumNumeric) Add(args []types.Datum) error {
 		a.posInf = true
 	default:
 		a.widest.add(v)
-		a.sum.Set(plus(&a.sum, v))
+		setSum(&a.sum, &a.sum, v)
 	}
 	return nil
 }
@@ -119,7 +123,7 @@ func (a *sumNumeric) Result() (types.Datum, error) {
 	if a.average {
 		return divide(sum, types.DecimalFromInt(a.n))
 	}
-	return normalized(new(apd.Decimal).Set(sum))
+	return normalized(sum)
 }
 
 type sumFloat struct {

@@ -20,15 +20,27 @@ func plus(a, b *apd.Decimal) *apd.Decimal {
 	case b.Form == apd.Infinite:
 		return b
 	}
+	z := new(apd.Decimal)
+	setSum(z, a, b)
+	return z
+}
+
+// setSum sets z to the sum of two finite numbers. z may be one of them.
+func setSum(z, a, b *apd.Decimal) {
 	scale := max(types.Scale(a), types.Scale(b))
 	x, y := types.RoundDecimal(a, scale), types.RoundDecimal(b, scale)
-	z := &apd.Decimal{Exponent: -scale}
-	z.Coeff.Add(signed(x), signed(y))
-	if z.Coeff.Sign() < 0 {
-		z.Negative = true
-		z.Coeff.Neg(&z.Coeff)
+	negative := x.Negative
+	if x.Negative == y.Negative {
+		z.Coeff.Add(&x.Coeff, &y.Coeff)
+	} else {
+		z.Coeff.Sub(&x.Coeff, &y.Coeff)
 	}
-	return z
+	sign := z.Coeff.Sign()
+	if sign < 0 {
+		z.Coeff.Neg(&z.Coeff)
+		negative = !negative
+	}
+	z.Exponent, z.Negative = -scale, negative && sign != 0
 }
 
 // times is a·b, with the scales of both added; NormalizeDecimal rounds it to
@@ -43,12 +55,4 @@ func times(a, b *apd.Decimal) *apd.Decimal {
 	z := &apd.Decimal{Exponent: a.Exponent + b.Exponent, Negative: a.Negative != b.Negative}
 	z.Coeff.Mul(&a.Coeff, &b.Coeff)
 	return z
-}
-
-// signed is the coefficient with its sign.
-func signed(d *apd.Decimal) *apd.BigInt {
-	if !d.Negative {
-		return &d.Coeff
-	}
-	return new(apd.BigInt).Neg(&d.Coeff)
 }
