@@ -10,6 +10,9 @@ import (
 // Compare gives -1, 0 or 1 as a stands before b, is equal, or stands behind it. Only equal
 // texts are equal. It is safe for concurrent use.
 func Compare(a, b string) int {
+	if a == b {
+		return 0
+	}
 	i, j, small := 0, 0, 0
 	for {
 		x, nextA := letter(a, i)

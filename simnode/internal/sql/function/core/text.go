@@ -69,8 +69,9 @@ func matchLike(c *Context, s, pattern string) (bool, error) {
 		case pattern == "" && s == "":
 			return true, nil
 		case pattern != "" && pattern[0] == '%':
-			star, starPattern, starText = true, pattern[1:], s
 			pattern = pattern[1:]
+			s = firstCandidate(s, pattern)
+			star, starPattern, starText = true, pattern, s
 			continue
 		case pattern != "" && s != "":
 			rest, after, ok, err := matchOne(s, pattern)
@@ -89,9 +90,24 @@ func matchLike(c *Context, s, pattern string) (bool, error) {
 			return false, err
 		}
 		_, size := utf8.DecodeRuneInString(starText)
-		starText = starText[size:]
+		starText = firstCandidate(starText[size:], starPattern)
 		s, pattern = starText, starPattern
 	}
+}
+
+// firstCandidate skips the characters of s at which the pattern behind a % can't begin to match.
+func firstCandidate(s, pattern string) string {
+	if pattern == "" {
+		return ""
+	}
+	first := pattern[0]
+	if first == '%' || first == '_' || first == '\\' || first >= utf8.RuneSelf {
+		return s
+	}
+	if at := strings.IndexByte(s, first); at >= 0 {
+		return s[at:]
+	}
+	return ""
 }
 
 // matchOne matches the first character of s with the first element of pattern,
