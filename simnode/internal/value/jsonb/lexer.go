@@ -153,11 +153,17 @@ func (l *lexer) string() error {
 			l.str = b.String()
 			return nil
 		}
+		from := l.at
+		for l.at+1 < len(l.text) && standsForItself(l.text[l.at+1]) {
+			l.at++
+		}
 		if l.decode {
-			b.WriteByte(c)
+			b.WriteString(l.text[from : l.at+1])
 		}
 	}
 }
+
+func standsForItself(c byte) bool { return c >= ' ' && c != '"' && c != '\\' }
 
 func noLowSurrogate() error { return invalid("Unicode low surrogate must follow a high surrogate.") }
 

@@ -1,6 +1,8 @@
 package jsonb
 
 import (
+	"slices"
+
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/value/decimal"
 )
@@ -42,7 +44,7 @@ func Parse(s string) (*Value, error) {
 	if err != nil {
 		return nil, err
 	}
-	return v.JSONB()
+	return v.convert()
 }
 
 // ParseBinary reads jsonb's binary form.
@@ -61,29 +63,42 @@ func (v *Value) JSONB() (*Value, error) {
 	if v.Raw == "" {
 		return v, nil
 	}
-	out := &Value{Kind: v.Kind, True: v.True, Str: v.Str}
+	return v.copyParts().convert()
+}
+
+// copyParts copies the parts of a json text, and shares the values in it that are jsonb.
+func (v *Value) copyParts() *Value {
+	if v.Raw == "" {
+		return v
+	}
+	out := *v
+	out.Keys, out.Items = slices.Clone(v.Keys), slices.Clone(v.Items)
+	for i, item := range out.Items {
+		out.Items[i] = item.copyParts()
+	}
+	return &out
+}
+
+// convert is JSONB in place, for parts that the caller owns.
+func (v *Value) convert() (_ *Value, err error) {
+	if v.Raw == "" {
+		return v, nil
+	}
 	if v.Kind == Number {
-		d, _, err := decimal.Parse(v.Raw)
-		if err != nil {
+		if v.Num, _, err = decimal.Parse(v.Raw); err != nil {
 			return nil, err
 		}
-		out.Num = d
-		return out, nil
 	}
-	if len(v.Items) == 0 {
-		return out, nil
-	}
-	out.Items = make([]*Value, len(v.Items))
-	for i, item := range v.Items {
-		var err error
-		if out.Items[i], err = item.JSONB(); err != nil {
+	for _, item := range v.Items {
+		if _, err := item.convert(); err != nil {
 			return nil, err
 		}
 	}
 	if v.Kind == Object {
-		return NewObject(append([]string(nil), v.Keys...), out.Items), nil
+		v.normalizeKeys()
 	}
-	return out, nil
+	v.Raw = ""
+	return v, nil
 }
 
 func parse(s string, decode bool) (*Value, error) {

@@ -66,6 +66,12 @@ func NewArray(items []*Value) *Value { return &Value{Kind: Array, Items: items} 
 // twice the last value counts.
 func NewObject(keys []string, items []*Value) *Value {
 	v := &Value{Kind: Object, Keys: keys, Items: items}
+	v.normalizeKeys()
+	return v
+}
+
+// normalizeKeys sorts an object's keys, and keeps the last value of a key that comes twice.
+func (v *Value) normalizeKeys() {
 	sort.Stable((*pairs)(v))
 	n := 0
 	for i := range v.Keys {
@@ -76,7 +82,6 @@ func NewObject(keys []string, items []*Value) *Value {
 		n++
 	}
 	v.Keys, v.Items = v.Keys[:n], v.Items[:n]
-	return v
 }
 
 // pairs sorts an object's pairs by their keys.
