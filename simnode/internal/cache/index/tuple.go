@@ -36,12 +36,13 @@ func AppendDatum(buf []byte, oid types.OID, d types.Datum) []byte {
 	if d == nil {
 		return append(buf, markerNull)
 	}
+	if v, ok := d.(int64); ok {
+		return AppendInt64(buf, v)
+	}
 	buf = append(buf, markerValue)
 	switch v := d.(type) {
 	case int32:
 		return binary.BigEndian.AppendUint32(buf, uint32(v)^1<<31)
-	case int64:
-		return binary.BigEndian.AppendUint64(buf, uint64(v)^1<<63)
 	case string:
 		if oid == types.Bpchar {
 			v = strings.TrimRight(v, " ")
@@ -74,6 +75,11 @@ func AppendDatum(buf []byte, oid types.OID, d types.Datum) []byte {
 		return decimal.AppendKey(buf, v)
 	}
 	return appendOther(buf, oid, d)
+}
+
+// AppendInt64 is AppendDatum for a bigint that isn't a Datum yet, which would take an allocation.
+func AppendInt64(buf []byte, v int64) []byte {
+	return binary.BigEndian.AppendUint64(append(buf, markerValue), uint64(v)^1<<63)
 }
 
 // appendOther encodes values that are made of others, and those that know their form.

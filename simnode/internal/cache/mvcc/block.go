@@ -140,6 +140,7 @@ func (td *tableData) collect(s span[txlog.Key], last *txlog.Key, dst []item[txlo
 		b := td.within(passed)
 		td.mu.RUnlock()
 		if b == nil {
+			prefetch(batch)
 			return batch
 		}
 		b.unpack()

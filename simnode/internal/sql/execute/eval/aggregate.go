@@ -94,6 +94,7 @@ func (c *Compiler) aggregate(a *tree.Aggregate) *aggregate {
 
 // group is the state of one group.
 type group struct {
+	key    string
 	values []types.Datum // of the grouping expressions, NULL for those that the set lacks
 	lacks  []bool        // the grouping expressions that the set is without
 	first  State         // the row that made it
@@ -135,6 +136,9 @@ type groupTable struct {
 	last   types.Row // of sorted, for the row before
 	key    []byte
 	held   memory.Hold
+	// recent is the group that find has returned last. The next row is often in it too.
+	recent  *group
+	current State // current keeps the row that has ended some groups while they are passed on
 }
 
 // advance passes on the groups that the current row shows to be complete.
@@ -150,11 +154,16 @@ func (t *groupTable) advance(f *Frame, yield func() (bool, error)) (bool, error)
 	if !changed {
 		return true, nil
 	}
-	defer f.Restore(f.Save())
+	t.current = f.saveOver(t.current)
+	defer f.Restore(t.current)
 	defer f.release(&t.held)
-	complete := t.order
-	t.found, t.order = map[string]*group{}, nil
-	return t.finish(f, complete, yield)
+	more, err := t.finish(f, t.order, yield)
+	for _, x := range t.order {
+		delete(t.found, x.key)
+	}
+	clear(t.order)
+	t.order, t.recent = t.order[:0], nil
+	return more, err
 }
 
 func (t *groupTable) add(f *Frame) (err error) {
@@ -168,8 +177,8 @@ func (t *groupTable) add(f *Frame) (err error) {
 		if err != nil {
 			return err
 		}
-		for _, acc := range x.accs {
-			if err := acc.add(f); err != nil {
+		for i := range x.accs {
+			if err := x.accs[i].add(f); err != nil {
 				return err
 			}
 		}
@@ -183,14 +192,17 @@ func (t *groupTable) find(f *Frame, n int) (*group, error) {
 	for _, i := range t.sets[n] {
 		t.key = appendKey(t.key, t.types[i], t.values[i])
 	}
-	if x := t.found[string(t.key)]; x != nil {
-		return x, nil
+	if t.recent != nil && t.recent.key == string(t.key) {
+		return t.recent, nil
 	}
-	x := &group{values: make(types.Row, len(t.values)), lacks: t.lacks[n], first: f.Save()}
+	if t.recent = t.found[string(t.key)]; t.recent != nil {
+		return t.recent, nil
+	}
+	x := &group{key: string(t.key), values: make(types.Row, len(t.values)), lacks: t.lacks[n], first: f.Save()}
 	for _, i := range t.sets[n] {
 		x.values[i] = t.values[i]
 	}
-	t.found[string(t.key)], t.order = x, append(t.order, x)
+	t.found[x.key], t.order, t.recent = x, appendDoubling(t.order, x), x
 	if err := t.begin(f, x, &t.held); err != nil {
 		return nil, err
 	}
@@ -210,6 +222,7 @@ func lacking(set []int, n int) []bool {
 }
 
 func (g *grouping) begin(f *Frame, x *group, held *memory.Hold) error {
+	x.accs = make([]accumulator, 0, len(g.aggs))
 	for _, a := range g.aggs {
 		acc, err := a.begin(f, x.values, held)
 		if err != nil {
@@ -269,11 +282,17 @@ type accumulator struct {
 	*aggregate
 	core.Accumulator
 	args []types.Datum // of the row that is added
-	kept *[]keptArgs   // with DISTINCT or ORDER BY: the arguments so far
-	seen map[string]bool
+	kept *deferredArgs // only with DISTINCT or ORDER BY
 	// collector is the Accumulator again if it grows with its rows. held counts that and kept.
 	collector core.Collector
 	held      *memory.Hold
+}
+
+// deferredArgs are the arguments that an aggregate gets only when they are complete and sorted.
+type deferredArgs struct {
+	list []keptArgs
+	seen map[string]bool // seen has the keys of list, for DISTINCT
+	key  []byte
 }
 
 type keptArgs struct{ args, sort []types.Datum }
@@ -292,17 +311,17 @@ func (a *aggregate) begin(f *Frame, values []types.Datum, held *memory.Hold) (ac
 	}
 	out := accumulator{aggregate: a, held: held, Accumulator: a.fresh(f.Session, direct), args: make([]types.Datum, len(a.args))}
 	out.collector, _ = out.Accumulator.(core.Collector)
-	if a.distinct {
-		out.seen = map[string]bool{}
-	}
 	if a.distinct || a.sort != nil {
-		out.kept = &[]keptArgs{}
+		out.kept = new(deferredArgs)
+	}
+	if a.distinct {
+		out.kept.seen = map[string]bool{}
 	}
 	return out, nil
 }
 
 // load evaluates the arguments for the current row, if that passes FILTER.
-func (a accumulator) load(f *Frame) (bool, error) {
+func (a *accumulator) load(f *Frame) (bool, error) {
 	ok, err := Test(a.filter, f)
 	for i := 0; ok && err == nil && i < len(a.args); i++ {
 		a.args[i], err = a.aggregate.args[i](f)
@@ -310,7 +329,7 @@ func (a accumulator) load(f *Frame) (bool, error) {
 	return ok, err
 }
 
-func (a accumulator) add(f *Frame) error {
+func (a *accumulator) add(f *Frame) error {
 	if ok, err := a.load(f); err != nil || !ok {
 		return err
 	}
@@ -318,20 +337,17 @@ func (a accumulator) add(f *Frame) error {
 	if a.kept == nil {
 		return a.feed(f, args)
 	}
-	args = slices.Clone(args)
-	bytes := 2 * listed(args)
+	var bytes int64
 	if a.distinct {
-		var key []byte
-		for i, d := range args {
-			key = appendKey(key, a.types[i], d)
-		}
-		if a.seen[string(key)] {
+		key := appendRowKey(a.kept.key[:0], a.types, args)
+		a.kept.key = key
+		if a.kept.seen[string(key)] {
 			return nil
 		}
-		a.seen[string(key)] = true
-		bytes += memory.EntryBytes + int64(len(key))
+		a.kept.seen[string(key)] = true
+		bytes = memory.EntryBytes + int64(len(key))
 	}
-	k := keptArgs{args: args}
+	k := keptArgs{args: slices.Clone(args)}
 	for _, s := range a.sort {
 		d, err := s.Eval(f)
 		if err != nil {
@@ -339,23 +355,23 @@ func (a accumulator) add(f *Frame) error {
 		}
 		k.sort = append(k.sort, d)
 	}
-	*a.kept = append(*a.kept, k)
-	return f.keep(a.held, bytes+memory.Row(k.sort))
+	a.kept.list = appendDoubling(a.kept.list, k)
+	return f.keep(a.held, bytes+2*listed(args)+memory.Row(k.sort))
 }
 
 // feed gives a row's arguments to the function.
-func (a accumulator) feed(f *Frame, args []types.Datum) error {
+func (a *accumulator) feed(f *Frame, args []types.Datum) error {
 	if err := a.Add(args); err != nil || a.collector == nil {
 		return err
 	}
 	return f.Session.Memory.Collect(a.held, a.collector.Keeps(args))
 }
 
-func (a accumulator) result(f *Frame) (types.Datum, error) {
+func (a *accumulator) result(f *Frame) (types.Datum, error) {
 	if a.kept == nil {
 		return a.Result()
 	}
-	err := sortStable(f.Run, *a.kept, func(x, y keptArgs) int {
+	err := sortStable(f.Run, a.kept.list, func(x, y keptArgs) int {
 		for i, s := range a.sort {
 			if n := compare(x.sort[i], y.sort[i], s.of, s.desc, s.nullsFirst); n != 0 {
 				return n
@@ -371,11 +387,11 @@ func (a accumulator) result(f *Frame) (types.Datum, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, k := range *a.kept {
+	for _, k := range a.kept.list {
 		if err := cmp.Or(a.feed(f, k.args), f.Alive()); err != nil {
 			return nil, err
 		}
 	}
-	*a.kept = nil
+	a.kept.list = nil
 	return a.Result()
 }

@@ -21,6 +21,8 @@ type Compiler struct {
 	// MayRunDDL says that the statement may change the system catalogs while it reads them.
 	MayRunDDL  bool
 	subqueries map[*tree.Subquery]*Subquery
+	// used has the columns that each open query reads, the innermost query last.
+	used []usedColumns
 }
 
 // Fail records an error.
@@ -48,6 +50,7 @@ func (c *Compiler) Expr(e tree.Expr) Eval {
 		if e.Virtual != nil {
 			return c.virtualColumn(e)
 		}
+		c.noteUse(e)
 		return column(e)
 	case *tree.Call:
 		return c.call(e)
@@ -211,6 +214,12 @@ func (c *Compiler) two(e *tree.Call, args []Eval) Eval {
 }
 
 func (c *Compiler) cast(e *tree.Cast) Eval {
+	// A cast between numbers depends on no setting. If it fails, the row that reaches it raises the error.
+	if k, ok := e.Arg.(*tree.Const); ok && isNumber(k.Type()) && isNumber(e.To) {
+		if d, err := CastValue(e, k.Value, c.Values); err == nil {
+			return constant(d)
+		}
+	}
 	arg := c.Expr(e.Arg)
 	return func(f *Frame) (types.Datum, error) {
 		d, err := arg(f)
@@ -222,6 +231,14 @@ func (c *Compiler) cast(e *tree.Cast) Eval {
 		}
 		return CastValue(e, d, f.Values)
 	}
+}
+
+func isNumber(t types.OID) bool {
+	switch t {
+	case types.Int2, types.Int4, types.Int8, types.Numeric, types.Float4, types.Float8:
+		return true
+	}
+	return false
 }
 
 // CastValue converts one value as the cast says.

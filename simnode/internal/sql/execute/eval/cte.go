@@ -228,7 +228,7 @@ func (s *cteRows) round(f *Frame) error {
 		row, goesOn, err := s.trail.extend(f, row)
 		fresh := err == nil
 		if fresh && !s.all {
-			fresh, err = s.seen.add(s.keyOf(row))
+			fresh, err = s.seen.add(appendRowKey(s.seen.scratch[:0], s.key, row))
 		}
 		if !fresh {
 			return err == nil, err
@@ -243,11 +243,4 @@ func (s *cteRows) round(f *Frame) error {
 	s.working, s.done = open, len(open) == 0
 	s.rows = append(s.rows, found...)
 	return nil
-}
-
-func (s *cteRows) keyOf(row types.Row) (key []byte) {
-	for i, d := range row {
-		key = appendKey(key, s.key[i], d)
-	}
-	return key
 }

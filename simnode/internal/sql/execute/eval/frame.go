@@ -19,7 +19,7 @@ import (
 // costs some 10 ns, a cancel may take the time of that many rows.
 const checkEvery = 16
 
-// Run is one execution of a statement. It belongs to one goroutine.
+// Run is one execution of a statement. It belongs to one goroutine, and must not be copied once it has a frame.
 type Run struct {
 	Ctx     context.Context
 	Tx      *mvcc.Txn
@@ -40,7 +40,9 @@ type Run struct {
 	searches pgcatalog.Searches
 	// held counts kept, lookups and whatever else may stay until the run ends.
 	held  memory.Hold
-	first smallFrame // most statements need no other
+	first Frame // most statements need no other
+	// spare has the frames of queries that have ended, linked by outer. A subquery needs one for each row.
+	spare *Frame
 	// Owner is what the caller keeps of the run. A Command finds it there.
 	Owner any
 }
@@ -91,29 +93,49 @@ type Frame struct {
 	// positioned asks that Keys belong to each row of the result when it comes out.
 	positioned bool
 	ctes       map[*tree.CTE]*cteRows
-}
-
-// smallFrame is a frame with room for the rows of two relations.
-type smallFrame struct {
-	Frame
-	rows [2]types.Row
-	keys [2]txlog.Key
+	limits     limits
+	// unusedOutput is a row of targets that a sort or DISTINCT has dropped. The next one takes its place.
+	unusedOutput types.Row
+	// fewRows and fewKeys back Rows and Keys in a query of up to two relations.
+	fewRows [2]types.Row
+	fewKeys [2]txlog.Key
 }
 
 // NewFrame makes the frame of a query with so many relations.
 func (r *Run) NewFrame(outer *Frame, rels int) *Frame {
-	small := &r.first
-	if small.Run != nil {
-		small = new(smallFrame)
+	var f *Frame
+	switch {
+	case r.first.Run == nil:
+		f = &r.first
+	case r.spare != nil:
+		f, r.spare = r.spare, r.spare.outer
+	default:
+		f = new(Frame)
 	}
-	f := &small.Frame
 	f.Run, f.outer = r, outer
-	if rels <= len(small.rows) {
-		f.Rows, f.Keys = small.rows[:rels], small.keys[:rels]
+	if rels <= len(f.fewRows) {
+		f.Rows, f.Keys = f.fewRows[:rels], f.fewKeys[:rels]
 	} else {
 		f.Rows, f.Keys = make([]types.Row, rels), make([]txlog.Key, rels)
 	}
 	return f
+}
+
+// recycle lets NewFrame use a frame again. Nothing may refer to the frame any more.
+func (r *Run) recycle(f *Frame) {
+	*f = Frame{Run: r, outer: r.spare}
+	r.spare = f
+}
+
+// EvalOver evaluates an expression that was compiled apart from the statement, such as a constraint,
+// over one row. The expression has so many slots of its own, and no parameters.
+func (r *Run) EvalOver(code Eval, slots int, row types.Row) (types.Datum, error) {
+	defer func(slots, params []types.Datum) { r.Slots, r.Params = slots, params }(r.Slots, r.Params)
+	r.Slots, r.Params = make([]types.Datum, slots), nil
+	f := r.NewFrame(nil, 1)
+	defer r.recycle(f)
+	f.Rows[0] = row
+	return code(f)
 }
 
 // up gives the frame some levels out.
@@ -156,9 +178,12 @@ type State struct {
 }
 
 // Save copies what the frame shows.
-func (f *Frame) Save() State {
+func (f *Frame) Save() State { return f.saveOver(State{}) }
+
+// saveOver is Save into the memory of a state that is no longer needed.
+func (f *Frame) saveOver(old State) State {
 	return State{
-		rows: append([]types.Row(nil), f.Rows...), keys: append([]txlog.Key(nil), f.Keys...),
+		rows: append(old.rows[:0], f.Rows...), keys: append(old.keys[:0], f.Keys...),
 		aggs: f.aggs, groups: f.groups, windows: f.windows, lacks: f.lacks,
 	}
 }
@@ -205,8 +230,13 @@ func Test(cond Eval, f *Frame) (bool, error) {
 }
 
 // EvalRow evaluates several expressions to a row.
-func EvalRow(es []Eval, f *Frame) (types.Row, error) {
-	out := make(types.Row, len(es))
+func EvalRow(es []Eval, f *Frame) (types.Row, error) { return evalInto(nil, es, f) }
+
+// evalInto is EvalRow into a row of the right length, or into a new one if out is nil.
+func evalInto(out types.Row, es []Eval, f *Frame) (types.Row, error) {
+	if out == nil {
+		out = make(types.Row, len(es))
+	}
 	for i, e := range es {
 		d, err := e(f)
 		if err != nil {

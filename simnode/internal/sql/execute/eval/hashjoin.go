@@ -38,6 +38,7 @@ func (j *hashJoin) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	var order []*bucket
 	var held memory.Hold
 	defer f.release(&held)
+	var keys keyBuffer
 	empty := false
 	more, err := j.outer.each(f, func() (_ bool, err error) {
 		if table == nil {
@@ -46,12 +47,12 @@ func (j *hashJoin) each(f *Frame, yield func() (bool, error)) (bool, error) {
 				return false, err
 			}
 		}
-		key, ok, err := hashKey(f, j.outerKeys, j.types)
+		key, ok, err := keys.hash(f, j.outerKeys, j.types)
 		if err != nil {
 			return false, err
 		}
 		matched := false
-		if b := table[key]; ok && b != nil {
+		if b := table[string(key)]; ok && b != nil {
 			more, err := j.partners(f, b, &matched, yield)
 			if err != nil || !more {
 				return false, err
@@ -113,8 +114,9 @@ func (j *hashJoin) partners(f *Frame, b *bucket, matched *bool, yield func() (bo
 func (j *hashJoin) build(f *Frame, held *memory.Hold) (map[string]*bucket, []*bucket, error) {
 	table := map[string]*bucket{}
 	var order []*bucket
+	var keys keyBuffer
 	_, err := j.inner.each(f, func() (bool, error) {
-		key, ok, err := hashKey(f, j.innerKeys, j.types)
+		key, ok, err := keys.hash(f, j.innerKeys, j.types)
 		if err != nil {
 			return false, err
 		}
@@ -122,16 +124,16 @@ func (j *hashJoin) build(f *Frame, held *memory.Hold) (map[string]*bucket, []*bu
 			if j.kind != ast.JoinFull {
 				return true, nil
 			}
-			key = "" // a key with a NULL has no partner, but comes out
+			key = nil // a key with a NULL has no partner, but comes out
 			if len(j.innerKeys) > 0 {
-				key = "null"
+				key = []byte("null")
 			}
 		}
-		b, t := table[key], j.inner.save(f)
+		b, t := table[string(key)], j.inner.save(f)
 		bytes := t.bytes()
 		if b == nil {
 			b, bytes = &bucket{}, bytes+2*memory.EntryBytes+int64(len(key))
-			table[key], order = b, append(order, b)
+			table[string(key)], order = b, append(order, b)
 		}
 		b.rows, b.matched = append(b.rows, t), append(b.matched, false)
 		return true, f.keep(held, bytes)

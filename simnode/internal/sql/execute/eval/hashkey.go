@@ -40,26 +40,39 @@ func (c *Compiler) keyFor(e tree.Expr, other types.OID) Eval {
 	}
 }
 
-// hashKey encodes values so that equal ones have equal keys. ok is false if one is NULL.
-func hashKey(f *Frame, es []Eval, of []types.OID) (key string, ok bool, err error) {
-	buf := make([]byte, 0, 32)
+// keyBuffer is the memory in which one step of a run builds its keys, one after the other.
+type keyBuffer []byte
+
+// hash encodes values so that equal ones have equal keys. ok is false if one is NULL. The key is
+// valid until the next call.
+func (b *keyBuffer) hash(f *Frame, es []Eval, of []types.OID) (key []byte, ok bool, err error) {
+	key = (*b)[:0]
 	for i, e := range es {
 		d, err := e(f)
 		if err != nil || d == nil {
-			return "", false, err
+			return nil, false, err
 		}
-		buf = appendKey(buf, of[i], d)
+		key = appendKey(key, of[i], d)
 	}
-	return string(buf), true, nil
+	*b = key
+	return key, true, nil
+}
+
+// appendRowKey appends the keys of a row's values, NULLs among them.
+func appendRowKey(key []byte, of []types.OID, row types.Row) []byte {
+	for i, d := range row {
+		key = appendKey(key, of[i], d)
+	}
+	return key
 }
 
 // appendKey is index.AppendDatum with one form for integers of all widths, and one for floats.
 func appendKey(buf []byte, t types.OID, d types.Datum) []byte {
 	switch v := d.(type) {
 	case int16:
-		return index.AppendDatum(buf, types.Int8, int64(v))
+		return index.AppendInt64(buf, int64(v))
 	case int32:
-		return index.AppendDatum(buf, types.Int8, int64(v))
+		return index.AppendInt64(buf, int64(v))
 	case float32:
 		return index.AppendDatum(buf, types.Float8, float64(v))
 	}

@@ -23,6 +23,7 @@ type lookup struct {
 // lookupTable is what a run has of a lookup.
 type lookupTable struct {
 	spent int
+	keys  keyBuffer
 	rows  map[string][]keyedRow // nil until it is built
 }
 
@@ -52,8 +53,8 @@ func (l *lookup) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	}
 	if t.rows != nil {
 		// An error is left to the filter, which raises it if a row gets that far.
-		if key, ok, err := hashKey(f, l.values, l.types); ok {
-			return l.offerAll(f, t.rows[key], yield)
+		if key, ok, err := t.keys.hash(f, l.values, l.types); ok {
+			return l.offerAll(f, t.rows[string(key)], yield)
 		} else if err == nil {
 			return true, nil
 		}
@@ -71,9 +72,9 @@ func (l *lookup) each(f *Frame, yield func() (bool, error)) (bool, error) {
 func (l *lookup) build(f *Frame, t *lookupTable) error {
 	rows := map[string][]keyedRow{}
 	_, err := l.input.each(f, func() (bool, error) {
-		key, ok, err := hashKey(f, l.keys, l.types)
+		key, ok, err := t.keys.hash(f, l.keys, l.types)
 		if ok {
-			rows[key] = append(rows[key], keyedRow{f.Keys[l.rel], f.Rows[l.rel]})
+			rows[string(key)] = append(rows[string(key)], keyedRow{f.Keys[l.rel], f.Rows[l.rel]})
 			err = f.keep(&f.held, memory.EntryBytes+keyedBytes+int64(len(key))+memory.Row(f.Rows[l.rel]))
 		}
 		return true, err

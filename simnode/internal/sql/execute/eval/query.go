@@ -40,6 +40,8 @@ func (c *Compiler) Query(q *tree.Query) *Query {
 		return &Query{}
 	}
 	q = p.Query
+	c.used = append(c.used, make(usedColumns, len(q.Rels)))
+	defer func() { c.used = c.used[:len(c.used)-1] }()
 	out := &Query{plan: p, rels: len(q.Rels), ctes: c.With(q.CTEs), actual: c.Planner.Actuals.Add(p)}
 	if out.source = c.node(p.Root); p.Gate != nil {
 		out.source = &gated{c.Expr(p.Gate), out.source}
@@ -101,7 +103,11 @@ func (q *Query) rows(r *Run, outer *Frame, yield func(types.Row) (bool, error)) 
 	if err != nil {
 		return err
 	}
-	return q.rowsIn(f, yield)
+	err = q.rowsIn(f, yield)
+	if q.ctes == nil { // otherwise FinishCTEs may need the frame
+		r.recycle(f)
+	}
+	return err
 }
 
 func (q *Query) rowsIn(f *Frame, yield func(types.Row) (bool, error)) error {
@@ -141,7 +147,9 @@ func (q *Query) plain() bool {
 // BY and LIMIT.
 func (q *Query) outputs(f *Frame, emit func(types.Row) (bool, error)) error {
 	output := func() (bool, error) {
-		row, err := EvalRow(q.targets, f)
+		row := f.unusedOutput
+		f.unusedOutput = nil
+		row, err := evalInto(row, q.targets, f)
 		if err != nil {
 			return false, err
 		}
@@ -197,7 +205,8 @@ func (q *Query) window(f *Frame, emit func(types.Row) (bool, error)) (*limits, e
 		return nil, err
 	}
 	limit, err := count(q.limit, f, "2201W", "LIMIT")
-	return &limits{skip: max(offset, 0), left: limit, emit: emit}, err
+	f.limits = limits{skip: max(offset, 0), left: limit, emit: emit}
+	return &f.limits, err
 }
 
 // count evaluates LIMIT or OFFSET; -1 means none.

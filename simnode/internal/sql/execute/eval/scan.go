@@ -18,6 +18,7 @@ type scan struct {
 	table   *catalog.Table
 	reverse bool
 	filter  Eval
+	used    *columnSet
 	// objects says that rows hold a regclass or its kin, which are stored without their names.
 	objects bool
 	// keyOrder says that the rows of a small table need not be put in the order of insertion. Otherwise
@@ -27,7 +28,7 @@ type scan struct {
 }
 
 func (c *Compiler) scan(n *plan.Scan) source {
-	s := scan{rel: n.Rel, table: n.Table, filter: c.Expr(n.Filter), keyOrder: n.KeyOrder}
+	s := scan{rel: n.Rel, table: n.Table, filter: c.Expr(n.Filter), used: c.usedOf(0, n.Rel), keyOrder: n.KeyOrder}
 	s.objects = slices.ContainsFunc(n.Table.ColumnTypes(), c.Values.HoldsObjects)
 	out := c.path(s, n.Path)
 	for _, short := range slices.Backward(n.Shortcuts) {
@@ -96,19 +97,6 @@ func (s *scan) offer(key txlog.Key, row types.Row, f *Frame, yield func() (bool,
 		return err == nil, err
 	}
 	return yield()
-}
-
-// walk offers the rows of a search in the order of its index.
-func (s *scan) walk(f *Frame, search mvcc.Search, yield func() (bool, error)) (more bool, err error) {
-	f.Tx.NoteRead(s.table, search)
-	more = true
-	f.Tx.Peek(s.table, search, func(row mvcc.Found) bool {
-		if err = f.Alive(); err == nil {
-			more, err = s.offer(row.Key, row.Row, f, yield)
-		}
-		return more && err == nil
-	})
-	return more && err == nil, err
 }
 
 // shortcut chooses between two paths when it runs.

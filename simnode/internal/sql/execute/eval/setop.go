@@ -30,14 +30,6 @@ type setSides struct {
 	types       []types.OID
 }
 
-func (s *setSides) key(row types.Row) []byte {
-	var key []byte
-	for i, d := range row {
-		key = appendKey(key, s.types[i], d)
-	}
-	return key
-}
-
 func (s *setSides) unionAll(f *Frame, yield func(types.Row) (bool, error)) error {
 	stopped := false
 	take := func(row types.Row) (bool, error) {
@@ -55,7 +47,7 @@ func (s *setSides) union(f *Frame, yield func(types.Row) (bool, error)) error {
 	seen := &seenKeys{run: f.Run}
 	defer seen.release()
 	return s.unionAll(f, func(row types.Row) (bool, error) {
-		if fresh, err := seen.add(s.key(row)); !fresh {
+		if fresh, err := seen.add(appendRowKey(seen.scratch[:0], s.types, row)); !fresh {
 			return err == nil, err
 		}
 		return yield(row)
@@ -66,11 +58,13 @@ func (s *setSides) union(f *Frame, yield func(types.Row) (bool, error)) error {
 // are among them (INTERSECT) or aren't (EXCEPT); without ALL each once.
 func (s *setSides) compare(f *Frame, want, all bool, yield func(types.Row) (bool, error)) error {
 	counts := map[string]int{}
+	var key []byte
 	var held memory.Hold
 	defer f.release(&held)
 	if err := s.right.Rows(f.Run, f, func(row types.Row) (bool, error) {
-		key, before := string(s.key(row)), len(counts)
-		if counts[key]++; len(counts) == before {
+		key = appendRowKey(key[:0], s.types, row)
+		before := len(counts)
+		if counts[string(key)]++; len(counts) == before {
 			return true, nil
 		}
 		return true, f.keepKey(&held, len(key))
@@ -80,7 +74,7 @@ func (s *setSides) compare(f *Frame, want, all bool, yield func(types.Row) (bool
 	seen := &seenKeys{run: f.Run}
 	defer seen.release()
 	return s.left.Rows(f.Run, f, func(row types.Row) (bool, error) {
-		key := s.key(row)
+		key = appendRowKey(key[:0], s.types, row)
 		found := counts[string(key)] > 0
 		if all && found {
 			counts[string(key)]--

@@ -94,10 +94,13 @@ type seenKeys struct {
 	run  *Run
 	keys map[string]bool
 	held memory.Hold
+	// scratch is the last key, in whose memory the caller may build the next one.
+	scratch []byte
 }
 
 // add reports whether a key is new. It is false with an error.
 func (s *seenKeys) add(key []byte) (fresh bool, err error) {
+	s.scratch = key
 	if s.keys[string(key)] {
 		return false, nil
 	}
@@ -117,7 +120,8 @@ func (q *Query) ordered(f *Frame, w *limits) error {
 		seen := &seenKeys{run: f.Run}
 		defer seen.release()
 		return q.outputs(f, func(row types.Row) (bool, error) {
-			if fresh, err := seen.add(q.key(row)); !fresh {
+			if fresh, err := seen.add(q.appendKey(seen.scratch[:0], row)); !fresh {
+				f.unusedOutput = row
 				return err == nil, err
 			}
 			return w.put(row[:q.visible:q.visible])
@@ -156,13 +160,14 @@ func (s *sorter) add(out types.Row) (bool, error) {
 	}
 	row := sortedRow{out: out}
 	if s.worst != nil && s.compare(row, sortedRow{out: s.worst}) >= 0 {
+		s.f.unusedOutput = out
 		return true, nil
 	}
 	if s.locks != nil || s.order.late != nil || s.f.positioned {
 		from := s.f.Save()
 		row.from = &from
 	}
-	s.rows = append(s.rows, row)
+	s.rows = appendDoubling(s.rows, row)
 	if err := s.f.keep(&s.held, row.bytes()); err != nil {
 		return false, err
 	}
@@ -206,7 +211,7 @@ func (s *sorter) unseen(rows []sortedRow) ([]sortedRow, error) {
 		if err := s.f.Alive(); err != nil {
 			return nil, err
 		}
-		if fresh, err := s.seen.add(s.key(row.out)); err != nil {
+		if fresh, err := s.seen.add(s.appendKey(s.seen.scratch[:0], row.out)); err != nil {
 			return nil, err
 		} else if fresh {
 			out = append(out, row)
@@ -255,25 +260,39 @@ func (s *sorter) finish(out types.Row) (more bool, err error) {
 	return s.w.put(out[:s.visible:s.visible])
 }
 
-// key encodes what DISTINCT compares.
-func (q *Query) key(row types.Row) []byte {
-	var key []byte
+// appendKey encodes what DISTINCT compares.
+func (q *Query) appendKey(key []byte, row types.Row) []byte {
 	for _, i := range q.order.distinct {
 		key = index.AppendDatum(key, q.types[i], row[i])
 	}
 	return key
 }
 
+// appendDoubling is append for a list that may get long. With append's smaller steps, such a list
+// would leave four times its size as garbage.
+func appendDoubling[T any](list []T, item T) []T {
+	if len(list) == cap(list) {
+		list = slices.Grow(list, max(len(list), 4))
+	}
+	return append(list, item)
+}
+
 // sortStable is a merge sort that ends when the statement is cancelled, which those of package
 // slices cannot. After an error the list is of no use.
 func sortStable[T any](r *Run, list []T, order func(a, b T) int) error {
 	var spare []T
-	return mergeSort(r, list, &spare, order)
+	if len(list) > shortRun {
+		spare = make([]T, len(list)/2)
+	}
+	return mergeSort(r, list, spare, order)
 }
 
-func mergeSort[T any](r *Run, list []T, spare *[]T, order func(a, b T) int) error {
-	const short = 8
-	if len(list) <= short {
+// shortRun is the length up to which mergeSort doesn't split a list.
+const shortRun = 8
+
+// mergeSort needs a spare list of half the length.
+func mergeSort[T any](r *Run, list, spare []T, order func(a, b T) int) error {
+	if len(list) <= shortRun {
 		slices.SortStableFunc(list, order)
 		return r.Alive()
 	}
@@ -284,8 +303,7 @@ func mergeSort[T any](r *Run, list []T, spare *[]T, order func(a, b T) int) erro
 	if err := mergeSort(r, right, spare, order); err != nil || order(left[len(left)-1], right[0]) <= 0 {
 		return err
 	}
-	*spare = append((*spare)[:0], left...)
-	for left = *spare; len(left) > 0; list = list[1:] {
+	for left = spare[:copy(spare, left)]; len(left) > 0; list = list[1:] {
 		if err := r.Alive(); err != nil {
 			return err
 		}

@@ -32,6 +32,7 @@ type keptRows struct {
 	table   map[string]bool // of rows without NULLs
 	partial []types.Row     // those with NULLs
 	array   types.Datum     // of ARRAY(…)
+	keys    keyBuffer
 }
 
 // SubqueryOf compiles a query once, though the way to a table's rows may need it as well
@@ -126,7 +127,7 @@ func (s *Subquery) keep(f *Frame) (*keptRows, error) {
 	}
 	k := &keptRows{}
 	if err := s.query.Rows(f.Run, f, func(row types.Row) (bool, error) {
-		k.rows = append(k.rows, row)
+		k.rows = appendDoubling(k.rows, row)
 		return len(k.rows) != s.enough, f.keep(&f.held, listed(row))
 	}); err != nil {
 		return nil, err
@@ -245,8 +246,8 @@ func (s *Subquery) compare(f *Frame) (types.Datum, error) {
 	}
 	undecided := k.rows // those whose comparison may be NULL; none can be true
 	if !hasNull {
-		key, _, err := hashKey(f, s.sides[0], s.types)
-		if err != nil || k.table[key] {
+		key, _, err := k.keys.hash(f, s.sides[0], s.types)
+		if err != nil || k.table[string(key)] {
 			return true, err
 		}
 		undecided = k.partial
@@ -296,12 +297,12 @@ func (s *Subquery) hashed(f *Frame) (*keptRows, error) {
 			return nil, err
 		}
 		s.show(f, row)
-		key, ok, err := hashKey(f, s.sides[1], s.types)
+		key, ok, err := k.keys.hash(f, s.sides[1], s.types)
 		if err = cmp.Or(err, f.keepKey(&f.held, len(key))); err != nil {
 			return nil, err
 		}
 		if ok {
-			k.table[key] = true
+			k.table[string(key)] = true
 		} else {
 			k.partial = append(k.partial, row)
 		}

@@ -220,7 +220,7 @@ func (s *windowStage) add(state State) (err error) {
 	if len(s.run) > 0 && w.compare(s.run[0], r, 0, w.sorted) != 0 {
 		err = s.flush()
 	}
-	s.run = append(s.run, r)
+	s.run = appendDoubling(s.run, r)
 	return err
 }
 
