@@ -128,9 +128,11 @@ func (r *Run) recycle(f *Frame) {
 }
 
 // EvalOver evaluates an expression that was compiled apart from the statement, such as a constraint,
-// over one row. The expression has so many slots of its own, and no parameters.
+// over one row. The expression has so many slots of its own, and no parameters. Its work doesn't count
+// towards the budget of a lookup that has found the row.
 func (r *Run) EvalOver(code Eval, slots int, row types.Row) (types.Datum, error) {
-	defer func(slots, params []types.Datum) { r.Slots, r.Params = slots, params }(r.Slots, r.Params)
+	outerSlots, params, seen := r.Slots, r.Params, r.seen
+	defer func() { r.Slots, r.Params, r.seen = outerSlots, params, seen }()
 	r.Slots, r.Params = make([]types.Datum, slots), nil
 	f := r.NewFrame(nil, 1)
 	defer r.recycle(f)

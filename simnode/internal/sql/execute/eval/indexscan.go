@@ -223,7 +223,7 @@ func (v values) encoded(f *Frame, fields []index.Field) (keys [][]byte, err erro
 					return true, nil
 				}
 			}
-			keys = append(keys, key)
+			keys = appendDoubling(keys, key)
 			return true, f.keepKey(&held, len(key))
 		})
 		return keys, err

@@ -32,16 +32,18 @@ func (l *loop) each(f *Frame, yield func() (bool, error)) (bool, error) {
 		defer f.release(held)
 		inner = l.inner.remember(l.most, held)
 	}
+	matched := false
+	match := func() (bool, error) {
+		ok, err := Test(l.on, f)
+		if err != nil || !ok {
+			return err == nil, err
+		}
+		matched = true
+		return pass(f, l.filter, yield)
+	}
 	return l.outer.each(f, func() (bool, error) {
-		matched := false
-		more, err := inner(f, func() (bool, error) {
-			ok, err := Test(l.on, f)
-			if err != nil || !ok {
-				return err == nil, err
-			}
-			matched = true
-			return pass(f, l.filter, yield)
-		})
+		matched = false
+		more, err := inner(f, match)
 		if err != nil || !more || matched || !l.left {
 			return more, err
 		}
