@@ -89,7 +89,8 @@ func (h *head) wake() {
 func (h *head) run() {
 	defer close(h.done)
 	defer h.duty.Close()
-	timer := time.NewTimer(0)
+	timer := clock.NewAlarm()
+	timer.Reset(0)
 	defer timer.Stop()
 	var batch []delivery
 	armed := time.Duration(0) // when timer fires

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Kind says what stands at an address.
-type Kind uint8
+// Kind says what stands at an address. It is as wide as an ID, because maps hash an Addr without padding faster.
+type Kind uint16
 
 // The kinds of address. The zero value is not a valid kind.
 const (
