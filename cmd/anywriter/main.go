@@ -69,6 +69,9 @@ func (s exitStatus) Error() string { return fmt.Sprint("exit status ", int(s)) }
 
 func main() {
 	child.Adopt()
+	if len(os.Args) > 1 && slices.Contains([]string{"sim", "explore", "demo"}, os.Args[1]) {
+		keepHeapFloor()
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
