@@ -27,7 +27,7 @@ import (
 // BenchmarkShapes runs each of the shapes on three nodes and on PostgreSQL 18 with fsync off. It fails if
 // their rows differ, and reports the servers' processor time. It needs Linux.
 //
-//	ANYWRITER_PG18_BIN=… go test ./simnode -run '^$' -bench Shapes -v
+//	ANYWRITER_PG18_BIN=… go test ./simnode -run '^$' -bench Shapes -v -timeout 30m
 //	ANYWRITER_PG18_BIN=… go test ./simnode -run '^$' -bench 'Shapes/^2000$/not_exists'
 //
 // One client works over TCP. PostgreSQL's time is that of the client's session, without its background
