@@ -69,6 +69,7 @@ func openShop(b *testing.B, users int) *shop {
 	server := pgtest.StartFrom(b, "ANYWRITER_PG18_BIN", pgtest.Options{Settings: map[string]string{
 		// The session does all of a query's work itself, and measure vacuums.
 		"max_parallel_workers": "0", "max_parallel_workers_per_gather": "0", "autovacuum": "off", "jit": "off",
+		"shared_buffers": "128MB", // PostgreSQL's default, in which the larger shop fits
 	}})
 	child := startSimulatorChild(b)
 	load := func(dsn string) *pgx.Conn {
