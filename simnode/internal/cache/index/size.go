@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/citext"
 	"github.com/anywriter/anywriter/simnode/internal/value/hstore"
 	"github.com/anywriter/anywriter/simnode/internal/value/jsonb"
+	"github.com/anywriter/anywriter/simnode/internal/value/trigram"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -22,6 +23,9 @@ const (
 	maxShortValueBytes    = 126 // such a value has a header of one byte
 	valueHeaderBytes      = 4
 	compressedHeaderBytes = 8
+
+	trigramsHeaderBytes = 5
+	trigramBytes        = 3
 )
 
 // MaxBTreeEntryBytes is the most that an entry of a B-tree may have, after compression.
@@ -78,7 +82,8 @@ func checkSize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 }
 
 // storedIn returns the entries that an index makes of a row's values, as far as they can be large. GIN has one for each
-// element of an array, and for each key and value of an hstore. Of a GiST's keys, only strings are stored whole.
+// element of an array, and for each key and value of an hstore. GiST stores a string whole or as its trigrams, and
+// other keys in a short form.
 func (e entry) storedIn(ix *catalog.Index) (stored []entry) {
 	isWholeString := func(i int) bool {
 		_, isString := asString(e.values[i])
@@ -96,8 +101,11 @@ func (e entry) storedIn(ix *catalog.Index) (stored []entry) {
 		return stored
 	case "gist":
 		for i := range ix.Columns {
-			if !isWholeString(i) {
+			switch s, isString := asString(e.values[i]); {
+			case !isString:
 				e.values[i] = nil
+			case !isWholeString(i):
+				e.values[i] = plainKey(trigramsHeaderBytes + trigramBytes*len(trigram.Set(s)))
 			}
 		}
 	}
@@ -162,12 +170,18 @@ type entry struct {
 	types  []types.OID
 }
 
+// plainKey is a key that PostgreSQL never compresses, by its size in bytes.
+type plainKey int
+
 // size adds up the entry without the padding between its values. sizeOf measures a value of variable length.
 func (e entry) size(sizeOf func(types.Datum) int) int {
 	total := entryHeaderBytes
 	for i, d := range e.values {
+		plain, isPlain := d.(plainKey)
 		switch info, _ := types.Lookup(e.types[i]); {
 		case d == nil:
+		case isPlain:
+			total += int(plain)
 		case info.Length > 0 && e.types[i] != types.Name: // an index stores a name without its padding
 			total += int(info.Length)
 		default:

@@ -96,7 +96,7 @@ func (s *scope) columnOrVariable(c *ast.ColumnRef) (tree.Expr, error) {
 	}
 	x, err := s.onlyColumn(c)
 	switch e := (*sqlerr.Error)(nil); {
-	case v == nil && err != nil && noField != nil:
+	case noField != nil && (err != nil || precedence != ColumnFirst): // even if a table of the record's name has the column
 		return nil, sqlerr.Placed(noField, c.Position())
 	case v == nil || err == nil && precedence == ColumnFirst:
 		return x, err

@@ -30,7 +30,8 @@ func orderOf(q *tree.Query) *order {
 	if len(q.Sort) == 0 || q.WindowCalls != nil || q.SetCalls != nil || q.Sets != nil {
 		return nil
 	}
-	out := &order{limited: q.Limit != nil}
+	// A volatile condition may have come from a query with a LIMIT, and PostgreSQL's index then spares its calls.
+	out := &order{limited: q.Limit != nil || q.Where != nil && tree.Volatile(q.Where)}
 	for _, k := range q.Sort {
 		target := q.Targets[k.Target]
 		if _, whole := target.(*tree.GroupRef); !whole && tree.Has[*tree.GroupRef](target) {

@@ -60,3 +60,10 @@ insert into t (x) values (noise(3000))
 insert into t (x, s) values (noise(3000), '')
 
 create index on t using gin (x)
+
+-- GiST stores three bytes for each different trigram.
+create table fuzzy (s text); create index on fuzzy using gist (s gist_trgm_ops)
+
+insert into fuzzy values (word(2000)), (repeat(word(2000), 20))
+
+insert into fuzzy values (word(20000))

@@ -31,3 +31,10 @@ begin; select id from (select distinct id from jobs order by id) j where pg_try_
 begin; select id from (select id, rank() over (partition by id) from jobs order by due) j where pg_try_advisory_xact_lock(id) limit 1; table held; rollback
 
 begin; select id from (select id, generate_series(1, 2) from jobs order by due) j where pg_try_advisory_xact_lock(id) limit 1; table held; rollback
+
+-- Through an index there is no sort, so LIMIT limits the calls again.
+create table queue (id int primary key, due int); create index on queue (due); insert into queue select g, -g from generate_series(1, 1000) g; analyze queue
+
+begin; select id from (select id from queue order by due) j where pg_try_advisory_xact_lock(id) limit 1; table held; rollback
+
+begin; select id from (select id from queue order by due desc) j where pg_try_advisory_xact_lock(id) limit 2; table held; rollback

@@ -27,3 +27,21 @@ declare r record; begin insert into log values (7) returning old.id a, new.id b,
 create function h(old int, new t) returns int language sql as 'insert into log values (7) returning new.id'; select h(1, row(2))
 
 create function i(old int) returns text language sql as 'insert into log values (7) returning old::text'; select i(1)
+
+-- A record that lacks the field is an error, even though a table of its name has the column.
+create table notes (note text, n serial)
+
+create or replace function f() returns trigger language plpgsql as $$ declare r int;
+begin insert into notes values ('x') returning new.n into r; return new; end $$; update t set id = 9
+
+do $$ declare r record; n int; begin select 1 a into r; select r.n into n from notes r; end $$
+
+do $$ declare r record; n int; begin select r.n into n from notes r; end $$
+
+do $$ #variable_conflict use_variable
+declare r log; n int; begin select r.n into n from notes r; end $$
+
+do $$ #variable_conflict use_column
+declare r record; n int; begin select r.n into n from notes r; select 1 a into r; select r.n into n from notes r; end $$
+
+do $$ declare r int; n int; begin select r.n into n from notes r; end $$
