@@ -94,7 +94,7 @@ func (t *Txn) Published() []hook.Access {
 		l.Note(string(w.row.key), hook.Write)
 		w.noteTuples(&l, w.row.latest().tuples)
 		if w.old != nil {
-			w.noteTuples(&l, w.old.tuples)
+			w.noteTuples(&l, t.writes.committedTuples(w.table, w.old))
 		}
 	}
 	for _, n := range t.notifications.list {

@@ -59,7 +59,7 @@ func (s *Store) applyWrite(lsn txlog.LSN, w *txlog.Write) error {
 	s.ready(td, lsn)
 	v, err := s.decode(td, lsn, w)
 	if err != nil {
-		return fmt.Errorf("table %q: %w", td.table.Name, err)
+		return fmt.Errorf("table %q: %w", td.table().Name, err)
 	}
 	if w.Table != catalog.RelationsOID {
 		entry := td.push(w.Key, v)
@@ -76,12 +76,14 @@ func (s *Store) decode(td *tableData, lsn txlog.LSN, w *txlog.Write) (*version, 
 	if w.Row == nil {
 		return v, nil
 	}
-	row, err := types.DecodeRow(valuesOf(w.Row), td.table.ColumnTypes())
-	if err != nil {
+	table := td.table()
+	row := make(types.Row, len(table.Columns))
+	if err := decodeInto(row, table, w.Row, nil); err != nil {
 		return nil, err
 	}
-	v.decoded.Store(&row)
-	v.tuples, _ = tuplesOf(td.table, row) // see computed.go
+	v.decoded.Store(&decodedRow{row, table.RowForm()})
+	v.indexed = table
+	v.tuples, _ = tuplesOf(table, row) // see computed.go
 	return v, nil
 }
 
@@ -132,6 +134,8 @@ func (s *Store) follow(v *version, entry *rowEntry) error {
 	} else if td.descriptor.Load() == nil {
 		td.descriptor.Store(entry) // a part has begun the storage
 		s.begun = append(s.begun, td)
+	} else if td.table().LayoutID() != v.rel.Table.LayoutID() {
+		s.changeLayout(td, v.rel.Table, v.lsn)
 	}
 	return nil
 }
@@ -157,8 +161,12 @@ func (s *Store) fits(rel *catalog.Relation) error {
 	if !rel.HasRows() {
 		return nil
 	}
-	if td := s.table(rel.Table.Place()); td != nil && !sameLayout(td.table, rel.Table) {
-		return fmt.Errorf("table %q: its columns' types and its indexes cannot change within a storage", rel.Name)
+	td := s.table(rel.Table.Place())
+	if td == nil {
+		return nil
+	}
+	if now := td.table(); now.LayoutID() == rel.Table.LayoutID() && !sameLayout(now, rel.Table) {
+		return fmt.Errorf("table %q: its columns' types and its indexes cannot change within a layout", rel.Name)
 	}
 	return nil
 }

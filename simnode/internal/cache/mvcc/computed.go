@@ -16,7 +16,7 @@ import (
 // what computes the indexes of a storage is made and renewed at fixed places in the log only,
 // and a row whose key can't be computed any more is applied without that key.
 
-// computed computes the indexes of one storage, for all descriptors that name it.
+// computed computes the indexes of one layout, for all descriptors that name it.
 type computed struct {
 	now atomic.Pointer[catalog.Computed]
 }
@@ -46,9 +46,9 @@ func (b broken) Holds(*catalog.Index, types.Row) (bool, error) { return false, b
 // compute makes a table ready for Tuple.
 func (s *Store) compute(t *catalog.Table, r *Txn) error {
 	return t.Compute(func(t *catalog.Table) (catalog.Computed, error) {
-		if td := s.table(t.Place()); td != nil && td.table != t {
-			if c := td.table.Computed(); c != nil {
-				return c, nil
+		if td := s.table(t.Place()); td != nil {
+			if now := td.table(); now.LayoutID() == t.LayoutID() && now.Computed() != nil {
+				return now.Computed(), nil
 			}
 		}
 		made, err := s.compiled(t, r)
@@ -85,16 +85,20 @@ func (s *Store) ready(td *tableData, lsn txlog.LSN) {
 	}
 	td.ready = true
 	// The reader sees what the record has brought so far.
-	if err := s.compute(td.table, s.readerOf(td, lsn)); err != nil {
-		_ = td.table.Compute(func(*catalog.Table) (catalog.Computed, error) {
+	if err := s.compute(td.table(), s.readerOf(td, lsn)); err != nil {
+		_ = td.table().Compute(func(*catalog.Table) (catalog.Computed, error) {
 			c, made := &computed{}, catalog.Computed(broken{err})
 			c.now.Store(&made)
 			return c, nil
 		})
 	}
+	for _, ix := range td.added {
+		ix.setSource(td.table())
+	}
+	td.added = nil
 }
 
-// renew ends a record: its new storages get what computes their indexes, and the others
+// renew ends a record: its new storages and layouts get what computes their indexes, and the others
 // follow the functions that it changes. Those that are gone go on as they were.
 func (s *Store) renew(lsn txlog.LSN) {
 	for _, td := range s.begun {
@@ -105,11 +109,11 @@ func (s *Store) renew(lsn txlog.LSN) {
 		return
 	}
 	for td := range s.mentioningRenewed(lsn) {
-		c, ok := td.table.Computed().(*computed)
-		if !ok || !slices.ContainsFunc(s.renewed, func(f *catalog.Relation) bool { return f.Database == td.database && calls(td.table, f.Name) }) {
+		c, ok := td.table().Computed().(*computed)
+		if !ok || !slices.ContainsFunc(s.renewed, func(f *catalog.Relation) bool { return f.Database == td.database && calls(td.table(), f.Name) }) {
 			continue
 		}
-		if made, err := s.compiled(td.table, s.readerOf(td, lsn)); err == nil {
+		if made, err := s.compiled(td.table(), s.readerOf(td, lsn)); err == nil {
 			c.now.Store(&made)
 		}
 	}

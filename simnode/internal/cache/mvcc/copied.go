@@ -5,7 +5,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
 
-// A new column or index makes the simulator write a table's rows anew, where PostgreSQL leaves them alone. Those
+// A new column or index can make the simulator write a table's rows anew, where PostgreSQL leaves them alone. Those
 // copies must not count as writes where a statement's effect depends on an earlier write of its transaction.
 
 // copiedRows tells a table's copies from its written rows.
@@ -18,12 +18,12 @@ type copiedRows struct {
 
 // MarkCopied records that the rows of the table to are copies of those of from, which Reinsert has just stored.
 func (t *Txn) MarkCopied(from, to *catalog.Table) {
-	copies := t.writes.tables[to.Place()]
+	copies := t.writes.of(to)
 	if copies == nil {
 		return
 	}
 	copies.copied = &copiedRows{command: t.Visibility.command, written: map[Ordinal]bool{}}
-	if own := t.writes.table(from.Place()); own != nil {
+	if own := t.writes.tableOf(from); own != nil {
 		own.rows.Scan(func(_ txlog.Key, r *ownRow) bool {
 			if state := r.latest(); own.isWrite(state) {
 				copies.copied.written[state.ordinal] = true
@@ -35,8 +35,8 @@ func (t *Txn) MarkCopied(from, to *catalog.Table) {
 
 // HasWritten reports whether the transaction has inserted or updated a row. Its copies don't count.
 func (t *Txn) HasWritten(table *catalog.Table, key txlog.Key) bool {
-	r := t.writes.row(table.Place(), key)
-	return r != nil && t.writes.tables[table.Place()].isWrite(r.latest())
+	r := t.writes.rowOf(table, key)
+	return r != nil && t.writes.of(table).isWrite(r.latest())
 }
 
 func (own *ownTable) isWrite(state *ownState) bool {

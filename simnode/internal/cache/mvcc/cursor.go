@@ -134,13 +134,13 @@ func ownRowCursor(own *ownTable, s span[txlog.Key]) *cursor[txlog.Key, *ownRow] 
 	return c
 }
 
-func entryCursor(td *tableData, position int, s span[string]) *cursor[string, indexEntry] {
+func entryCursor(ix *storedIndex, s span[string]) *cursor[string, indexEntry] {
 	c := &cursor[string, indexEntry]{}
-	if td != nil {
+	if ix != nil {
 		c.fill = func(dst []item[string, indexEntry], last *string) []item[string, indexEntry] {
-			td.mu.RLock()
-			defer td.mu.RUnlock()
-			return collectSpan(td.indexes[position], s, last, dst)
+			ix.table.mu.RLock()
+			defer ix.table.mu.RUnlock()
+			return collectSpan(&ix.tree, s, last, dst)
 		}
 	}
 	return c

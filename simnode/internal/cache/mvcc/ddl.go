@@ -162,8 +162,8 @@ func (t *Txn) ReplaceRelation(ctx context.Context, rel *catalog.Relation) error 
 	key := t.relations.keyOf(rel.OID)
 	before, _ := t.relations.byKey(key)
 	least := lock.Unknown
-	if before != nil && before.HasRows() && rel.HasRows() && before.Table.Place() != rel.Table.Place() {
-		least = lock.TableExclusive // the keys of its rows change, and with them their locks
+	if before != nil && before.HasRows() && rel.HasRows() && before.Table.LayoutID() != state.rel.Table.LayoutID() {
+		least = lock.TableExclusive // the keys of its rows or indexes change, and with them their locks
 	}
 	if err := t.lockRelation(ctx, rel.OID, least); err != nil {
 		return err
@@ -183,7 +183,7 @@ func (t *Txn) ReplaceRelation(ctx context.Context, rel *catalog.Relation) error 
 
 // ReplaceTable stores a changed descriptor of a table, and the names of the indexes that
 // have come, gone or changed theirs. If the form of its rows or indexes differs, it must
-// name a new storage, into which the caller inserts the rows.
+// name a new storage, into which the caller inserts the rows, or a new layout: see ChangeLayout.
 func (t *Txn) ReplaceTable(ctx context.Context, table *catalog.Table) error {
 	rel, ok := t.RelationByOID(table.OID)
 	if !ok {

@@ -95,7 +95,7 @@ func (rc *relationCache) withTerm(wanted descriptorTerm) []*catalog.Relation {
 	for _, database := range []uint32{catalog.Shared, rc.vis.database} {
 		term := wanted.in(database)
 		bounds := span[string]{from: term, to: string(index.Successor([]byte(term)))}
-		committed := entryCursor(rc.vis.store.table(catalog.RelationsOID), descriptorTermsPosition, bounds)
+		committed := entryCursor(rc.vis.store.table(catalog.RelationsOID).indexes[descriptorTermsPosition], bounds)
 		own := ownEntryCursor(rc.writes.table(catalog.RelationsOID), descriptorTermsPosition, bounds)
 		for c, o := range merge(committed, own, false) {
 			var key txlog.Key

@@ -10,5 +10,6 @@
 // It never talks to another node, never decides a commit and has no clock. Open
 // store.go and txn.go first; then apply.go, read.go, write.go and gc.go; database.go
 // and descriptorindex.go for how descriptors are found, load.go for checkpoints,
-// roworder.go for the order of insertion, and image.go for stores that share their first rows.
+// roworder.go for the order of insertion, layout.go for changes of columns and indexes,
+// and image.go for stores that share their first rows.
 package mvcc

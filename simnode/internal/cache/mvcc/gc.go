@@ -8,13 +8,14 @@ import (
 )
 
 // garbage is work that waits until no snapshot below lsn lives: old versions of a
-// row, those of many rows, or a dropped table.
+// row, those of many rows, a dropped table or a dropped index.
 type garbage struct {
 	lsn     txlog.LSN
 	table   *tableData
 	entry   *rowEntry
 	rows    []placed // of a transaction in parts; withdrawn if it has a tombstone
 	dropped uint32   // a storage; 0 for versions
+	index   *storedIndex
 }
 
 // gcPerApply bounds how long collecting can hold up one Apply: pruning a row takes
@@ -98,9 +99,11 @@ func (s *Store) tidy(g *garbage, limit int, horizon txlog.LSN) int {
 		return n
 	case g.dropped != 0:
 		if td := s.table(g.dropped); td != nil && td.descriptor.Load().newest.Load().deleted() {
-			s.setDescriptor(td.database, td.table.OID, nil)
+			s.setDescriptor(td.database, td.table().OID, nil)
 		}
 		s.setTable(g.dropped, nil)
+	case g.index != nil:
+		g.index.table.forget(g.index)
 	default:
 		g.table.prune(g.entry, horizon)
 	}

@@ -24,17 +24,19 @@ func (s *Store) HashAt() ([32]byte, txlog.LSN) {
 	defer tx.Finish()
 	h := sha256.New()
 	tables := s.tables.all()
-	slices.SortFunc(tables, func(a, b *tableData) int { return cmp.Compare(a.table.Place(), b.table.Place()) })
+	slices.SortFunc(tables, func(a, b *tableData) int { return cmp.Compare(a.table().Place(), b.table().Place()) })
 	for _, td := range tables {
+		table := td.table()
 		if descriptor := td.descriptor.Load(); descriptor != nil {
 			v := descriptor.at(tx.Snapshot())
-			if v == nil || v.rel.Table.Place() != td.table.Place() {
+			if v == nil || v.rel.Table.Place() != table.Place() {
 				continue
 			}
+			table = v.rel.Table
 		}
-		tx.Peek(td.table, Search{}, func(row Found) bool {
+		tx.Peek(table, Search{}, func(row Found) bool {
 			writeChunk(h, []byte(row.Key))
-			writeChunk(h, appendRow(nil, td.table, row.Row, row.Ordinal()))
+			writeChunk(h, appendRow(nil, table, row.Row, row.Ordinal()))
 			return true
 		})
 	}

@@ -17,7 +17,7 @@ import (
 // Image is a cache that never changes. Stores begin with it and share its trees, of which a write
 // copies one path. It is safe for concurrent use. Nil is the image of an empty cluster.
 type Image struct {
-	store      *Store // each row has one version, and no block is packed
+	store      *Store // each row has one version, no block is packed, and no index waits for its build
 	checkpoint *checkpoint.Checkpoint
 }
 
@@ -30,10 +30,10 @@ var emptyImage = sync.OnceValue(func() *Image {
 		if err != nil {
 			panic(err) // they are our own
 		}
-		tuples, _ := tuplesOf(system.table, row) // it has no indexes that could fail
+		tuples, _ := tuplesOf(system.table(), row) // it has no indexes that could fail
 		setDescriptorTerms(tuples, rel)
 		s.initial[relationKey(rel.Database, rel.OID)] = true
-		system.push(relationKey(rel.Database, rel.OID), &version{encoded: appendRow(nil, system.table, row, 0), rel: rel, tuples: tuples})
+		system.push(relationKey(rel.Database, rel.OID), &version{encoded: appendRow(nil, system.table(), row, 0), rel: rel, indexed: system.table(), tuples: tuples})
 	}
 	s.setTable(catalog.RelationsOID, system)
 	return &Image{store: s}
@@ -128,13 +128,13 @@ func (im *Image) NewStore() *Store {
 		}
 		// The store keeps the entry of a table's descriptor, so that must be its own at once.
 		td, entry := original.fork(), system.adopt(descriptor)
-		if td.table.HasRules() || td.table.Computed() != nil {
+		if td.table().HasRules() || td.table().Computed() != nil {
 			entry.newest.Store(resealed(entry.newest.Load()))
-			td.table = entry.newest.Load().rel.Table
+			td.layout.Store(entry.newest.Load().rel.Table)
 		}
 		td.descriptor.Store(entry)
-		s.setDescriptor(td.database, td.table.OID, entry)
-		s.setTable(td.table.Place(), td)
+		s.setDescriptor(td.database, td.table().OID, entry)
+		s.setTable(td.table().Place(), td)
 	}
 	return s
 }
@@ -150,16 +150,17 @@ func resealed(v *version) *version {
 		own.now.Store(original.now.Load())
 		_ = table.Compute(func(*catalog.Table) (catalog.Computed, error) { return own, nil })
 	}
-	return &version{lsn: v.lsn, encoded: v.encoded, tuples: v.tuples, rel: &rel}
+	return &version{lsn: v.lsn, encoded: v.encoded, indexed: v.indexed, tuples: v.tuples, rel: &rel}
 }
 
 // fork returns a table that shares the trees of an image's table.
 func (td *tableData) fork() *tableData {
-	own := &tableData{database: td.database, table: td.table, ready: td.ready, shared: &td.rows, rows: *forkTree(&td.rows)}
+	own := &tableData{database: td.database, ready: td.ready, shared: &td.rows, rows: *forkTree(&td.rows)}
 	own.counts, own.written = slices.Clone(td.counts), td.written
-	own.indexes = make([]*btree.Map[string, indexEntry], len(td.indexes))
-	for i, tree := range td.indexes {
-		own.indexes[i] = forkTree(tree)
+	own.layout.Store(td.table())
+	own.indexes = make([]*storedIndex, len(td.indexes))
+	for i, ix := range td.indexes {
+		own.indexes[i] = &storedIndex{oid: ix.oid, table: own, tree: *forkTree(&ix.tree)}
 	}
 	return own
 }
@@ -177,9 +178,9 @@ func (td *tableData) adopt(shared *rowEntry) *rowEntry {
 	entry, v := &rowEntry{key: shared.key}, shared.newest.Load()
 	entry.newest.Store(v)
 	td.rows.Set(entry.key, entry)
-	for i, tuple := range v.tuples {
-		for part := range entriesOf(td.table, i, tuple) {
-			td.indexes[i].Set(part+string(entry.key), indexEntry{entry, len(part)})
+	for i, ix := range td.indexes {
+		for part := range entriesOf(td.table(), i, ix.tupleLocked(v)) {
+			ix.tree.Set(part+string(entry.key), indexEntry{entry, len(part)})
 		}
 	}
 	return entry

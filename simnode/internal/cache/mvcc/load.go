@@ -56,15 +56,15 @@ func (l *loader) load(records []checkpoint.Logged) error {
 	}
 	l.renew(l.lsn)
 	for _, td := range l.tables.all() {
-		if d := td.descriptor.Load(); d == nil || d.at(l.lsn).storage() != td.table.Place() {
+		if d := td.descriptor.Load(); d == nil || d.at(l.lsn).storage() != td.table().Place() {
 			continue // the system table, one that is not committed, or one that is dropped
 		}
 		load := l.update
-		if td.empty() {
+		if td.size() == 0 {
 			load = l.fill
 		}
 		if err := load(td); err != nil {
-			return fmt.Errorf("table %q: %w", td.table.Name, err)
+			return fmt.Errorf("table %q: %w", td.table().Name, err)
 		}
 	}
 	for _, p := range parts {
@@ -87,7 +87,7 @@ func (l *loader) pagesOf(table uint32) []*checkpoint.Page {
 // fill puts the rows into an empty table. Without secondary indexes they stay packed.
 func (l *loader) fill(td *tableData) error {
 	var rows []checkpoint.Row
-	for _, p := range l.pagesOf(td.table.Place()) {
+	for _, p := range l.pagesOf(td.table().Place()) {
 		td.noteCommit(l.lsn, p.Size, l.Horizon)
 		if len(td.indexes) == 0 {
 			td.mu.Lock()
@@ -97,7 +97,7 @@ func (l *loader) fill(td *tableData) error {
 			continue
 		}
 		rows = p.AppendRows(rows[:0])
-		versions, in := make([]version, len(rows)), newIntake(td.table, len(rows))
+		versions, in := make([]version, len(rows)), newIntake(td.table(), len(rows))
 		for i, r := range rows {
 			v := &versions[i]
 			v.lsn, v.encoded = r.LSN, r.Row
@@ -117,11 +117,11 @@ func (l *loader) update(td *tableData) error {
 	deleteBelow := func(key txlog.Key) { // "": all
 		for ; len(present) > 0 && (key == "" || present[0] <= key); present = present[1:] {
 			if present[0] != key {
-				changes = append(changes, checkpoint.Row{Table: td.table.Place(), Key: present[0], LSN: l.lsn})
+				changes = append(changes, checkpoint.Row{Table: td.table().Place(), Key: present[0], LSN: l.lsn})
 			}
 		}
 	}
-	for _, p := range l.pagesOf(td.table.Place()) {
+	for _, p := range l.pagesOf(td.table().Place()) {
 		rows = p.AppendRows(rows[:0])
 		for _, r := range rows {
 			if deleteBelow(r.Key); r.LSN > l.from {

@@ -106,7 +106,7 @@ func lsnOf(v *version) txlog.LSN {
 // which becomes the base of the key (docs/internals/protocol.md, hole 4); in REPEATABLE READ a change
 // is 40001. Other errors: 40P01 (deadlock), 55P03 (NoWait), context.Cause(ctx).
 func (t *Txn) LockRow(ctx context.Context, table *catalog.Table, key txlog.Key, o LockOptions) (Locked, error) {
-	own := t.writes.row(table.Place(), key)
+	own := t.writes.rowOf(table, key)
 	if own != nil && (o.Mode != ForUpdate || own.base != never) { // an update may have taken a weaker lock
 		return t.Visibility.ownRowState(own), nil
 	}

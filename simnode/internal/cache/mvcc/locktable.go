@@ -27,7 +27,10 @@ func (t *Txn) UseTable(ctx context.Context, u TableUse) error {
 			return err
 		}
 	}
-	return t.Locks.use(ctx, u)
+	if err := t.Locks.use(ctx, u); err != nil {
+		return err
+	}
+	return t.checkLayouts(u.oid)
 }
 
 // UseRelated is UseTable for a table that a foreign key leads the running statement to. It reports

@@ -15,7 +15,7 @@ type ownTable struct {
 	database uint32
 	table    *catalog.Table
 	rows     btree.Map[txlog.Key, *ownRow]
-	indexes  []*btree.Map[string, ownIndexEntry] // as tableData.indexes
+	indexes  []*btree.Map[string, ownIndexEntry] // in the order of secondary(table), with the keys of storedIndex
 	// buffer has further rows, all written after some of those above; nil for most.
 	buffer *buffer
 	unread int // rows added since the last scan
@@ -103,7 +103,7 @@ func (own *ownTable) pop(r *ownRow) (growth int) {
 	r.states = r.states[:len(r.states)-1]
 	for i, tuple := range gone.tuples {
 		for part := range entriesOf(own.table, i, tuple) {
-			if !slices.ContainsFunc(r.states, func(s ownState) bool { return hasEntry(own.table, i, s.tuples, part) }) {
+			if !slices.ContainsFunc(r.states, func(s ownState) bool { return s.tuples != nil && hasEntry(own.table, i, s.tuples[i], part) }) {
 				own.indexes[i].Delete(part + string(r.key))
 			}
 		}

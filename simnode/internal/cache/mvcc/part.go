@@ -111,7 +111,7 @@ func (s *Store) place(p *part, lsn txlog.LSN, writes []txlog.Write, packed messa
 		return
 	}
 	td := s.table(writes[0].Table)
-	if td == nil || s.compute(td.table, s.readerOf(td, lsn)) != nil {
+	if td == nil || s.compute(td.table(), s.readerOf(td, lsn)) != nil {
 		p.later = append(p.later, writes...)
 		return
 	}
@@ -120,7 +120,7 @@ func (s *Store) place(p *part, lsn txlog.LSN, writes []txlog.Write, packed messa
 		return
 	}
 	versions, rows, replaces := make([]version, len(writes)), make([]placed, 0, len(writes)), false
-	in := newIntake(td.table, len(writes))
+	in := newIntake(td.table(), len(writes))
 	growth := 0
 	for i, w := range writes {
 		v := &versions[i]
@@ -142,7 +142,7 @@ func (s *Store) place(p *part, lsn txlog.LSN, writes []txlog.Write, packed messa
 type intake struct {
 	table   *catalog.Table
 	size    int    // in rows
-	wanted  []bool // the columns of the indexes; nil if one of them computes
+	wanted  []bool // the slots of the indexes; nil if one of them computes
 	row     types.Row
 	scratch []byte
 	text    strings.Builder
@@ -159,10 +159,10 @@ func newIntake(table *catalog.Table, size int) *intake {
 	if slices.ContainsFunc(list, func(ix catalog.Index) bool { return !ix.Plain() }) {
 		return in
 	}
-	in.wanted, in.keys, in.tuples = make([]bool, len(in.row)), make([]string, len(list)), make([]string, size*len(list))
+	in.wanted, in.keys = make([]bool, len(table.SlotTypes())), make([]string, len(list))
 	for i := range list {
 		for _, column := range list[i].Columns {
-			in.wanted[column] = true
+			in.wanted[table.SlotOf(column)] = true
 		}
 	}
 	return in
@@ -170,15 +170,19 @@ func newIntake(table *catalog.Table, size int) *intake {
 
 // index gives a version its tuples. It fails if the row can't be decoded.
 func (in *intake) index(key txlog.Key, v *version) error {
-	row, err := types.DecodeColumns(in.row, valuesOf(v.encoded), in.table.ColumnTypes(), in.wanted)
-	if err != nil {
+	row := in.row
+	if err := decodeInto(row, in.table, v.encoded, in.wanted); err != nil {
 		return err
 	}
+	v.indexed = in.table
 	if in.wanted == nil {
 		v.tuples, _ = tuplesOf(in.table, row) // see computed.go
 		return nil
 	}
 	list := secondary(in.table)
+	if len(in.tuples) == 0 {
+		in.tuples = make([]string, in.size*len(list))
+	}
 	v.tuples, in.tuples = in.tuples[:len(list)], in.tuples[len(list):]
 	for i := range list {
 		tuple, _ := index.AppendColumns(in.scratch[:0], in.table, &list[i], row)

@@ -79,7 +79,7 @@ func TestAbortedPartOverADeletedRow(t *testing.T) {
 	require.Zero(t, f.store.Collect())
 	td := f.store.table(f.table.Place())
 	require.Zero(t, td.rows.Len())
-	require.Zero(t, td.indexes[0].Len())
+	require.Zero(t, td.indexes[0].tree.Len())
 }
 
 // A row is deleted and inserted again while a part lies on it. The abort leaves the new row's

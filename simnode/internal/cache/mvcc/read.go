@@ -78,7 +78,7 @@ func (t *Txn) Get(table *catalog.Table, key txlog.Key) (types.Row, bool) {
 
 // PeekRow is Peek for one row key. The result's Row is nil if there is no such row.
 func (t *Txn) PeekRow(table *catalog.Table, key txlog.Key) Found {
-	if r := t.writes.row(table.Place(), key); r != nil {
+	if r := t.writes.rowOf(table, key); r != nil {
 		if state := r.before(t.Visibility.command); state != nil {
 			return state.found(key)
 		}
@@ -112,7 +112,7 @@ func (t *Txn) WrittenAt(key txlog.Key, row types.Row) txlog.LSN {
 	}
 	// After a wait for its lock, the row may be newer than the snapshot.
 	for v := entry.newest.Load(); v != nil; v = v.older.Load() {
-		if decoded := v.decoded.Load(); decoded != nil && sameSlice(*decoded, row) {
+		if decoded := v.decoded.Load(); decoded != nil && sameSlice(decoded.row, row) {
 			return v.since()
 		}
 	}
@@ -168,7 +168,7 @@ func (t *Txn) scanRows(table *catalog.Table, r index.Range, yield func(Found) bo
 		bounds.to = txlog.Key(index.Successor(header))
 	}
 	committed := rowCursor(t.store.table(table.Place()), bounds)
-	own := ownRowCursor(t.writes.table(table.Place()), bounds)
+	own := ownRowCursor(t.writes.tableOf(table), bounds)
 	for c, o := range merge(committed, own, bounds.reverse) {
 		key, row, v, ordinal := t.Visibility.visibleRow(table, c, o)
 		if row != nil && !yield(Found{key, row, v, ordinal}) {
@@ -181,10 +181,11 @@ func (t *Txn) scanRows(table *catalog.Table, r index.Range, yield func(Found) bo
 // that the command sees has the entry's tuple.
 func (t *Txn) scanEntries(table *catalog.Table, position int, r index.Range, yield func(Found) bool) {
 	bounds := span[string]{from: string(r.From), to: string(r.To), open: r.To == nil, reverse: r.Reverse}
-	committed := entryCursor(t.store.table(table.Place()), position, bounds)
-	own := ownEntryCursor(t.writes.table(table.Place()), position, bounds)
+	ix := t.writes.committedIndex(table, position)
+	committed := entryCursor(ix, bounds)
+	own := ownEntryCursor(t.writes.tableOf(table), position, bounds)
 	for c, o := range merge(committed, own, bounds.reverse) {
-		if row := t.writes.visibleEntry(table, position, c, o); row.Row != nil && !yield(row) {
+		if row := t.writes.visibleEntry(table, position, ix, c, o); row.Row != nil && !yield(row) {
 			return
 		}
 	}
@@ -193,11 +194,11 @@ func (t *Txn) scanEntries(table *catalog.Table, position int, r index.Range, yie
 // Follow returns the key under which the running command finds a row of a held view, or "" if
 // the row has been deleted. locked says that key is that of the newest committed version.
 func (t *Txn) Follow(h *Held, table *catalog.Table, key txlog.Key, locked bool) txlog.Key {
-	if r := t.writes.row(table.Place(), key); !locked && (r == nil || r.before(h.view.command) == nil) {
+	if r := t.writes.rowOf(table, key); !locked && (r == nil || r.before(h.view.command) == nil) {
 		key = t.Visibility.followCommitted(t.store.table(table.Place()), key, h.view.snapshot)
 	}
 	for since := h.view.command; ; {
-		r := t.writes.row(table.Place(), key)
+		r := t.writes.rowOf(table, key)
 		if r == nil {
 			return key
 		}
@@ -215,7 +216,7 @@ func (t *Txn) Follow(h *Held, table *catalog.Table, key txlog.Key, locked bool) 
 // Unbuffer comes before a read of a table. It puts what earlier statements have loaded into the
 // trees, as the read would, but stops with the cause of ctx. The last few rows are left to the read.
 func (t *Txn) Unbuffer(ctx context.Context, table *catalog.Table) error {
-	own := t.writes.tables[table.Place()]
+	own := t.writes.of(table)
 	for own != nil && own.buffer.len() > t.store.many && own.buffer.at(0).command < t.Visibility.command {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)

@@ -157,7 +157,7 @@ func (rs *readSet) wroteTuple(table *catalog.Table, position int, tuple string) 
 }
 
 // wroteRow notes the tuples of a row as it was and as it will be.
-func (rs *readSet) wroteRow(table *catalog.Table, r *ownRow) {
+func (rs *readSet) wroteRow(writes *writeSet, table *catalog.Table, r *ownRow) {
 	_, _, tuple, _ := index.Split(r.key)
 	rs.wroteTuple(table, rowKeys, tuple)
 	for i, tuple := range r.latest().tuples {
@@ -165,7 +165,7 @@ func (rs *readSet) wroteRow(table *catalog.Table, r *ownRow) {
 	}
 	if entry := rs.vis.store.find(table, r.key); entry != nil {
 		if v := entry.at(rs.vis.snapshot); v != nil {
-			for i, tuple := range v.tuples {
+			for i, tuple := range writes.committedTuples(table, v) {
 				rs.wroteTuple(table, i, tuple)
 			}
 		}
@@ -183,7 +183,7 @@ func (rs *readSet) granuleKeys(w *watch, writes *writeSet) []txlog.KeyRef {
 		}
 		writes.unbuffer(w, own)
 		own.rows.Scan(func(_ txlog.Key, r *ownRow) bool {
-			rs.wroteRow(own.table, r)
+			rs.wroteRow(writes, own.table, r)
 			return !w.over()
 		})
 	}

@@ -61,7 +61,7 @@ func (t *Txn) Refer(ctx context.Context, table *catalog.Table, ix *catalog.Index
 // referable returns the row that has a key at an LSN, by the rules of Refer, or nil.
 func (t *Txn) referable(ctx context.Context, table *catalog.Table, u uniqueKey, at txlog.LSN) (*UniqueViolation, error) {
 	now, err := t.unique.holder(ctx, table, u, at, "")
-	if err != nil || t.Visibility.iso != RepeatableRead || now != nil && (now.Visible || t.writes.row(table.Place(), now.Key) != nil) {
+	if err != nil || t.Visibility.iso != RepeatableRead || now != nil && (now.Visible || t.writes.rowOf(table, now.Key) != nil) {
 		return now, err
 	}
 	seen, err := t.unique.holder(ctx, table, u, t.Visibility.snapshot, "")
@@ -120,7 +120,7 @@ func (t *Txn) Current(table *catalog.Table, key txlog.Key) types.Row {
 		_, _, tuple, _ := index.Split(key)
 		t.reads.noteRead(table, rowKeys, tuple)
 	}
-	if r := t.writes.row(table.Place(), key); r != nil {
+	if r := t.writes.rowOf(table, key); r != nil {
 		return r.latest().row
 	}
 	if entry := t.store.find(table, key); entry != nil {

@@ -101,7 +101,7 @@ func (rc *relationCache) byName(schema, name string) (*catalog.Relation, bool) {
 			return rel, true
 		}
 	}
-	committed := entryCursor(rc.vis.store.table(catalog.RelationsOID), 0, bounds)
+	committed := entryCursor(rc.vis.store.table(catalog.RelationsOID).indexes[0], bounds)
 	for c := committed.next(); c != nil; c = committed.next() {
 		entry := c.value.row
 		if rc.writes.row(catalog.RelationsOID, entry.key) != nil {

@@ -50,10 +50,16 @@ func (c *rowCounts[T]) prune(horizon T) {
 // commit, a row that another node has inserted or deleted too counts twice.
 func (t *Txn) count(table *catalog.Table) int {
 	rows := t.CommittedRows(table)
-	if own := t.writes.tables[table.Place()]; own != nil {
+	if own := t.writes.of(table); own != nil {
 		rows += own.growth.at(t.Visibility.command - 1)
 	}
 	return rows
+}
+
+// Count returns how many rows of a user's table the running command sees. They count as read.
+func (t *Txn) Count(table *catalog.Table) int {
+	t.NoteRead(table, Search{})
+	return t.count(table)
 }
 
 // CommittedRows returns how many rows a user's table has at the snapshot. They don't count as read.

@@ -63,9 +63,9 @@ func (t *Txn) All(table *catalog.Table) iter.Seq[Found] {
 // sortedRows returns the rows of a small table in the order of insertion. The result must not be changed.
 func (t *Txn) sortedRows(table *catalog.Table) []Found {
 	td := t.store.table(table.Place())
-	onlyCommitted := td != nil && t.writes.tables[table.Place()] == nil
+	onlyCommitted := td != nil && t.writes.of(table) == nil
 	if onlyCommitted {
-		if rows := td.sortedAt(t.Visibility.snapshot); rows != nil {
+		if rows := td.sortedAt(t.Visibility.snapshot, table.RowForm()); rows != nil {
 			return rows
 		}
 	}
@@ -76,7 +76,7 @@ func (t *Txn) sortedRows(table *catalog.Table) []Found {
 	})
 	slices.SortFunc(rows, func(a, b Found) int { return cmp.Compare(a.ordinal, b.ordinal) })
 	if onlyCommitted {
-		td.keepSorted(t.Visibility.snapshot, rows)
+		td.keepSorted(t.Visibility.snapshot, table.RowForm(), rows)
 	}
 	return rows
 }

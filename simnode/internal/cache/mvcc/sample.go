@@ -14,14 +14,12 @@ func (t *Txn) Size(table *catalog.Table) int {
 	if td == nil {
 		return 0
 	}
-	td.mu.RLock()
-	defer td.mu.RUnlock()
-	return td.rows.Len() + td.packed
+	return td.size()
 }
 
 // Rows is Size with the rows that the transaction has written, as an estimate.
 func (t *Txn) Rows(table *catalog.Table) int {
-	if own := t.writes.tables[table.Place()]; own != nil {
+	if own := t.writes.of(table); own != nil {
 		return max(t.Size(table), own.len())
 	}
 	return t.Size(table)
@@ -31,7 +29,7 @@ func (t *Txn) Rows(table *catalog.Table) int {
 // gives the same rows. They must not be changed.
 func (t *Txn) Sample(table *catalog.Table, n int) []types.Row {
 	rows := make([]types.Row, 0, n)
-	if own := t.writes.tables[table.Place()]; own != nil && own.len() > t.Size(table) {
+	if own := t.writes.of(table); own != nil && own.len() > t.Size(table) {
 		for _, i := range positions(own.len(), n) {
 			if row := own.nth(i); row != nil {
 				rows = append(rows, row)

@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,11 +25,13 @@ import (
 // garbage collection takes out is older than every snapshot.
 type tableData struct {
 	database uint32
-	table    *catalog.Table
+	// layout is the first descriptor with the newest layout. It changes under mu, together with indexes.
+	layout atomic.Pointer[catalog.Table]
 	// descriptor is the table's row in the system table, nil for that table itself and while
 	// there is only a part of the transaction that makes it.
 	descriptor atomic.Pointer[rowEntry]
-	ready      bool // ready is set if the table's indexes can be computed; guarded by Store.applyMu
+	ready      bool           // ready is set if the table's indexes can be computed; guarded by Store.applyMu
+	added      []*storedIndex // added has the new indexes until the table is ready; guarded by Store.applyMu
 
 	// shared has the entries that the table has begun with. They are an Image's, and never change.
 	shared *btree.Map[txlog.Key, *rowEntry]
@@ -38,31 +41,47 @@ type tableData struct {
 	// blocks are those that are packed, by key. No key of rows lies within one.
 	blocks []*block
 	packed int // rows in them
-	// indexes holds the secondary indexes in the order of secondary(table); keys
-	// are the tuple followed by the row key.
-	indexes []*btree.Map[string, indexEntry]
+	// indexes holds the secondary indexes in the order of secondary(layout). Apply reads them without the mutex.
+	indexes []*storedIndex
+	// dropped has the indexes that only older snapshots know. They get no further entries, and lose none.
+	dropped []*storedIndex
 	// counts has the number of rows for each live snapshot. It is empty for the system table.
 	counts rowCounts[txlog.LSN]
 	// written is the last commit that has written a row.
 	written txlog.LSN
 	// sorted has the rows since written in the order of insertion, or is nil until they are read.
-	sorted []Found
-}
-
-// indexEntry leads from an index to a row. It stays while any version of the row has
-// the tuple, so a reader must compare with the tuple of the version that it sees.
-type indexEntry struct {
-	row  *rowEntry
-	size int // length of the tuple within the key
+	sorted     []Found
+	sortedForm catalog.RowForm
 }
 
 func newTableData(database uint32, table *catalog.Table, descriptor *rowEntry) *tableData {
-	td := &tableData{database: database, table: table}
+	td := &tableData{database: database}
+	td.layout.Store(table)
 	td.descriptor.Store(descriptor)
-	for range secondary(table) {
-		td.indexes = append(td.indexes, new(btree.Map[string, indexEntry]))
+	for _, ix := range secondary(table) {
+		td.indexes = append(td.indexes, &storedIndex{oid: ix.OID, table: td})
 	}
 	return td
+}
+
+// table returns a descriptor with the storage's newest layout.
+func (td *tableData) table() *catalog.Table { return td.layout.Load() }
+
+// index returns a committed index that any live snapshot knows, or nil.
+func (td *tableData) index(oid uint32) *storedIndex {
+	td.mu.RLock()
+	defer td.mu.RUnlock()
+	if ix := findIndex(td.indexes, oid); ix != nil {
+		return ix
+	}
+	return findIndex(td.dropped, oid)
+}
+
+// forget removes a dropped index that no snapshot knows any more.
+func (td *tableData) forget(gone *storedIndex) {
+	td.mu.Lock()
+	defer td.mu.Unlock()
+	td.dropped = slices.DeleteFunc(td.dropped, func(ix *storedIndex) bool { return ix == gone })
 }
 
 // secondary gives the indexes of a table other than its primary key.
@@ -75,8 +94,9 @@ func secondary(table *catalog.Table) []catalog.Index {
 
 // secondaryPosition gives an index's place in secondary(table), -1 for the primary.
 func secondaryPosition(table *catalog.Table, oid uint32) int {
-	for i, ix := range secondary(table) {
-		if ix.OID == oid {
+	list := secondary(table)
+	for i := range list {
+		if list[i].OID == oid {
 			return i
 		}
 	}
@@ -151,17 +171,20 @@ func (td *tableData) pushWith(key txlog.Key, v *version, in *intake) *rowEntry {
 		if tuple == "" {
 			continue
 		}
-		if older != nil && older.tuples != nil && older.tuples[i] == tuple {
-			v.tuples[i] = older.tuples[i] // the entry is there: most updates change no index
-			continue
+		ix := td.indexes[i]
+		if older != nil {
+			if before := ix.tupleLocked(older); before == tuple {
+				v.tuples[i] = before // the entry is there: most updates change no index
+				continue
+			}
 		}
 		if in != nil && in.keys != nil {
-			td.indexes[i].Load(in.keys[i], indexEntry{entry, len(tuple)})
+			ix.tree.Load(in.keys[i], indexEntry{entry, len(tuple)})
 			continue
 		}
-		for part := range entriesOf(td.table, i, tuple) {
+		for part := range entriesOf(td.table(), i, tuple) {
 			whole := part + string(key)
-			td.indexes[i].Load(whole, indexEntry{entry, len(part)})
+			ix.tree.Load(whole, indexEntry{entry, len(part)})
 			if len(part) == len(tuple) {
 				v.tuples[i] = whole[:len(part)] // one copy is enough
 			}
@@ -207,29 +230,36 @@ func (td *tableData) prune(entry *rowEntry, horizon txlog.LSN) {
 // unindex removes the index entries of a dropped version unless a version that
 // stays has the same tuple.
 func (td *tableData) unindex(entry *rowEntry, dropped *version) {
-	for i, tuple := range dropped.tuples {
-		for part := range entriesOf(td.table, i, tuple) {
+	for i, ix := range td.indexes {
+		for part := range entriesOf(td.table(), i, ix.tupleLocked(dropped)) {
 			used := false
 			for v := entry.newest.Load(); v != nil && !used; v = v.older.Load() {
-				used = hasEntry(td.table, i, v.tuples, part)
+				used = hasEntry(td.table(), i, ix.tupleLocked(v), part)
 			}
 			if used {
 				continue
 			}
 			// The row may be gone by now, and a new one have the same key and tuple.
 			key := part + string(entry.key)
-			if e, ok := td.indexes[i].Delete(key); ok && e.row != entry {
-				td.indexes[i].Set(key, e)
+			if e, ok := ix.tree.Delete(key); ok && e.row != entry {
+				ix.tree.Set(key, e)
 			}
 		}
+		delete(ix.earlier, dropped)
 	}
 }
 
-// empty reports whether the table has no version of any row.
-func (td *tableData) empty() bool {
+// size returns the number of rows that have any version.
+func (td *tableData) size() int {
 	td.mu.RLock()
 	defer td.mu.RUnlock()
-	return td.rows.Len()+td.packed == 0
+	return td.rows.Len() + td.packed
+}
+
+func (td *tableData) lastWritten() txlog.LSN {
+	td.mu.RLock()
+	defer td.mu.RUnlock()
+	return td.written
 }
 
 // noteCommit takes in that a commit, which is not published yet, has written rows and has changed their
@@ -257,20 +287,20 @@ func (td *tableData) countAt(snapshot txlog.LSN) int {
 }
 
 // sortedAt returns the rows of a snapshot in the order of insertion, or nil if they aren't kept.
-func (td *tableData) sortedAt(snapshot txlog.LSN) []Found {
+func (td *tableData) sortedAt(snapshot txlog.LSN, form catalog.RowForm) []Found {
 	td.mu.RLock()
 	defer td.mu.RUnlock()
-	if snapshot < td.written {
+	if snapshot < td.written || form != td.sortedForm {
 		return nil
 	}
 	return td.sorted
 }
 
 // keepSorted keeps the rows of a snapshot for sortedAt, unless they are outdated.
-func (td *tableData) keepSorted(snapshot txlog.LSN, rows []Found) {
+func (td *tableData) keepSorted(snapshot txlog.LSN, form catalog.RowForm, rows []Found) {
 	td.mu.Lock()
 	defer td.mu.Unlock()
 	if snapshot >= td.written {
-		td.sorted = rows
+		td.sorted, td.sortedForm = rows, form
 	}
 }

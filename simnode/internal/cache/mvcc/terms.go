@@ -24,9 +24,9 @@ func entriesOf(table *catalog.Table, position int, tuple string) iter.Seq[string
 	}
 }
 
-// hasEntry reports whether entry is among those of a row with these tuples.
-func hasEntry(table *catalog.Table, position int, tuples []string, entry string) bool {
-	return tuples != nil && (tuples[position] == entry || !secondary(table)[position].Sorted() && inverted.Has(tuples[position], entry))
+// hasEntry reports whether entry is among those of a tuple.
+func hasEntry(table *catalog.Table, position int, tuple, entry string) bool {
+	return tuple == entry || !secondary(table)[position].Sorted() && inverted.Has(tuple, entry)
 }
 
 // ScanTerms gives the keys of the rows of which any version has a term from one on and below another.
@@ -36,8 +36,8 @@ func (t *Txn) ScanTerms(table *catalog.Table, ix *catalog.Index, from, to string
 	position := secondaryPosition(table, ix.OID)
 	bounds := span[string]{from: from, to: to}
 	return func(yield func(txlog.Key) bool) {
-		committed := entryCursor(t.store.table(table.Place()), position, bounds)
-		for c, o := range merge(committed, ownEntryCursor(t.writes.table(table.Place()), position, bounds), false) {
+		committed := entryCursor(t.writes.committedIndex(table, position), bounds)
+		for c, o := range merge(committed, ownEntryCursor(t.writes.tableOf(table), position, bounds), false) {
 			if c != nil && !yield(c.value.row.key) || c == nil && !yield(o.value.row.key) {
 				return
 			}

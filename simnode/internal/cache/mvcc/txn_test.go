@@ -311,7 +311,7 @@ func TestStatementDoesNotSeeItsOwnWrites(t *testing.T) {
 	require.Equal(t, 2000, count)
 	td := f.store.table(f.table.OID)
 	require.Equal(t, 2000, td.rows.Len(), "collected rows leave the tree")
-	require.Equal(t, 2000, td.indexes[0].Len())
+	require.Equal(t, 2000, td.indexes[0].tree.Len())
 }
 
 func TestLongScansInBothDirections(t *testing.T) {

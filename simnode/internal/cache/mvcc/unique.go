@@ -129,27 +129,28 @@ func (uc *uniqueChecker) holderOfEntry(w *watch, table *catalog.Table, u uniqueK
 	if !uc.mayBeHeld(table, position, u) {
 		return nil
 	}
-	if own := uc.writes.tables[table.Place()]; own != nil {
+	if own := uc.writes.of(table); own != nil {
 		if uc.writes.unbuffer(w, own); w.err != nil {
 			return nil
 		}
 	}
 	prefix := index.Prefix([]byte(u.tuple))
 	bounds := span[string]{from: string(prefix.From), to: string(prefix.To), open: prefix.To == nil}
-	own := ownEntryCursor(uc.writes.table(table.Place()), position, bounds)
+	own := ownEntryCursor(uc.writes.tableOf(table), position, bounds)
 	for o := own.next(); o != nil; o = own.next() {
 		state := o.value.row.latest()
 		if state.row != nil && state.tuples[position] == u.tuple && o.value.row.key != except {
 			return uc.ownHolder(table, u, o.value.row)
 		}
 	}
-	committed := entryCursor(uc.vis.store.table(table.Place()), position, bounds)
+	ix := uc.writes.committedIndex(table, position)
+	committed := entryCursor(ix, bounds)
 	for c := committed.next(); c != nil; c = committed.next() {
 		key := c.value.row.key
-		if key == except || uc.writes.row(table.Place(), key) != nil {
+		if key == except || uc.writes.rowOf(table, key) != nil {
 			continue
 		}
-		if v := c.value.row.at(at); v != nil && v.tuples[position] == u.tuple {
+		if v := c.value.row.at(at); v != nil && ix.tupleOf(v) == u.tuple {
 			return uc.committedHolder(table, u, c.value.row, v)
 		}
 	}
@@ -159,25 +160,25 @@ func (uc *uniqueChecker) holderOfEntry(w *watch, table *catalog.Table, u uniqueK
 // mayBeHeld is false for most free keys of a secondary index. It leaves inserted rows in their
 // buffer, since they have touched their unique keys.
 func (uc *uniqueChecker) mayBeHeld(table *catalog.Table, position int, u uniqueKey) bool {
-	if own := uc.writes.tables[table.Place()]; own != nil {
+	if own := uc.writes.of(table); own != nil {
 		if _, touched := uc.writes.touched.Get(u.key); touched || own.buffer != nil && own.buffer.changes || hasPrefix(own.indexes[position], u.tuple) {
 			return true
 		}
 	}
-	td := uc.vis.store.table(table.Place())
-	if td == nil {
+	ix := uc.writes.committedIndex(table, position)
+	if ix == nil {
 		return false
 	}
-	td.mu.RLock()
-	defer td.mu.RUnlock()
-	return hasPrefix(td.indexes[position], u.tuple)
+	ix.table.mu.RLock()
+	defer ix.table.mu.RUnlock()
+	return hasPrefix(&ix.tree, u.tuple)
 }
 
 func (uc *uniqueChecker) holderOfRow(w *watch, table *catalog.Table, u uniqueKey, at txlog.LSN, except txlog.Key) *UniqueViolation {
 	if u.key == except {
 		return nil
 	}
-	if r := uc.writes.seekRow(w, table.Place(), u.key); r != nil {
+	if r := uc.writes.seekRow(w, uc.writes.of(table), u.key); r != nil {
 		if r.latest().row == nil {
 			return nil
 		}

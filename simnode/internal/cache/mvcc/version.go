@@ -2,6 +2,8 @@ package mvcc
 
 import (
 	"encoding/binary"
+	"errors"
+	"math"
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
@@ -15,11 +17,18 @@ type version struct {
 	lsn     txlog.LSN // unless part is set; see since
 	part    *part     // whose commit decides when it begins
 	encoded []byte    // the row as the log has it; nil: the row is deleted
-	decoded atomic.Pointer[types.Row]
-	tuples  []string          // per secondary index, the row's tuple
+	decoded atomic.Pointer[decodedRow]
+	indexed *catalog.Table    // the storage's layout when the version was applied; may be nil without tuples
+	tuples  []string          // per secondary index of indexed, the row's tuple
 	rel     *catalog.Relation // system table only: the decoded descriptor
 	movedTo *txlog.Key        // as txlog.Write.MovedTo; nil for most
 	older   atomic.Pointer[version]
+}
+
+// decodedRow is a version's values for the descriptors with one form.
+type decodedRow struct {
+	row  types.Row
+	form catalog.RowForm
 }
 
 func (v *version) deleted() bool { return v.encoded == nil }
@@ -27,12 +36,27 @@ func (v *version) deleted() bool { return v.encoded == nil }
 // row gives the values of a row that isn't deleted. Those of a large transaction are decoded
 // when they are first read: most are never read on most nodes.
 func (v *version) row(table *catalog.Table) types.Row {
-	if row := v.decoded.Load(); row != nil {
-		return *row
+	for form := table.RowForm(); ; {
+		kept := v.decoded.Load()
+		if kept != nil && kept.form == form {
+			return kept.row
+		}
+		// All readers get one slice, by which WrittenAt knows v.
+		if made := (&decodedRow{decodeRow(table, v.encoded), form}); v.decoded.CompareAndSwap(kept, made) {
+			return made.row
+		}
 	}
-	row := decodeRow(table, v.encoded)
-	v.decoded.CompareAndSwap(nil, &row) // all readers get one slice, by which WrittenAt knows v
-	return *v.decoded.Load()
+}
+
+// tupleIn returns the version's tuple in an index. ok is false if it was applied without that index.
+func (v *version) tupleIn(index uint32) (tuple string, ok bool) {
+	if v.tuples == nil {
+		return "", false
+	}
+	if position := secondaryPosition(v.indexed, index); position >= 0 {
+		return v.tuples[position], true
+	}
+	return "", false
 }
 
 func (v *version) found(table *catalog.Table, key txlog.Key) Found {
@@ -54,9 +78,10 @@ func (v *version) growth() (rows int) {
 	return rows
 }
 
-// appendRow appends the log's form of a row: its ordinal as a varint, and then its values.
+// appendRow appends the log's form of a row: its ordinal and its number of slots as varints, and then its values.
 func appendRow(buf []byte, table *catalog.Table, row types.Row, ordinal Ordinal) []byte {
-	return types.AppendRow(binary.AppendUvarint(buf, uint64(ordinal)), row, table.ColumnTypes())
+	buf = binary.AppendUvarint(buf, uint64(ordinal))
+	return table.AppendRow(binary.AppendUvarint(buf, uint64(len(table.SlotTypes()))), row)
 }
 
 func ordinalOf(encoded []byte) Ordinal {
@@ -64,16 +89,21 @@ func ordinalOf(encoded []byte) Ordinal {
 	return Ordinal(ordinal)
 }
 
-func valuesOf(encoded []byte) []byte {
-	if _, size := binary.Uvarint(encoded); size > 0 {
-		return encoded[size:]
+// decodeInto is catalog.Table.DecodeRow for the log's form of a row.
+func decodeInto(row types.Row, table *catalog.Table, encoded []byte, wanted []bool) error {
+	_, size := binary.Uvarint(encoded)
+	encoded = encoded[max(size, 0):]
+	width, size := binary.Uvarint(encoded)
+	if size <= 0 || width > math.MaxUint16 {
+		return errors.New("the encoded row ends early, or its number of slots is damaged")
 	}
-	return nil
+	return table.DecodeRow(row, encoded[size:], int(width), wanted)
 }
 
 func decodeRow(table *catalog.Table, encoded []byte) types.Row {
-	row, err := types.DecodeRow(valuesOf(encoded), table.ColumnTypes())
-	if err != nil {
+	row := make(types.Row, len(table.Columns))
+	// An uncommitted layout may meet a row of its rival just before Txn.checkLayouts ends the transaction.
+	if err := decodeInto(row, table, encoded, nil); err != nil && table.Layout == nil {
 		panic(err) // Txn.put takes no such row
 	}
 	return row
@@ -104,6 +134,18 @@ func (r *rowEntry) at(snapshot txlog.LSN) *version {
 		}
 	}
 	return nil
+}
+
+// has reports whether a version is in the row's chain. r may be nil.
+func (r *rowEntry) has(wanted *version) bool {
+	if r == nil {
+		return false
+	}
+	v := r.newest.Load()
+	for v != nil && v != wanted {
+		v = v.older.Load()
+	}
+	return v != nil
 }
 
 // firstEnd gives the oldest version after one LSN and up to another by which the row got a

@@ -90,16 +90,22 @@ func (t *Txn) insert(
 // search for duplicates, because a row that ON CONFLICT skips gets no entries. An optimistic
 // transaction has the limits of its WriteCheck instead.
 func (t *Txn) checkEntrySizes(table *catalog.Table, row types.Row) error {
+	for i := range table.Indexes {
+		if err := t.checkEntrySize(table, &table.Indexes[i], row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *Txn) checkEntrySize(table *catalog.Table, ix *catalog.Index, row types.Row) error {
 	if t.optimistic != nil || table.OID == catalog.RelationsOID {
 		return nil
 	}
-	for i := range table.Indexes {
-		ix := &table.Indexes[i]
-		err := index.CheckSize(table, ix, row)
-		// After CREATE INDEX ON ONLY, the row's partition may lack the index.
-		if err != nil && (ix.Part != 0 || table.IndexIsComplete(t, ix.OID)) {
-			return err
-		}
+	err := index.CheckSize(table, ix, row)
+	// After CREATE INDEX ON ONLY, the row's partition may lack the index.
+	if err != nil && (ix.Part != 0 || table.IndexIsComplete(t, ix.OID)) {
+		return err
 	}
 	return nil
 }
@@ -123,7 +129,7 @@ func (t *Txn) claim(ctx context.Context, table *catalog.Table, u uniqueKey, exce
 		return 0, err
 	}
 	if v != nil {
-		if t.reads.serializable() && !v.Visible && t.writes.row(table.Place(), v.Key) == nil {
+		if t.reads.serializable() && !v.Visible && t.writes.rowOf(table, v.Key) == nil {
 			err := t.errSerialize(u.key, 0) // the snapshot doesn't show that holder
 			if t.reads.hasRead(table) {
 				err.Message = sqlerr.Dependencies().Message
@@ -294,7 +300,7 @@ func (t *Txn) put(table *catalog.Table, key txlog.Key, base txlog.LSN, state own
 // beside the row's values.
 func (t *Txn) RowOverhead(table *catalog.Table) int64 {
 	const buffered, inTrees, perIndex = 64, 300, 100
-	if own := t.writes.tables[table.Place()]; own != nil && own.buffer != nil {
+	if own := t.writes.of(table); own != nil && own.buffer != nil {
 		return buffered
 	}
 	return inTrees + perIndex*int64(len(table.Indexes))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/stack"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
@@ -25,6 +26,7 @@ type writeSet struct {
 	puts    stack.Of[putStep]
 	touched touchedKeys
 	undo    stack.Of[touchStep]
+	layouts []layoutChange
 }
 
 // putStep is the step that gave a row its newest state.
@@ -68,23 +70,40 @@ func (ws *writeSet) hasWrites() bool {
 	return !ws.touched.OnlyShared()
 }
 
-// table gives the transaction's writes to a table, nil without any. All are in its trees.
-func (ws *writeSet) table(oid uint32) *ownTable {
-	own := ws.tables[oid]
+// of returns the transaction's writes to a table, nil without any. Those for another layout don't count: a cursor
+// may be older than the layout, and after a fault another transaction may have changed it.
+func (ws *writeSet) of(table *catalog.Table) *ownTable {
+	if own := ws.tables[table.Place()]; own != nil && own.table.LayoutID() == table.LayoutID() {
+		return own
+	}
+	return nil
+}
+
+// table gives the transaction's writes to a storage, nil without any. All are in its trees.
+func (ws *writeSet) table(place uint32) *ownTable { return ws.unbuffered(ws.tables[place]) }
+
+// tableOf is table for the writes that of returns.
+func (ws *writeSet) tableOf(table *catalog.Table) *ownTable { return ws.unbuffered(ws.of(table)) }
+
+func (ws *writeSet) unbuffered(own *ownTable) *ownTable {
 	if own != nil {
 		ws.unbuffer(nil, own)
 	}
 	return own
 }
 
-// row gives the transaction's states of one row, nil without any.
-func (ws *writeSet) row(oid uint32, key txlog.Key) *ownRow {
-	return ws.seekRow(nil, oid, key)
+// row gives the transaction's states of one row of a storage, nil without any.
+func (ws *writeSet) row(place uint32, key txlog.Key) *ownRow {
+	return ws.seekRow(nil, ws.tables[place], key)
 }
 
-// seekRow is row for a row that may be the first one needed of a load.
-func (ws *writeSet) seekRow(w *watch, oid uint32, key txlog.Key) *ownRow {
-	own := ws.tables[oid]
+// rowOf is row for the writes that of returns.
+func (ws *writeSet) rowOf(table *catalog.Table, key txlog.Key) *ownRow {
+	return ws.seekRow(nil, ws.of(table), key)
+}
+
+// seekRow is row for a row that may be the first one needed of a load. own may be nil.
+func (ws *writeSet) seekRow(w *watch, own *ownTable, key txlog.Key) *ownRow {
 	if own == nil {
 		return nil
 	}
@@ -97,7 +116,7 @@ func (ws *writeSet) seekRow(w *watch, oid uint32, key txlog.Key) *ownRow {
 // lockedRow gives the state of a row that the transaction has locked: its own newest
 // one, or the committed one at the base of the lock.
 func (ws *writeSet) lockedRow(table *catalog.Table, key txlog.Key) (Found, error) {
-	if r := ws.row(table.Place(), key); r != nil {
+	if r := ws.rowOf(table, key); r != nil {
 		if state := r.latest(); state.row != nil {
 			return state.found(key), nil
 		}
@@ -114,7 +133,7 @@ func (ws *writeSet) lockedRow(table *catalog.Table, key txlog.Key) (Found, error
 }
 
 func (ws *writeSet) visibleEntry(
-	table *catalog.Table, position int, c *item[string, indexEntry], o *item[string, ownIndexEntry],
+	table *catalog.Table, position int, ix *storedIndex, c *item[string, indexEntry], o *item[string, ownIndexEntry],
 ) Found {
 	var tuple string
 	var key txlog.Key
@@ -123,7 +142,7 @@ func (ws *writeSet) visibleEntry(
 	} else {
 		tuple, key = o.key[:o.value.size], o.value.row.key
 	}
-	if r := ws.row(table.Place(), key); r != nil {
+	if r := ws.rowOf(table, key); r != nil {
 		if state := r.before(ws.vis.command); state != nil {
 			if state.row == nil || state.tuples[position] != tuple {
 				return Found{}
@@ -135,7 +154,7 @@ func (ws *writeSet) visibleEntry(
 		return Found{}
 	}
 	v := c.value.row.at(ws.vis.snapshot)
-	if v == nil || v.tuples[position] != tuple {
+	if v == nil || ix.tupleOf(v) != tuple {
 		return Found{}
 	}
 	return v.found(table, key)
@@ -143,7 +162,7 @@ func (ws *writeSet) visibleEntry(
 
 // putBuffered adds a row to the table's buffer. It returns false if the row belongs in the trees.
 func (ws *writeSet) putBuffered(table *catalog.Table, key txlog.Key, base txlog.LSN, state ownState) bool {
-	if own := ws.tables[table.Place()]; own != nil && own.buffer != nil && state.movedTo == nil &&
+	if own := ws.of(table); own != nil && own.buffer != nil && state.movedTo == nil &&
 		!own.buffer.mayHave(nil, key) && own.rows.Len() > 0 && lookUp(&own.rows, key) == nil {
 		own.buffer.add(table, key, state, buffered{command: ws.vis.command, put: int32(ws.puts.Len()), base: base})
 		own.growth.add(ws.vis.lastCommand, int(state.growth))
@@ -160,8 +179,11 @@ func (ws *writeSet) putInTrees(table *catalog.Table, key txlog.Key, base txlog.L
 		return err
 	}
 	setDescriptorTerms(tuples, state.rel)
-	own := ws.tables[table.Place()]
+	own := ws.of(table)
 	if own == nil {
+		if outdated := ws.tables[table.Place()]; outdated != nil && outdated.len() > 0 {
+			return sqlerr.Conflict() // after a fault, another transaction has changed the layout
+		}
 		own = &ownTable{database: ws.vis.database, table: table}
 		for range secondary(table) {
 			own.indexes = append(own.indexes, new(btree.Map[string, ownIndexEntry]))
@@ -172,7 +194,7 @@ func (ws *writeSet) putInTrees(table *catalog.Table, key txlog.Key, base txlog.L
 		ws.tables[table.Place()] = own
 	}
 	state.command, state.tuples = ws.vis.command, tuples
-	ws.puts.Push(putStep{own, own.push(ws.row(table.Place(), key), key, base, state)})
+	ws.puts.Push(putStep{own, own.push(ws.rowOf(table, key), key, base, state)})
 	own.growth.add(ws.vis.lastCommand, int(state.growth))
 	if own.unread++; own.unread == ws.vis.store.many && buffers(table) {
 		own.buffer = new(buffer)

@@ -58,6 +58,7 @@ func (t *Table) Clustered() *Index {
 // that comes out of a lookup is sealed already.
 func (t *Table) Seal() *Table {
 	t.columnTypes = typesOf(t.Columns)
+	t.sealLayout()
 	if t.derived = nil; t.computes() || t.HasRules() {
 		t.derived = &derived{computes: t.computes()}
 	}

@@ -155,9 +155,17 @@ func DecodeRow(b []byte, oids []OID) (Row, error) {
 // DecodeColumns is DecodeRow into a row of the right length. Columns that aren't wanted may be
 // left NULL; nil wants all.
 func DecodeColumns(row Row, b []byte, oids []OID, wanted []bool) (Row, error) {
-	size := (len(oids) + 7) / 8
+	if err := DecodeLeading(row, b, len(oids), oids, wanted); err != nil {
+		return nil, err
+	}
+	return row, nil
+}
+
+// DecodeLeading is DecodeColumns for the first len(oids) values of a row that has width values.
+func DecodeLeading(row Row, b []byte, width int, oids []OID, wanted []bool) error {
+	size := (width + 7) / 8
 	if len(b) < size {
-		return nil, errShortRow
+		return errShortRow
 	}
 	nulls, rest := b[:size], b[size:]
 	clear(row)
@@ -175,18 +183,18 @@ func DecodeColumns(row Row, b []byte, oids []OID, wanted []bool) (Row, error) {
 		if !hasRowForm(oid) {
 			r := taggedReader{rest: rest}
 			if row[i], rest, err = r.value(), r.rest, r.err; err != nil {
-				return nil, err
+				return err
 			}
 			continue
 		}
 		if row[i], rest, err = readValue(rest, oid); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	if len(rest) > 0 {
-		return nil, fmt.Errorf("types: %d bytes left after a row of %d columns", len(rest), len(oids))
+	if len(rest) > 0 && width == len(oids) {
+		return fmt.Errorf("types: %d bytes left after a row of %d columns", len(rest), len(oids))
 	}
-	return row, nil
+	return nil
 }
 
 // valueSize gives the length of the value that b begins with. It is not positive if the value has

@@ -147,7 +147,7 @@ func (s *stream) Locate(name string, t *catalog.Table, keys []txlog.Key) (txlog.
 	if err != nil || keys == nil {
 		return "", err
 	}
-	if slices.ContainsFunc(s.program.tables, func(read *catalog.Table) bool { return read.OID == t.OID && read.Place() != t.Place() }) {
+	if slices.ContainsFunc(s.program.tables, func(read *catalog.Table) bool { return read.OID == t.OID && read.LayoutID() != t.LayoutID() }) {
 		return "", sqlerr.New("40001", "could not serialize access: table \"%s\" was altered after cursor \"%s\" was opened", t.Name, name)
 	}
 	return s.run.Tx.Follow(s.view, t, keys[rel], s.program.traits.Locks), nil
@@ -180,7 +180,7 @@ func (e *Env) Redefine(tx *mvcc.Txn, node ast.Definition, command func() error) 
 	}
 	for _, t := range read {
 		rel, ok := tx.RelationByOID(t.OID)
-		if !ok || rel.Table.Place() != t.Place() || len(rel.Table.Columns) != len(t.Columns) {
+		if !ok || rel.Table.LayoutID() != t.LayoutID() || len(rel.Table.Columns) != len(t.Columns) {
 			return errRead(tag, t)
 		}
 	}

@@ -45,10 +45,10 @@ func (d *draft) formOfColumns() (*form, error) {
 	return f, nil
 }
 
-// addNotNull requires a value in a column, unless the command has dropped it.
+// addNotNull requires a value in a column, unless the command has dropped or filled it.
 func (f *form) addNotNull(name string) (err error) {
 	i, ok := f.Column(name)
-	if !ok {
+	if !ok || f.isFilled(name) {
 		return nil
 	}
 	value := func(row types.Row) (types.Datum, error) { return row[i], nil }

@@ -14,7 +14,7 @@ import (
 
 // If it can, PostgreSQL keeps the default of an added column in its catalog and leaves the rows alone, until
 // the next rewrite of the table. Migration tools read pg_attribute.atthasmissing to learn whether a change is
-// fast. The simulator always writes the rows, so it only works out what PostgreSQL would do.
+// fast. The simulator writes the rows in some more cases (see keepsRows), so it works out what PostgreSQL would do.
 
 // planRewrite sets draft.rewritten, fill.missing, fill.value and the draft's Column.HasMissing.
 func (d *draft) planRewrite() error {

@@ -238,6 +238,5 @@ func (c *Command) Count(t *catalog.Table) (n int, err error) {
 		return n, err
 	}
 	c.Tx.NextCommand()
-	err = c.Tx.Each(c.Ctx, t, func(txlog.Key, types.Row) error { n++; return nil })
-	return n, err
+	return c.Tx.Count(t), nil
 }
