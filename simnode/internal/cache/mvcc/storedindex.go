@@ -1,6 +1,8 @@
 package mvcc
 
 import (
+	"cmp"
+	"encoding/binary"
 	"slices"
 	"strings"
 	"sync"
@@ -78,16 +80,35 @@ func (ix *storedIndex) complete() *storedIndex {
 
 // pendingEntry is an entry that a build has computed.
 type pendingEntry struct {
+	// high and low are the first bytes of key. They decide most comparisons without a miss of the processor's cache.
+	high, low uint64
+
 	key     string // in the tree
 	tuple   string
 	row     *rowEntry
 	version *version
 }
 
-// build gives the earlier versions their entries. Records are applied meanwhile.
+func newPendingEntry(key, tuple string, row *rowEntry, v *version) pendingEntry {
+	var first [16]byte
+	copy(first[:], key)
+	return pendingEntry{binary.BigEndian.Uint64(first[:]), binary.BigEndian.Uint64(first[8:]), key, tuple, row, v}
+}
+
+func comparePending(a, b pendingEntry) int {
+	switch {
+	case a.high != b.high:
+		return cmp.Compare(a.high, b.high)
+	case a.low != b.low:
+		return cmp.Compare(a.low, b.low)
+	}
+	return strings.Compare(a.key, b.key)
+}
+
+// build gives the earlier versions their entries. Records are applied meanwhile. A cancel request doesn't end it.
 func (ix *storedIndex) build() {
 	pending := ix.computeEntries()
-	slices.SortFunc(pending, func(a, b pendingEntry) int { return strings.Compare(a.key, b.key) })
+	slices.SortFunc(pending, comparePending)
 	earlier := make(map[*version]string, len(pending))
 	ix.table.mu.Lock()
 	ix.earlier = earlier
@@ -114,11 +135,11 @@ func (ix *storedIndex) computeEntries() []pendingEntry {
 			}
 			tuple := indexed.tuples[0]
 			if in.keys != nil {
-				pending = append(pending, pendingEntry{in.keys[0], tuple, row.value, v})
+				pending = append(pending, newPendingEntry(in.keys[0], tuple, row.value, v))
 				continue
 			}
 			for part := range entriesOf(ix.source, 0, tuple) {
-				pending = append(pending, pendingEntry{part + string(row.key), tuple, row.value, v})
+				pending = append(pending, newPendingEntry(part+string(row.key), tuple, row.value, v))
 			}
 		}
 	}
