@@ -149,9 +149,10 @@ create table keyed as table wide; alter table keyed add primary key (n)
 -- Differs: ctid is a hash of a primary key, so its order isn't that of insertion.
 select array_agg(n order by ctid) from keyed
 
-create table versions as select xmin as x from keyed where n = 1; create index on keyed (n)
+create table versions as select xmin as x from keyed where n = 1; alter table keyed drop constraint keyed_pkey, add primary key (n)
 
--- Differs: CREATE INDEX and most forms of ALTER TABLE write the rows anew, which changes xmin.
+-- Differs: a new primary key writes the rows anew, which changes xmin. So does a new column or index of a
+-- partitioned table, or of one that the transaction has written to.
 select count(*) from keyed, versions where keyed.xmin = x
 
 insert into keyed values (1) on conflict (n) do update set n = 1
