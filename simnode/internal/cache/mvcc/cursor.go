@@ -140,7 +140,11 @@ func entryCursor(ix *storedIndex, s span[string]) *cursor[string, indexEntry] {
 		c.fill = func(dst []item[string, indexEntry], last *string) []item[string, indexEntry] {
 			ix.table.mu.RLock()
 			defer ix.table.mu.RUnlock()
-			return collectSpan(&ix.tree, s, last, dst)
+			dst = collectSpan(&ix.tree, s, last, dst)
+			for i := 0; ix.table.successors != nil && i < len(dst); i++ {
+				dst[i].value.row = ix.table.successor(dst[i].value.row)
+			}
+			return dst
 		}
 	}
 	return c

@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"sync"
@@ -121,13 +122,16 @@ func (im *Image) NewStore() *Store {
 	s.order.last.Store(from.order.last.Load())
 	system := from.table(catalog.RelationsOID).fork()
 	s.setTable(catalog.RelationsOID, system)
-	for _, original := range from.tables.all() {
+	tables := from.tables.all()
+	system.successors = make(map[*rowEntry]*rowEntry, len(tables))
+	for _, original := range tables {
 		descriptor := original.descriptor.Load()
 		if descriptor == nil {
 			continue // the system table
 		}
 		// The store keeps the entry of a table's descriptor, so that must be its own at once.
-		td, entry := original.fork(), system.adopt(descriptor)
+		td, entry := original.fork(), system.replace(descriptor)
+		system.successors[descriptor] = entry
 		if td.table().HasRules() || td.table().Computed() != nil {
 			entry.newest.Store(resealed(entry.newest.Load()))
 			td.layout.Store(entry.newest.Load().rel.Table)
@@ -171,13 +175,22 @@ func forkTree[K ~string, V any](tree *btree.Map[K, V]) *btree.Map[K, V] {
 	return header.Copy()
 }
 
-// adopt puts an entry of the table's own in the place of a shared one, in all trees. A reader that
-// still has the shared entry misses only versions that were not applied when it looked the row up.
-// The caller holds the mutex, or has the only reference to the table.
-func (td *tableData) adopt(shared *rowEntry) *rowEntry {
-	entry, v := &rowEntry{key: shared.key}, shared.newest.Load()
-	entry.newest.Store(v)
+// replace puts an entry of the table's own in the place of a shared one among the rows, and returns it.
+func (td *tableData) replace(shared *rowEntry) *rowEntry {
+	entry := &rowEntry{key: shared.key}
+	entry.newest.Store(shared.newest.Load())
 	td.rows.Set(entry.key, entry)
+	return entry
+}
+
+// successor returns the entry that an index means by one of its own. See tableData.successors.
+func (td *tableData) successor(entry *rowEntry) *rowEntry { return cmp.Or(td.successors[entry], entry) }
+
+// adopt is replace in all trees. A reader that
+// still has the shared entry misses only versions that were not applied when it looked the row up.
+// The caller holds the mutex.
+func (td *tableData) adopt(shared *rowEntry) *rowEntry {
+	entry, v := td.replace(shared), shared.newest.Load()
 	for i, ix := range td.indexes {
 		for part := range entriesOf(td.table(), i, ix.tupleLocked(v)) {
 			ix.tree.Set(part+string(entry.key), indexEntry{entry, len(part)})

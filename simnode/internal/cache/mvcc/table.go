@@ -35,6 +35,9 @@ type tableData struct {
 
 	// shared has the entries that the table has begun with. They are an Image's, and never change.
 	shared *btree.Map[txlog.Key, *rowEntry]
+	// successors has the table's own entries for shared ones that its indexes still lead to. Only the system
+	// table has any: adopting each table's descriptor would copy most of its indexes. The map never changes.
+	successors map[*rowEntry]*rowEntry
 
 	mu   sync.RWMutex
 	rows btree.Map[txlog.Key, *rowEntry]
@@ -241,7 +244,7 @@ func (td *tableData) unindex(entry *rowEntry, dropped *version) {
 			}
 			// The row may be gone by now, and a new one have the same key and tuple.
 			key := part + string(entry.key)
-			if e, ok := ix.tree.Delete(key); ok && e.row != entry {
+			if e, ok := ix.tree.Delete(key); ok && td.successor(e.row) != entry {
 				ix.tree.Set(key, e)
 			}
 		}
