@@ -276,16 +276,21 @@ func Unknown() Profile {
 // All returns every profile that a DSN can name, in the order of the
 // documentation.
 func All() []Profile {
-	return []Profile{
-		postgres(), aurora(), simnode(), cockroachdb(), yugabyte(), dsql(), citus(), multimaster(),
-		pgd(), spock(), pglogical(), pgactive(), synchronous(),
+	all := make([]Profile, len(constructors))
+	for i, construct := range constructors {
+		all[i] = construct()
 	}
+	return all
+}
+
+var constructors = []func() Profile{
+	postgres, aurora, simnode, cockroachdb, yugabyte, dsql, citus, multimaster, pgd, spock, pglogical, pgactive, synchronous,
 }
 
 // ByName returns the profile with a name, and whether there is one.
 func ByName(name string) (Profile, bool) {
-	for _, p := range All() {
-		if p.Name == name {
+	for _, construct := range constructors { // the usual ones come first, and the others cost more
+		if p := construct(); p.Name == name {
 			return p, true
 		}
 	}

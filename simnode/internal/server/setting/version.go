@@ -4,6 +4,7 @@ import (
 	_ "embed" // for the settings
 	"fmt"
 	"strings"
+	"sync"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 )
@@ -22,14 +23,19 @@ var (
 type difference struct {
 	version  pgdata.Version
 	table    string
+	added    func() []Definition // reads table once for the process
 	removed  []string
 	reported []string // newly, by ParameterStatus
 }
 
+func newDifference(version pgdata.Version, table string, removed, reported []string) difference {
+	return difference{version, table, sync.OnceValue(func() []Definition { return standard(table) }), removed, reported}
+}
+
 var differences = []difference{
-	{pgdata.V16, settingsOf16, []string{"force_parallel_mode", "lc_collate", "lc_ctype", "promote_trigger_file", "vacuum_defer_cleanup_age"}, nil},
-	{pgdata.V17, settingsOf17, []string{"db_user_namespace", "old_snapshot_threshold", "trace_recovery_messages"}, nil},
-	{pgdata.V18, settingsOf18, []string{"ssl_ecdh_curve"}, []string{KeySearchPath}},
+	newDifference(pgdata.V16, settingsOf16, []string{"force_parallel_mode", "lc_collate", "lc_ctype", "promote_trigger_file", "vacuum_defer_cleanup_age"}, nil),
+	newDifference(pgdata.V17, settingsOf17, []string{"db_user_namespace", "old_snapshot_threshold", "trace_recovery_messages"}, nil),
+	newDifference(pgdata.V18, settingsOf18, []string{"ssl_ecdh_curve"}, []string{KeySearchPath}),
 }
 
 // WithServerVersion gives c the settings of a version of PostgreSQL and returns c.
@@ -50,7 +56,7 @@ func (c Catalogue) WithServerVersion(v pgdata.Version) Catalogue {
 }
 
 func (d difference) applyTo(c Catalogue) {
-	for _, def := range standard(d.table) {
+	for _, def := range d.added() {
 		if def.Name == "event_triggers" {
 			def.Description = "If off, no event trigger fires."
 		}
