@@ -21,7 +21,7 @@ import (
 // the writes of another.
 type Image struct {
 	rows         *mvcc.Image
-	sequences    sequence.Counters
+	sequences    sequence.Saved
 	transactions uint64 // how many have had a number
 	generation   uint64
 	roles        map[string]string // Config.Roles
@@ -56,7 +56,7 @@ func (s *Sim) Image(ctx context.Context) (*Image, error) {
 		transactions: s.ledger.Given(), generation: s.generation + 1, roles: maps.Clone(s.cfg.Roles),
 		dsql: s.cfg.DSQL, version: s.cfg.ServerVersion, database: s.cfg.Database, engine: s.engine,
 	}
-	s.sequences.CopyTo(&im.sequences)
+	im.sequences = s.sequences.Save()
 	if im.rows, err = mvcc.NewImage(base, define.Computed); err != nil {
 		return nil, fmt.Errorf("simnode: Image: %w", err)
 	}
@@ -76,7 +76,7 @@ func (im *Image) restore(s *Sim) {
 	if im == nil {
 		return
 	}
-	im.sequences.CopyTo(&s.sequences)
+	s.sequences.Restore(im.sequences)
 	s.ledger.Continue(im.transactions)
 	s.engine, s.generation = im.engine, im.generation
 }

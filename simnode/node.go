@@ -300,7 +300,7 @@ func (n *Node) launch() (*process, error) {
 	p := &process{node: core, cancel: cancel, gone: make(chan struct{})}
 	cfg := session.Config{
 		Node: core, Engine: n.sim.engine, Roles: n.sim.roles, Version: version, ServerVersion: pgdata.Version(n.sim.cfg.ServerVersion),
-		Seam: &n.sim.seam, Seed: n.sim.cfg.Seed, Random: n.sim.random, Now: n.sim.sqlTime,
+		Seam: &n.sim.seam, Seed: n.sim.cfg.Seed, Random: n.sim.random, Now: n.sim.sqlTime, ClockUse: &n.sim.clockUse,
 		Ledger:    &n.sim.ledger,
 		Occupancy: &n.sim.occupancy,
 		LogEnd:    func() uint64 { return uint64(n.sim.volume.VDL()) },

@@ -45,6 +45,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
 	"github.com/anywriter/anywriter/simnode/internal/server/wire"
 	"github.com/anywriter/anywriter/simnode/internal/storage/service"
+	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
 	"github.com/anywriter/anywriter/simnode/internal/world/clock"
 	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
@@ -92,6 +93,7 @@ type Sim struct {
 	generation uint64         // how many images lie between an empty cluster and this one
 	random     *mathrand.Rand // see newRandom
 
+	clockUse    datetime.ClockUse
 	clockOffset atomic.Int64 // the sum of all AdvanceClock calls, in nanoseconds
 	tokenDelay  atomic.Int64 // the part of clockOffset that doesn't age DSQL's tokens
 

@@ -55,6 +55,9 @@ func (testAPI) WatchMigrations(s *Sim, w *migrationwatch.Watch) {
 // error an exception handler catches. log may be nil.
 func (testAPI) LogMissingFeatures(s *Sim, log *missingfeature.Log) { s.missing.Store(log) }
 
+// HasReadClock reports whether a result of SQL has depended on the present time. The views of sessions don't count.
+func (testAPI) HasReadClock(s *Sim) bool { return s.clockUse.Used() }
+
 // TryCommit commits an empty transaction through a node's quorum and the storage. No hook and no fault of statements
 // sees it.
 func (testAPI) TryCommit(ctx context.Context, n *Node) error {

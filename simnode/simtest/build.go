@@ -31,6 +31,15 @@ type target struct {
 	database    string // simnode.Config.Database
 }
 
+// migrate runs a migration on a template of the target's server, or for an image.
+func (where target) migrate(ctx context.Context, migrate migrateFunc) (result built, err error) {
+	if where.server == nil {
+		return buildImage(ctx, where, migrate)
+	}
+	result.template, err = where.server.buildTemplate(ctx, migrate)
+	return result, err
+}
+
 // built is a schema that is ready to be copied. The zero value is an empty database.
 type built struct {
 	// image is set for the simulated storage, and template, the name of a database, for a server.
@@ -38,6 +47,8 @@ type built struct {
 	template string
 	// clockEnd is later than every time that the build has read. It is zero outside of virtual time.
 	clockEnd time.Time
+	// readClock is set if a result of the build's SQL has depended on the time.
+	readClock bool
 	// missing has the features that the simulator lacks, and whose errors a handler has caught during the build.
 	missing []string
 	// warnings has what the build has found beyond Schema.summary. It names the missing features.
@@ -82,20 +93,35 @@ type builder struct {
 	// Either migrate or plan is set.
 	migrate migrateFunc
 	plan    *migration.Plan
-	builds  onceMap[target, built]
+	// cache may keep the images of plan. It is nil for migrate, whose inputs are unknown.
+	cache  *imageCache
+	builds onceMap[target, built]
 }
 
 // build builds the schema for a target.
 func (b *builder) build(where target) (built, error) {
-	if b.plan == nil {
-		result, err := buildOutside(where, b.migrate)
-		for _, feature := range result.missing {
-			result.warnings = append(result.warnings, missingfeature.Warning(feature))
-		}
-		return result, err
+	if b.plan == nil && b.migrate == nil {
+		return built{}, errors.New("the function of Migrate is nil")
 	}
+	return buildOutside(where, func(ctx context.Context) (built, error) {
+		if b.plan == nil {
+			return b.runFunction(ctx, where)
+		}
+		return b.cache.get(b.plan, where, func() (built, error) { return b.runPlan(ctx, where) })
+	})
+}
+
+func (b *builder) runFunction(ctx context.Context, where target) (built, error) {
+	result, err := where.migrate(ctx, b.migrate)
+	for _, feature := range result.missing {
+		result.warnings = append(result.warnings, missingfeature.Warning(feature))
+	}
+	return result, err
+}
+
+func (b *builder) runPlan(ctx context.Context, where target) (built, error) {
 	plan := b.plan.Clone() // builds for other targets may run meanwhile
-	result, err := buildOutside(where, func(ctx context.Context, dsn string) error { return sqlfile.Run(ctx, dsn, plan) })
+	result, err := where.migrate(ctx, func(ctx context.Context, dsn string) error { return sqlfile.Run(ctx, dsn, plan) })
 	result.warnings = plan.Warnings[len(b.plan.Warnings):]
 	return result, err
 }
@@ -142,10 +168,7 @@ func (c *buildCache) share(key any, b *builder) func() (*builder, error) {
 
 // buildOutside builds a schema for a caller that may be in a bubble. The wait is for a mutex, so virtual
 // time stands still meanwhile, and the bubble reports no deadlock.
-func buildOutside(where target, migrate migrateFunc) (result built, err error) {
-	if migrate == nil {
-		return built{}, errors.New("the function of Migrate is nil")
-	}
+func buildOutside(where target, build func(context.Context) (built, error)) (result built, err error) {
 	var running sync.Mutex
 	running.Lock()
 	goOutside(func() {
@@ -158,11 +181,7 @@ func buildOutside(where target, migrate migrateFunc) (result built, err error) {
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		err = errors.New("its function has ended the goroutine, as t.Fatal does: return an error instead")
-		if where.server != nil {
-			result.template, err = where.server.buildTemplate(ctx, migrate)
-		} else {
-			result, err = buildImage(ctx, where, migrate)
-		}
+		result, err = build(ctx)
 	})
 	running.Lock()
 	defer running.Unlock()
@@ -193,6 +212,7 @@ func buildImage(ctx context.Context, where target, migrate migrateFunc) (result 
 		return built{}, err
 	}
 	result.missing = missing.Features()
+	result.readClock = friend.Of(sim).HasReadClock(sim)
 	result.image, err = sim.Image(ctx)
 	return result, err
 }

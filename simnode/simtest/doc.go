@@ -28,4 +28,5 @@ package simtest
 
 // Where to look:
 //
+//   - imagecache.go: which images are kept for other processes, and under which key
 //   - postgres.go: how tests get databases on a real server, and when they are dropped

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"reflect"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -39,7 +40,9 @@ type Schema struct {
 // Files doesn't fill the tool's table of versions. Use [Migrate] for code that migrates when it starts;
 // a test logs that advice if a client applies the migrations again.
 //
-// Schemas with equal files share one build, so each test may call Files itself.
+// Schemas with equal files share one build, so each test may call Files itself. Other test binaries and later
+// runs find the result in the user's cache folder. The environment variable ANYWRITER_SCHEMA_CACHE names
+// another folder, and the value off keeps nothing.
 func Files(fsys fs.FS, patterns ...string) *Schema { return Migrations("", fsys, patterns...) }
 
 // Migrations is like Files, but names the migration tool. Use it where the layout doesn't show the tool,
@@ -60,7 +63,12 @@ func Migrations(tool string, fsys fs.FS, patterns ...string) *Schema {
 		}
 		s.summary, s.loaded = plan.Summary(), sqlfile.SchemaOf(plan)
 		s.hasWarnings = len(plan.Warnings) > 0
-		return recent.share(digest(plan), &builder{plan: plan})()
+		info, _ := debug.ReadBuildInfo()
+		cache, err := openImageCache(info)
+		if err != nil {
+			return nil, err
+		}
+		return recent.share(digest(plan), &builder{plan: plan, cache: cache})()
 	})
 	return s
 }

@@ -100,24 +100,3 @@ func (r *run) movedBy(session uint64) {
 		r.turns++
 	}
 }
-
-// CopyTo gives empty counters, which are not in use yet, the positions of c.
-func (c *Counters) CopyTo(to *Counters) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	for database, counters := range c.databases {
-		for oid, from := range counters {
-			from.copyTo(to.counter(key{database, oid}))
-		}
-	}
-	to.numbers.Store(c.numbers.Load())
-}
-
-func (c *counter) copyTo(to *counter) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	to.committed = c.committed
-	for _, r := range c.runs {
-		to.runs = append(to.runs, &run{number: r.number, position: r.used()})
-	}
-}

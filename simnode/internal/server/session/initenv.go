@@ -29,7 +29,8 @@ func (s *Session) initEnv() {
 	s.env.Lastval = s.seqs.Lastval
 	s.env.Setval = s.setval
 	s.env.Backend = backend{s}
-	s.env.Rand, s.env.Clock = s.cfg.Random, s.cfg.Now
+	s.env.Rand = s.cfg.Random
+	s.env.Clock, s.env.ClockUse = s.cfg.Now, s.cfg.ClockUse
 	s.policy.initEnv()
 }
 

@@ -39,6 +39,7 @@ func ParseClock(s string, zoned bool, env Env) (interval.Timetz, error) {
 	switch {
 	case r.given&givenZone == 0, r.abbrev != "":
 		if zone = cmp.Or(zone, r.loc); !dated {
+			env.ClockUse.Note()
 			now := env.Now.In(r.loc)
 			r.year, r.month, r.day = now.Year(), int(now.Month()), now.Day()
 		}

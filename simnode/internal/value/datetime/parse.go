@@ -11,6 +11,7 @@ import (
 type Env struct {
 	Location *time.Location // of the session, never nil
 	Now      time.Time      // for 'now' and 'today'; zero is the Unix epoch
+	ClockUse *ClockUse      // is told of each reading of Now; may be nil
 	Order    DateOrder
 	Version  int // the major version of PostgreSQL; 0 means 15
 }

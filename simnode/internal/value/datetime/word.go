@@ -91,6 +91,7 @@ func (r *clockReading) specialWord(word string) given {
 		r.special = word
 		return givenDate | givenTime | givenZone
 	}
+	r.env.ClockUse.Note()
 	date := time.Date(now.Year(), now.Month(), now.Day()+days, 0, 0, 0, 0, time.UTC)
 	r.year, r.month, r.day = date.Year(), int(date.Month()), date.Day()
 	if word == "now" {

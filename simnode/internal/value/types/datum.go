@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
 )
 
 // Datum is one SQL value. nil is NULL; otherwise the type's OID decides the Go
@@ -36,7 +37,8 @@ type Void struct{}
 type Env struct {
 	Location *time.Location
 	Now      time.Time
-	Order    DateOrder // of dates that are read
+	ClockUse *datetime.ClockUse // is told of each reading of Now; may be nil
+	Order    DateOrder          // of dates that are read
 	Times    TimeStyle
 	Classes  Classes
 	// Types finds the types that users made. Nil: there are none.

@@ -49,7 +49,7 @@ func FromMicros(us int64) time.Time { return datetime.FromMicros(us) }
 
 // Dates returns what reading a date or the name of a zone depends on.
 func (e Env) Dates() datetime.Env {
-	return datetime.Env{Location: e.location(), Now: e.Now, Order: e.Order, Version: int(e.Version)}
+	return datetime.Env{Location: e.location(), Now: e.Now, ClockUse: e.ClockUse, Order: e.Order, Version: int(e.Version)}
 }
 
 // addTimes adds time, timetz and interval.
@@ -93,6 +93,7 @@ func addTimeCasts() {
 	cast(IntervalOID, Time, func(d Datum, _ Env) (Datum, error) { return interval.Time(0).Add(d.(interval.Interval)), nil })
 	cast(Time, Timetz, func(d Datum, env Env) (Datum, error) {
 		t := d.(interval.Time)
+		env.ClockUse.Note()
 		now := env.Now.In(env.location())
 		year, month, day := now.Date()
 		naive := time.Date(year, month, day, 0, 0, 0, 0, time.UTC).Add(time.Duration(t) * time.Microsecond)

@@ -211,7 +211,7 @@ func (e *Env) values(r catalog.Reader) types.Env {
 	if e.version == 0 && r != nil {
 		e.version = catalog.ServerVersion(r)
 	}
-	env := types.Env{Location: e.Location, Now: e.TxTime, Order: e.Times.Order, Times: e.Times, Version: e.version}
+	env := types.Env{Location: e.Location, Now: e.TxTime, ClockUse: e.ClockUse, Order: e.Times.Order, Times: e.Times, Version: e.version}
 	if r != nil {
 		e.classes = e.Classes(r)
 		env.Classes = &e.classes

@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
 	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/netaddr"
 	"github.com/anywriter/anywriter/simnode/internal/value/regex"
@@ -24,8 +25,10 @@ import (
 type Context struct {
 	// Ctx ends pg_sleep and whatever else waits. Nil means never.
 	Ctx context.Context
-	// TxTime is now(), StmtTime statement_timestamp().
+	// TxTime is now(), StmtTime statement_timestamp(). Functions read them by TransactionTime and StatementTime.
 	TxTime, StmtTime time.Time
+	// ClockUse is told of each reading of those two and of Clock. It may be nil.
+	ClockUse *datetime.ClockUse
 	// Clock is clock_timestamp(). Nil means time.Now.
 	Clock                       func() time.Time
 	User, SessionUser, Database string
@@ -194,8 +197,21 @@ func (c *Context) location() *time.Location {
 	return c.Location
 }
 
+// TransactionTime is now().
+func (c *Context) TransactionTime() time.Time {
+	c.ClockUse.Note()
+	return c.TxTime
+}
+
+// StatementTime is statement_timestamp().
+func (c *Context) StatementTime() time.Time {
+	c.ClockUse.Note()
+	return c.StmtTime
+}
+
 // Now is clock_timestamp().
 func (c *Context) Now() time.Time {
+	c.ClockUse.Note()
 	if c.Clock == nil {
 		return time.Now()
 	}

@@ -32,7 +32,7 @@ const (
 // nextUUIDTime returns the time for a UUID of version 7. As in PostgreSQL, a session's values ascend even while
 // the clock stands still.
 func nextUUIDTime(c *core.Context) (millis, fraction int64) {
-	at := now(c)
+	at := c.Now()
 	c.UUIDTime = max(c.UUIDTime+1, at.UnixMilli()<<fractionBits|fractionOf(at))
 	return c.UUIDTime >> fractionBits, c.UUIDTime & (1<<fractionBits - 1)
 }

@@ -50,7 +50,7 @@ var gregorian = time.Date(1582, 10, 15, 0, 0, 0, 0, time.UTC)
 
 // timeUUID is version 1 with a random node, which has the multicast bit: RFC 4122, 4.5.
 func timeUUID(c *core.Context, _ []types.Datum) (types.Datum, error) {
-	at := now(c)
+	at := c.Now()
 	ticks := uint64(at.Unix()-gregorian.Unix())*1e7 + uint64(at.Nanosecond()/100)
 	b := make([]byte, 8, 16)
 	binary.BigEndian.PutUint32(b, uint32(ticks))
@@ -59,13 +59,6 @@ func timeUUID(c *core.Context, _ []types.Datum) (types.Datum, error) {
 	b = append(b, random(c, 8)...)
 	b[10] |= 1
 	return uuid(b, 1), nil
-}
-
-func now(c *core.Context) time.Time {
-	if c.Clock != nil {
-		return c.Clock()
-	}
-	return time.Now()
 }
 
 func uuids() table {

@@ -20,7 +20,7 @@ func lists() map[string]core.Code {
 		"pg_timezone_names": core.Records(func(c *core.Context, _ []types.Datum) (rows [][]types.Datum) {
 			for _, name := range pgdata.Zones() {
 				if loc := datetime.FindZone(name); loc != nil {
-					now := c.TxTime.In(loc)
+					now := c.TransactionTime().In(loc)
 					abbrev, east := now.Zone()
 					rows = append(rows, []types.Datum{name, abbrev, interval.Interval{Micros: int64(east) * interval.Second}, now.IsDST()})
 				}

@@ -34,14 +34,14 @@ func ages() map[string]two {
 		"timestamp_age":   since,
 		"timestamptz_age": since,
 		"age(1114)": func(c *core.Context, l, _ types.Datum) (types.Datum, error) {
-			today, err := datetime.DateOf(c.TxTime, zone(c)).Timestamp()
+			today, err := datetime.DateOf(c.TransactionTime(), zone(c)).Timestamp()
 			if err != nil {
 				return nil, err
 			}
 			return since(c, today, l)
 		},
 		"age(1184)": func(c *core.Context, l, _ types.Datum) (types.Datum, error) {
-			today, err := datetime.DateOf(c.TxTime, zone(c)).Time(zone(c))
+			today, err := datetime.DateOf(c.TransactionTime(), zone(c)).Time(zone(c))
 			if err != nil {
 				return nil, err
 			}

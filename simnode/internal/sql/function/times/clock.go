@@ -18,8 +18,8 @@ func clocks() map[string]many {
 		}
 	}
 	return map[string]many{
-		"now":                 at(func(c *core.Context) time.Time { return c.TxTime }),
-		"statement_timestamp": at(func(c *core.Context) time.Time { return c.StmtTime }),
+		"now":                 at((*core.Context).TransactionTime),
+		"statement_timestamp": at((*core.Context).StatementTime),
 		"clock_timestamp":     at((*core.Context).Now),
 		"timeofday": func(c *core.Context, _ []types.Datum) (types.Datum, error) {
 			return c.Now().In(zone(c)).Format("Mon Jan 02 15:04:05.000000 2006 MST"), nil

@@ -88,7 +88,7 @@ func zones() map[string]two {
 			return r.(interval.Timetz).In(int32(-l.(interval.Interval).Micros / interval.Second)), nil
 		},
 		"timetz_zone": func(c *core.Context, l, r types.Datum) (types.Datum, error) {
-			now := c.TxTime
+			now := c.TransactionTime()
 			shown, err := c.Values.Dates().AtZone(now, l.(string))
 			if err != nil {
 				return nil, err
