@@ -14,8 +14,8 @@
 // with a migration tool. [Explore] runs a function with faults at its statements, and reports what
 // goes wrong.
 //
-// The schema is built once for the process, and each test begins with a copy whose cost doesn't
-// depend on the number of rows. Inside [testing/synctest] the cluster runs in virtual time. The
+// The schema is built once for the process, and [Files] keeps it for other processes. Each test begins
+// with a copy whose cost doesn't depend on the number of rows. Inside [testing/synctest] the cluster runs in virtual time. The
 // cluster stops with the test, and a failed test logs its last statements and faults.
 //
 // With [OnPostgres] or the environment variable ANYWRITER_POSTGRES, the same tests run on a real

@@ -11,9 +11,12 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func newFolder(t *testing.T) Folder {
 	return Folder{Path: filepath.Join(t.TempDir(), "cache"), MaxBytes: 1 << 20}

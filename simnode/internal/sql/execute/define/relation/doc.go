@@ -1,7 +1,8 @@
 // Package relation creates and changes relations: tables with their columns and
 // constraints, indexes, sequences and views.
 //
-// It owns the draft of a table while a command works on it, and the rewriting of its rows.
+// It owns the draft of a table while a command works on it, and the rewriting of its rows;
+// layout.go decides when they can stay.
 // It never decides what a DROP takes along: package define, which dispatches all
 // definitions, does.
 //
