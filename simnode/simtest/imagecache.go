@@ -106,7 +106,7 @@ func (c *imageCache) key(plan *migration.Plan, where target) diskcache.Key {
 	variables := slices.DeleteFunc(os.Environ(), func(v string) bool { return !strings.HasPrefix(v, "PG") })
 	slices.Sort(variables)
 	h := sha256.New()
-	fmt.Fprintf(h, "%s %q %#v %#v", c.code, variables, where, *plan)
+	fmt.Fprintf(h, "%s %q %#v %x", c.code, variables, where, digest(plan))
 	return diskcache.Key(h.Sum(nil))
 }
 

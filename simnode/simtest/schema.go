@@ -73,16 +73,11 @@ func Migrations(tool string, fsys fs.FS, patterns ...string) *Schema {
 	return s
 }
 
-// digest tells plans apart by their steps. A file system can't stand for them: it may be made anew in
+// digest tells plans apart by all their fields. A file system can't stand for them: it may be made anew in
 // each test, or change.
 func digest(plan *migration.Plan) [sha256.Size]byte {
 	h := sha256.New()
-	for _, step := range plan.Steps {
-		fmt.Fprintf(h, "%q %q %t %t %t %q %q\n", step.File, step.Tool, step.Transaction, step.Dump, step.NewSession, step.Prepare, step.Reset)
-		for _, st := range step.Statements {
-			fmt.Fprintf(h, "%d %t %d %d\n%s%s", st.Line, st.ContinuesQuery, len(st.SQL), len(st.Data), st.SQL, st.Data)
-		}
-	}
+	fmt.Fprintf(h, "%#v", *plan)
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
