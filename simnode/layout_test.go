@@ -84,6 +84,35 @@ func TestOldSnapshotKeepsItsLayout(t *testing.T) {
 	})
 }
 
+func TestIndexOverTheWholeRowFollowsTheColumns(t *testing.T) {
+	for _, c := range []struct{ index, change, duplicate string }{
+		{"((a.*))", "add q int default 1", "(1, 1, 1)"},
+		{"(h(a.*))", "drop n", "(1)"},
+		{"(id) where h(a) <> '(1,1)'", "add q int", "(1, 2)"},
+	} {
+		simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			conn := simbed.Connect(t, sim, 1)
+			simbed.Exec(t, conn, `create table a (id int, n int); insert into a values (1, 1);
+				create function h(r a) returns text language plpgsql immutable as 'begin return r::text; end';
+				create unique index on a `+c.index)
+			simbed.Exec(t, conn, "alter table a "+c.change)
+			simbed.Fails(t, conn, "23505", "insert into a values "+c.duplicate)
+		})
+	}
+}
+
+func TestChangeAtAnOldSnapshotFailsOnlyItsCommit(t *testing.T) {
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		one, two := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+		simbed.Exec(t, one, filledTable)
+		simbed.Exec(t, one, "begin isolation level repeatable read; select from a")
+		simbed.Exec(t, two, "insert into a values (0, 0, 'S0')")
+		simbed.Exec(t, one, "create index on a (n)")
+		require.Equal(t, 1200, simbed.Ask(t, one, "select count(*) from a"))
+		simbed.Fails(t, one, "40001", "commit")
+	})
+}
+
 // Without shared locks, as after a fault, another transaction can commit to a table in the midst of a transaction.
 func TestRivalOfALayoutChange(t *testing.T) {
 	for _, c := range []struct{ first, rival string }{

@@ -18,7 +18,7 @@ type copiedRows struct {
 
 // MarkCopied records that the rows of the table to are copies of those of from, which Reinsert has just stored.
 func (t *Txn) MarkCopied(from, to *catalog.Table) {
-	copies := t.writes.of(to)
+	copies := t.writes.inLayout(to)
 	if copies == nil {
 		return
 	}
@@ -36,7 +36,7 @@ func (t *Txn) MarkCopied(from, to *catalog.Table) {
 // HasWritten reports whether the transaction has inserted or updated a row. Its copies don't count.
 func (t *Txn) HasWritten(table *catalog.Table, key txlog.Key) bool {
 	r := t.writes.rowOf(table, key)
-	return r != nil && t.writes.of(table).isWrite(r.latest())
+	return r != nil && t.writes.inLayout(table).isWrite(r.latest())
 }
 
 func (own *ownTable) isWrite(state *ownState) bool {

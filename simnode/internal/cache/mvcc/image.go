@@ -183,7 +183,7 @@ func (td *tableData) replace(shared *rowEntry) *rowEntry {
 	return entry
 }
 
-// successor returns the entry that an index means by one of its own. See tableData.successors.
+// successor returns the row's present entry for one that was found in an index, which may still be the image's.
 func (td *tableData) successor(entry *rowEntry) *rowEntry { return cmp.Or(td.successors[entry], entry) }
 
 // adopt is replace in all trees. A reader that

@@ -56,11 +56,14 @@ type layoutChange struct {
 	indexes []*storedIndex
 }
 
-// MayChangeLayout reports whether a table has committed rows, and none that the transaction has written.
-// Otherwise a change of its columns or indexes needs a new storage.
+// MayChangeLayout reports whether a table has committed rows, and none that the transaction has written or that is
+// newer than its snapshot. Otherwise a change of its columns or indexes needs a new storage.
 func (t *Txn) MayChangeLayout(table *catalog.Table) bool {
-	own := t.writes.tables[table.Place()]
-	return t.CommittedRows(table) > 0 && (own == nil || own.len() == 0)
+	if own := t.writes.tables[table.Place()]; own != nil && own.len() > 0 {
+		return false
+	}
+	td := t.store.table(table.Place())
+	return td != nil && td.countAt(t.Visibility.snapshot) > 0 && td.lastWritten() <= t.Visibility.snapshot
 }
 
 // ChangeLayout follows the ReplaceTable that has given the table old another layout. The caller passes each row to

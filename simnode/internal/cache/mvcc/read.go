@@ -216,7 +216,7 @@ func (t *Txn) Follow(h *Held, table *catalog.Table, key txlog.Key, locked bool) 
 // Unbuffer comes before a read of a table. It puts what earlier statements have loaded into the
 // trees, as the read would, but stops with the cause of ctx. The last few rows are left to the read.
 func (t *Txn) Unbuffer(ctx context.Context, table *catalog.Table) error {
-	own := t.writes.of(table)
+	own := t.writes.inLayout(table)
 	for own != nil && own.buffer.len() > t.store.many && own.buffer.at(0).command < t.Visibility.command {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)

@@ -50,7 +50,7 @@ func (c *rowCounts[T]) prune(horizon T) {
 // commit, a row that another node has inserted or deleted too counts twice.
 func (t *Txn) count(table *catalog.Table) int {
 	rows := t.CommittedRows(table)
-	if own := t.writes.of(table); own != nil {
+	if own := t.writes.inLayout(table); own != nil {
 		rows += own.growth.at(t.Visibility.command - 1)
 	}
 	return rows

@@ -63,7 +63,7 @@ func (t *Txn) All(table *catalog.Table) iter.Seq[Found] {
 // sortedRows returns the rows of a small table in the order of insertion. The result must not be changed.
 func (t *Txn) sortedRows(table *catalog.Table) []Found {
 	td := t.store.table(table.Place())
-	onlyCommitted := td != nil && t.writes.of(table) == nil
+	onlyCommitted := td != nil && t.writes.inLayout(table) == nil
 	if onlyCommitted {
 		if rows := td.sortedAt(t.Visibility.snapshot, table.RowForm()); rows != nil {
 			return rows

@@ -19,7 +19,7 @@ func (t *Txn) Size(table *catalog.Table) int {
 
 // Rows is Size with the rows that the transaction has written, as an estimate.
 func (t *Txn) Rows(table *catalog.Table) int {
-	if own := t.writes.of(table); own != nil {
+	if own := t.writes.inLayout(table); own != nil {
 		return max(t.Size(table), own.len())
 	}
 	return t.Size(table)
@@ -29,7 +29,7 @@ func (t *Txn) Rows(table *catalog.Table) int {
 // gives the same rows. They must not be changed.
 func (t *Txn) Sample(table *catalog.Table, n int) []types.Row {
 	rows := make([]types.Row, 0, n)
-	if own := t.writes.of(table); own != nil && own.len() > t.Size(table) {
+	if own := t.writes.inLayout(table); own != nil && own.len() > t.Size(table) {
 		for _, i := range positions(own.len(), n) {
 			if row := own.nth(i); row != nil {
 				rows = append(rows, row)

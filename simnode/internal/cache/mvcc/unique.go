@@ -129,7 +129,7 @@ func (uc *uniqueChecker) holderOfEntry(w *watch, table *catalog.Table, u uniqueK
 	if !uc.mayBeHeld(table, position, u) {
 		return nil
 	}
-	if own := uc.writes.of(table); own != nil {
+	if own := uc.writes.inLayout(table); own != nil {
 		if uc.writes.unbuffer(w, own); w.err != nil {
 			return nil
 		}
@@ -160,7 +160,7 @@ func (uc *uniqueChecker) holderOfEntry(w *watch, table *catalog.Table, u uniqueK
 // mayBeHeld is false for most free keys of a secondary index. It leaves inserted rows in their
 // buffer, since they have touched their unique keys.
 func (uc *uniqueChecker) mayBeHeld(table *catalog.Table, position int, u uniqueKey) bool {
-	if own := uc.writes.of(table); own != nil {
+	if own := uc.writes.inLayout(table); own != nil {
 		if _, touched := uc.writes.touched.Get(u.key); touched || own.buffer != nil && own.buffer.changes || hasPrefix(own.indexes[position], u.tuple) {
 			return true
 		}
@@ -178,7 +178,7 @@ func (uc *uniqueChecker) holderOfRow(w *watch, table *catalog.Table, u uniqueKey
 	if u.key == except {
 		return nil
 	}
-	if r := uc.writes.seekRow(w, uc.writes.of(table), u.key); r != nil {
+	if r := uc.writes.seekRow(w, uc.writes.inLayout(table), u.key); r != nil {
 		if r.latest().row == nil {
 			return nil
 		}

@@ -300,7 +300,7 @@ func (t *Txn) put(table *catalog.Table, key txlog.Key, base txlog.LSN, state own
 // beside the row's values.
 func (t *Txn) RowOverhead(table *catalog.Table) int64 {
 	const buffered, inTrees, perIndex = 64, 300, 100
-	if own := t.writes.of(table); own != nil && own.buffer != nil {
+	if own := t.writes.inLayout(table); own != nil && own.buffer != nil {
 		return buffered
 	}
 	return inTrees + perIndex*int64(len(table.Indexes))

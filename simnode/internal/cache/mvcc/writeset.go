@@ -70,9 +70,9 @@ func (ws *writeSet) hasWrites() bool {
 	return !ws.touched.OnlyShared()
 }
 
-// of returns the transaction's writes to a table, nil without any. Those for another layout don't count: a cursor
-// may be older than the layout, and after a fault another transaction may have changed it.
-func (ws *writeSet) of(table *catalog.Table) *ownTable {
+// inLayout returns the transaction's writes to a table, nil without any. Those for another layout don't count: a
+// cursor may be older than the layout, and after a fault another transaction may have changed it.
+func (ws *writeSet) inLayout(table *catalog.Table) *ownTable {
 	if own := ws.tables[table.Place()]; own != nil && own.table.LayoutID() == table.LayoutID() {
 		return own
 	}
@@ -82,8 +82,8 @@ func (ws *writeSet) of(table *catalog.Table) *ownTable {
 // table gives the transaction's writes to a storage, nil without any. All are in its trees.
 func (ws *writeSet) table(place uint32) *ownTable { return ws.unbuffered(ws.tables[place]) }
 
-// tableOf is table for the writes that of returns.
-func (ws *writeSet) tableOf(table *catalog.Table) *ownTable { return ws.unbuffered(ws.of(table)) }
+// tableOf returns the transaction's writes in a table's layout, nil without any. All are in its trees.
+func (ws *writeSet) tableOf(table *catalog.Table) *ownTable { return ws.unbuffered(ws.inLayout(table)) }
 
 func (ws *writeSet) unbuffered(own *ownTable) *ownTable {
 	if own != nil {
@@ -97,9 +97,9 @@ func (ws *writeSet) row(place uint32, key txlog.Key) *ownRow {
 	return ws.seekRow(nil, ws.tables[place], key)
 }
 
-// rowOf is row for the writes that of returns.
+// rowOf returns the transaction's states of one row in a table's layout, nil without any.
 func (ws *writeSet) rowOf(table *catalog.Table, key txlog.Key) *ownRow {
-	return ws.seekRow(nil, ws.of(table), key)
+	return ws.seekRow(nil, ws.inLayout(table), key)
 }
 
 // seekRow is row for a row that may be the first one needed of a load. own may be nil.
@@ -162,7 +162,7 @@ func (ws *writeSet) visibleEntry(
 
 // putBuffered adds a row to the table's buffer. It returns false if the row belongs in the trees.
 func (ws *writeSet) putBuffered(table *catalog.Table, key txlog.Key, base txlog.LSN, state ownState) bool {
-	if own := ws.of(table); own != nil && own.buffer != nil && state.movedTo == nil &&
+	if own := ws.inLayout(table); own != nil && own.buffer != nil && state.movedTo == nil &&
 		!own.buffer.mayHave(nil, key) && own.rows.Len() > 0 && lookUp(&own.rows, key) == nil {
 		own.buffer.add(table, key, state, buffered{command: ws.vis.command, put: int32(ws.puts.Len()), base: base})
 		own.growth.add(ws.vis.lastCommand, int(state.growth))
@@ -179,7 +179,7 @@ func (ws *writeSet) putInTrees(table *catalog.Table, key txlog.Key, base txlog.L
 		return err
 	}
 	setDescriptorTerms(tuples, state.rel)
-	own := ws.of(table)
+	own := ws.inLayout(table)
 	if own == nil {
 		if outdated := ws.tables[table.Place()]; outdated != nil && outdated.len() > 0 {
 			return sqlerr.Conflict() // after a fault, another transaction has changed the layout

@@ -4,6 +4,9 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // maxSlots is PostgreSQL's limit on the columns of a table, the dropped ones included. A storage that would have
@@ -32,11 +35,29 @@ func (d *draft) keepsRows() bool {
 	if d.rewritten || d.reindexed || d.Partition != nil || !d.Tx.MayChangeLayout(d.old) {
 		return false
 	}
+	if !d.keepsColumns() && slices.ContainsFunc(d.Indexes, d.indexesWholeRow) {
+		return false
+	}
 	before, after := d.old.Clustered(), d.Clustered()
 	if before == nil || after == nil {
 		return before == after
 	}
 	return before.OID == after.OID
+}
+
+// indexesWholeRow reports whether an index may compute with a value of the table's row type, as (t.*) does.
+// Its entries then change with the columns.
+func (d *draft) indexesWholeRow(ix catalog.Index) bool {
+	for _, text := range append([]string{ix.Where}, ix.Exprs...) {
+		if text == "" {
+			continue
+		}
+		x, _, err := d.analyzeOverRow(text, analyze.InCheck)
+		if err != nil || tree.Any(x, func(e tree.Expr) bool { return d.Uses([]types.OID{e.Type()}, d.RowType) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // slots returns the draft's catalog.Layout.Slots. ok is false if a column needs a value of its own in each row.
