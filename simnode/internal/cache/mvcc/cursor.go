@@ -134,13 +134,17 @@ func ownRowCursor(own *ownTable, s span[txlog.Key]) *cursor[txlog.Key, *ownRow] 
 	return c
 }
 
-func entryCursor(td *tableData, position int, s span[string]) *cursor[string, indexEntry] {
+func entryCursor(ix *storedIndex, s span[string]) *cursor[string, indexEntry] {
 	c := &cursor[string, indexEntry]{}
-	if td != nil {
+	if ix != nil {
 		c.fill = func(dst []item[string, indexEntry], last *string) []item[string, indexEntry] {
-			td.mu.RLock()
-			defer td.mu.RUnlock()
-			return collectSpan(td.indexes[position], s, last, dst)
+			ix.table.mu.RLock()
+			defer ix.table.mu.RUnlock()
+			dst = collectSpan(&ix.tree, s, last, dst)
+			for i := 0; ix.table.successors != nil && i < len(dst); i++ {
+				dst[i].value.row = ix.table.successor(dst[i].value.row)
+			}
+			return dst
 		}
 	}
 	return c

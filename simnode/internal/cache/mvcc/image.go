@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"sync"
@@ -17,7 +18,7 @@ import (
 // Image is a cache that never changes. Stores begin with it and share its trees, of which a write
 // copies one path. It is safe for concurrent use. Nil is the image of an empty cluster.
 type Image struct {
-	store      *Store // each row has one version, and no block is packed
+	store      *Store // each row has one version, no block is packed, and no index waits for its build
 	checkpoint *checkpoint.Checkpoint
 }
 
@@ -30,10 +31,10 @@ var emptyImage = sync.OnceValue(func() *Image {
 		if err != nil {
 			panic(err) // they are our own
 		}
-		tuples, _ := tuplesOf(system.table, row) // it has no indexes that could fail
+		tuples, _ := tuplesOf(system.table(), row) // it has no indexes that could fail
 		setDescriptorTerms(tuples, rel)
 		s.initial[relationKey(rel.Database, rel.OID)] = true
-		system.push(relationKey(rel.Database, rel.OID), &version{encoded: appendRow(nil, system.table, row, 0), rel: rel, tuples: tuples})
+		system.push(relationKey(rel.Database, rel.OID), &version{encoded: appendRow(nil, system.table(), row, 0), rel: rel, indexed: system.table(), tuples: tuples})
 	}
 	s.setTable(catalog.RelationsOID, system)
 	return &Image{store: s}
@@ -121,20 +122,23 @@ func (im *Image) NewStore() *Store {
 	s.order.last.Store(from.order.last.Load())
 	system := from.table(catalog.RelationsOID).fork()
 	s.setTable(catalog.RelationsOID, system)
-	for _, original := range from.tables.all() {
+	tables := from.tables.all()
+	system.successors = make(map[*rowEntry]*rowEntry, len(tables))
+	for _, original := range tables {
 		descriptor := original.descriptor.Load()
 		if descriptor == nil {
 			continue // the system table
 		}
 		// The store keeps the entry of a table's descriptor, so that must be its own at once.
-		td, entry := original.fork(), system.adopt(descriptor)
-		if td.table.HasRules() || td.table.Computed() != nil {
+		td, entry := original.fork(), system.replace(descriptor)
+		system.successors[descriptor] = entry
+		if td.table().HasRules() || td.table().Computed() != nil {
 			entry.newest.Store(resealed(entry.newest.Load()))
-			td.table = entry.newest.Load().rel.Table
+			td.layout.Store(entry.newest.Load().rel.Table)
 		}
 		td.descriptor.Store(entry)
-		s.setDescriptor(td.database, td.table.OID, entry)
-		s.setTable(td.table.Place(), td)
+		s.setDescriptor(td.database, td.table().OID, entry)
+		s.setTable(td.table().Place(), td)
 	}
 	return s
 }
@@ -150,16 +154,17 @@ func resealed(v *version) *version {
 		own.now.Store(original.now.Load())
 		_ = table.Compute(func(*catalog.Table) (catalog.Computed, error) { return own, nil })
 	}
-	return &version{lsn: v.lsn, encoded: v.encoded, tuples: v.tuples, rel: &rel}
+	return &version{lsn: v.lsn, encoded: v.encoded, indexed: v.indexed, tuples: v.tuples, rel: &rel}
 }
 
 // fork returns a table that shares the trees of an image's table.
 func (td *tableData) fork() *tableData {
-	own := &tableData{database: td.database, table: td.table, ready: td.ready, shared: &td.rows, rows: *forkTree(&td.rows)}
+	own := &tableData{database: td.database, ready: td.ready, shared: &td.rows, rows: *forkTree(&td.rows)}
 	own.counts, own.written = slices.Clone(td.counts), td.written
-	own.indexes = make([]*btree.Map[string, indexEntry], len(td.indexes))
-	for i, tree := range td.indexes {
-		own.indexes[i] = forkTree(tree)
+	own.layout.Store(td.table())
+	own.indexes = make([]*storedIndex, len(td.indexes))
+	for i, ix := range td.indexes {
+		own.indexes[i] = &storedIndex{oid: ix.oid, table: own, tree: *forkTree(&ix.tree)}
 	}
 	return own
 }
@@ -170,16 +175,25 @@ func forkTree[K ~string, V any](tree *btree.Map[K, V]) *btree.Map[K, V] {
 	return header.Copy()
 }
 
-// adopt puts an entry of the table's own in the place of a shared one, in all trees. A reader that
-// still has the shared entry misses only versions that were not applied when it looked the row up.
-// The caller holds the mutex, or has the only reference to the table.
-func (td *tableData) adopt(shared *rowEntry) *rowEntry {
-	entry, v := &rowEntry{key: shared.key}, shared.newest.Load()
-	entry.newest.Store(v)
+// replace puts an entry of the table's own in the place of a shared one among the rows, and returns it.
+func (td *tableData) replace(shared *rowEntry) *rowEntry {
+	entry := &rowEntry{key: shared.key}
+	entry.newest.Store(shared.newest.Load())
 	td.rows.Set(entry.key, entry)
-	for i, tuple := range v.tuples {
-		for part := range entriesOf(td.table, i, tuple) {
-			td.indexes[i].Set(part+string(entry.key), indexEntry{entry, len(part)})
+	return entry
+}
+
+// successor returns the row's present entry for one that was found in an index, which may still be the image's.
+func (td *tableData) successor(entry *rowEntry) *rowEntry { return cmp.Or(td.successors[entry], entry) }
+
+// adopt is replace in all trees. A reader that
+// still has the shared entry misses only versions that were not applied when it looked the row up.
+// The caller holds the mutex.
+func (td *tableData) adopt(shared *rowEntry) *rowEntry {
+	entry, v := td.replace(shared), shared.newest.Load()
+	for i, ix := range td.indexes {
+		for part := range entriesOf(td.table(), i, ix.tupleLocked(v)) {
+			ix.tree.Set(part+string(entry.key), indexEntry{entry, len(part)})
 		}
 	}
 	return entry
