@@ -187,7 +187,7 @@ func (all banks) judge(t *testing.T, server *sql.DB) {
 	}
 }
 
-func open(t *testing.T, driver, dsn string) *sql.DB {
+func open(t testing.TB, driver, dsn string) *sql.DB {
 	db, err := sql.Open(driver, dsn)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = db.Close() }) // a server may have been killed
@@ -195,13 +195,13 @@ func open(t *testing.T, driver, dsn string) *sql.DB {
 }
 
 // direct connects to one server without the driver, anew for each statement.
-func direct(t *testing.T, addr string) *sql.DB {
+func direct(t testing.TB, addr string) *sql.DB {
 	db := open(t, "pgx", dsn(addr, ""))
 	db.SetMaxIdleConns(0)
 	return db
 }
 
-func exec(t *testing.T, db *sql.DB, statements ...string) {
+func exec(t testing.TB, db *sql.DB, statements ...string) {
 	t.Helper()
 	for _, statement := range statements {
 		_, err := db.ExecContext(t.Context(), statement)
@@ -214,7 +214,7 @@ func number(t require.TestingT, db *sql.DB, query string, args ...any) (n int) {
 	return n
 }
 
-func installFence(t *testing.T, db *sql.DB) {
+func installFence(t testing.TB, db *sql.DB) {
 	exec(t, db, fence.Table{Schema: "anywriter", Name: "fence"}.Install()...)
 }
 

@@ -25,7 +25,16 @@ type mesh struct {
 	banks   banks
 }
 
+// startMesh returns a mesh with a bank for each driver.
 func startMesh(t *testing.T) *mesh {
+	m := startMeshServers(t)
+	m.banks = openBanks(t, []program{ours("engine=mesh", m.hosts, "&engine=mesh&failover_delay=3s"), pgx("pgx", m.hosts)}, m.direct...)
+	m.link(t)
+	return m
+}
+
+// startMeshServers returns a mesh whose servers aren't linked yet.
+func startMeshServers(t testing.TB) *mesh {
 	m := &mesh{}
 	for range 3 {
 		s := pgtest.Start(t, pgtest.Options{Settings: map[string]string{
@@ -46,7 +55,11 @@ func startMesh(t *testing.T) *mesh {
 	for _, s := range m.servers {
 		m.direct = append(m.direct, direct(t, s.Addr()))
 	}
-	m.banks = openBanks(t, []program{ours("engine=mesh", m.hosts, "&engine=mesh&failover_delay=3s"), pgx("pgx", m.hosts)}, m.direct...)
+	return m
+}
+
+// link subscribes the servers to each other's tables, and records the first as the writer.
+func (m *mesh) link(t testing.TB) {
 	for _, db := range m.direct {
 		installFence(t, db)
 		exec(t, db, "create table marks (origin int primary key)", "create publication mesh for all tables")
@@ -59,7 +72,6 @@ func startMesh(t *testing.T) *mesh {
 		}
 	}
 	drivertest.InstallMesh(t, m.servers)
-	return m
 }
 
 func (m *mesh) list() {
