@@ -9,7 +9,7 @@
 // substrings (substrings.go). In public packages, go doc must show every type (publicapi.go), and
 // comments must have working links and compiled code (packagedoc.go). Each check is a function from
 // parsed files to findings, tested on planted violations. The manual must quote the client's
-// messages exactly (troubleshooting.go), and messages must have English word order (wordorder.go).
+// messages exactly (troubleshooting.go).
 //
 // It never rewrites code and has no exceptions list for single places: a rule
 // that is wrong is changed here. Open tidy_test.go first.

@@ -24,7 +24,6 @@ var checks = map[string]func([]*tidy.File) []tidy.Finding{
 	"packages":   tidy.PackageComments,
 	"unsafe":     tidy.Unsafe,
 	"substrings": tidy.Substrings,
-	"wordorder":  tidy.WordOrder,
 }
 
 const importsInternal = "package p\nimport \"" + tidy.Module + "/p/internal/q\"\n"
@@ -114,9 +113,6 @@ func TestPlantedViolations(t *testing.T) {
 		{"unsafe", "cluster/otel/x.go", "package p\nvar v = reflect.NewAt(t, p)\n", "NewAt"},
 		{"substrings", "driver/x.go", "package p\nvar b = strings.Contains(strings.ToLower(query), \"lastval\")\n", "come from stmtclass"},
 		{"substrings", "cluster/x.go", "package p\nvar b = strings.HasPrefix(w.tx.beginSQL, word)\n", "come from stmtclass"},
-		{"wordorder", "p/x.go", "package p\nvar e = f(\"lag is %v, allowed are 0 and more\")\n", `"allowed are"`},
-		{"wordorder", "p/x.go", "package p\nvar e = `no such mode; known are ` + names\n", `"known are"`},
-		{"wordorder", "p/x.go", "package p\nvar e = \"Expected \" +\n\"is a number\"\n", `"Expected is"`},
 	} {
 		file, err := tidy.Parse(c.path, []byte(c.source))
 		require.NoError(t, err)
@@ -129,8 +125,6 @@ func TestPlantedViolations(t *testing.T) {
 // TestAllowed shows that the rules let the right forms pass.
 func TestAllowed(t *testing.T) {
 	for _, c := range []struct{ check, path, source string }{
-		{"wordorder", "p/x.go", "package p\nvar e = \"the most that is allowed is 5, expected 4\" // allowed are\n"},
-		{"wordorder", "p/x_test.go", "package p\nvar e = \"allowed are\"\n"},
 		{"arrows", "simnode/sim.go", "package simnode\nimport _ \"github.com/anywriter/anywriter/simnode/internal/node\"\n"},
 		{"arrows", "driver/driver.go", "package driver\nimport _ \"database/sql/driver\"\n"},
 		{"arrows", "cluster/x_test.go", "package cluster_test\nimport _ \"github.com/anywriter/anywriter/simnode\"\n"},
