@@ -59,7 +59,7 @@ func (c causalOp) await(ctx context.Context, h *hints) error {
 // fail updates the session after an error of Await, and returns the operation's error.
 func (c causalOp) fail(err error) error {
 	s := c.session
-	if unsent := (*causal.Error)(nil); errors.As(err, &unsent) {
+	if unsent, ok := errors.AsType[*causal.Error](err); ok {
 		if s.server.connected() && s.server.conn.PG.IsClosed() {
 			s.loseLease(unsent.Err)
 		}

@@ -373,7 +373,7 @@ func runOnDSQL(t *testing.T, seed uint64, build func(workload.Config) (anyWorklo
 	for _, op := range w.History() {
 		want := driver.Committed // even if the rows of RETURNING are lost
 		// A fault drops several commits in a row, and three of them may be those of one operation.
-		if gaveUp := (*cluster.RetryError)(nil); errors.As(op.Err, &gaveUp) && gaveUp.Stop == cluster.StopConnectionLost {
+		if gaveUp, ok := errors.AsType[*cluster.RetryError](op.Err); ok && gaveUp.Stop == cluster.StopConnectionLost {
 			want = driver.DefinitelyAborted
 		}
 		assert.Equal(t, want, driver.OutcomeOf(op.Err), "%v\nreplay: %s", op, replay)

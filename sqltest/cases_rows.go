@@ -3,6 +3,7 @@ package sqltest
 import (
 	"database/sql"
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -127,11 +128,12 @@ func resultCases() []Case {
 			require.EqualValues(s, 0, s.exec(" ; "))
 		}},
 		{Name: "rows/wide row", run: func(s *scope) {
-			query := "select 0"
+			var query strings.Builder
+			query.WriteString("select 0")
 			for range 199 {
-				query += ", 1"
+				query.WriteString(", 1")
 			}
-			rows, err := s.db.QueryContext(s.ctx, query)
+			rows, err := s.db.QueryContext(s.ctx, query.String())
 			require.NoError(s, err)
 			defer rows.Close()
 			columns, err := rows.Columns()

@@ -129,7 +129,7 @@ func fenceStatus(ctx context.Context, c *cluster.Cluster, stdout io.Writer) erro
 		case n.Err != nil:
 			usable = false
 			printLine(stdout, "%s (%s): %s", n.Addr, n.Engine, textOf(n.Err))
-			if refusal := new(pgconn.PgError); errors.As(n.Err, &refusal) && refusal.Code == sqlstate.InsufficientPrivilege {
+			if refusal, ok := errors.AsType[*pgconn.PgError](n.Err); ok && refusal.Code == sqlstate.InsufficientPrivilege {
 				printLine(stdout, "  GRANT this role USAGE on the fence table's schema, and SELECT and INSERT on the table.")
 			}
 		case n.Standby:

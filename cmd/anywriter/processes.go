@@ -158,8 +158,8 @@ func (p *processes) environment(databaseURL string, stubURL func(name string) st
 
 // redactedFailure returns the Failure in err, or nil. It removes the database's password from it.
 func redactedFailure(err error, databaseURL string) *child.Failure {
-	var failure *child.Failure
-	if errors.As(err, &failure) {
+	failure, ok := errors.AsType[*child.Failure](err)
+	if ok {
 		for _, text := range []*string{&failure.Message, &failure.Stderr, &failure.Trace} {
 			*text = dsn.HidePassword(databaseURL, *text)
 		}

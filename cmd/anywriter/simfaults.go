@@ -27,11 +27,12 @@ func everyKind() []simnode.FaultKind {
 }
 
 func kindNames() string {
-	names := "all"
+	var names strings.Builder
+	names.WriteString("all")
 	for _, kind := range everyKind() {
-		names += ", " + kind.String()
+		names.WriteString(", " + kind.String())
 	}
-	return names
+	return names.String()
 }
 
 // define adds the flag. It returns args with "all" for a --faults that has no list.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"runtime"
 	"runtime/debug"
+	"strings"
 )
 
 const versionUsage = `usage: anywriter version
@@ -25,11 +26,12 @@ func runVersion(args []string, stdout, stderr io.Writer) error {
 
 // versionOf names the module's version, which go build derives from the commit, and pgx's.
 func versionOf(info *debug.BuildInfo) string {
-	text := "anywriter " + cmp.Or(info.Main.Version, "(devel)")
+	var text strings.Builder
+	text.WriteString("anywriter " + cmp.Or(info.Main.Version, "(devel)"))
 	for _, dep := range info.Deps {
 		if dep.Path == "github.com/jackc/pgx/v5" {
-			text += ", pgx " + dep.Version
+			text.WriteString(", pgx " + dep.Version)
 		}
 	}
-	return text
+	return text.String()
 }

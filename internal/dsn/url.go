@@ -143,8 +143,8 @@ func readAuthority(text string) ([]pair, error) {
 				return nil, errURLHost
 			}
 			name, port = address, strings.TrimPrefix(behind, ":")
-		} else if i := strings.IndexByte(item, ':'); i >= 0 {
-			name, port = item[:i], item[i+1:]
+		} else if before, after, hasPort := strings.Cut(item, ":"); hasPort {
+			name, port = before, after
 			if strings.ContainsAny(port, ":@") {
 				return nil, errURLHost
 			}

@@ -97,7 +97,7 @@ func TestOnDSQLAWorkersTokenSurvivesTheJumpOfTheClock(t *testing.T) {
 		},
 		Programs: []explore.Program{func(ctx context.Context, c explore.Copy) (string, error) {
 			err := runWithToken(ctx, c.URL, true, "update jobs set done = true where not done and due < 'at ' || to_hex(extract(epoch from now())::int8)")
-			if failure := (*pgconn.PgError)(nil); errors.As(err, &failure) && failure.Code == "08006" {
+			if failure, ok := errors.AsType[*pgconn.PgError](err); ok && failure.Code == "08006" {
 				return "", explore.Abort(err)
 			}
 			return "", err

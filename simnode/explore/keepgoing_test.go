@@ -128,7 +128,7 @@ func TestKeepGoingFindsANewColumnBesideAKnownOne(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	retriesAndSkipsTheLog := func(ctx context.Context, c explore.Copy) (string, error) {
 		_, err := script(withdraw)(ctx, c)
-		if pgErr := (*pgconn.PgError)(nil); errors.As(err, &pgErr) {
+		if _, ok := errors.AsType[*pgconn.PgError](err); ok {
 			return script(withdraw)(ctx, c)
 		}
 		if err != nil {

@@ -71,7 +71,7 @@ func (b *testbed) record() (_ *recording, err error) {
 	if rec.history, err = journal.Close(); b.ctx.Err() != nil || err != nil {
 		return nil, cmp.Or(context.Cause(b.ctx), err)
 	}
-	if abort := (*runner.Abort)(nil); errors.As(clientErr, &abort) {
+	if abort, ok := errors.AsType[*runner.Abort](clientErr); ok {
 		return nil, abort
 	}
 	pattern := b.cfg.errorPattern()

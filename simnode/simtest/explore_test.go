@@ -94,7 +94,7 @@ func TestTheProgramSeesALostFirstStatement(t *testing.T) {
 			return tx.Commit()
 		}
 		_ = tx.Rollback()
-		if pgErr := new(pgconn.PgError); errors.As(err, &pgErr) {
+		if _, ok := errors.AsType[*pgconn.PgError](err); ok {
 			return err
 		}
 		return nil

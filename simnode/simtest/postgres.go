@@ -137,7 +137,7 @@ func migrateOn(ctx context.Context, scope *scratchdb.Scope, migrate migrateFunc)
 	}
 	defer sim.Close()
 	err = migrate(ctx, sim.DSN())
-	if refusal := (*pgconn.PgError)(nil); errors.As(err, &refusal) && refusal.Routine == "CreateRole" && refusal.Code == "42710" { // duplicate_object
+	if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && refusal.Routine == "CreateRole" && refusal.Code == "42710" { // duplicate_object
 		return fmt.Errorf("%w; roles belong to the whole server, which other schemas and packages share, so create a role only if it doesn't exist", err)
 	}
 	return err

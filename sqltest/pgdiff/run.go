@@ -153,8 +153,8 @@ func read(reader *pgconn.ResultReader) (Result, error) {
 
 // failure turns a server's error into a result; any other error stays one.
 func failure(err error) (Result, error) {
-	var pgErr *pgconn.PgError
-	if !errors.As(err, &pgErr) {
+	pgErr, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok {
 		return Result{}, err
 	}
 	return Result{SQLState: pgErr.Code, Message: pgErr.Message, Position: pgErr.Position}, nil

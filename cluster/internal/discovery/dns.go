@@ -192,6 +192,6 @@ func (c *targetCache) refresh(ctx context.Context, list []entry, limit time.Dura
 }
 
 func noSuchName(err error) bool {
-	var failure *net.DNSError
-	return errors.As(err, &failure) && failure.IsNotFound
+	failure, ok := errors.AsType[*net.DNSError](err)
+	return ok && failure.IsNotFound
 }

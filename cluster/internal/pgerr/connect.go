@@ -16,8 +16,8 @@ import (
 // address for every attempt.
 func Text(err error) string {
 	text := err.Error()
-	var connect *pgconn.ConnectError
-	if !errors.As(err, &connect) {
+	connect, ok := errors.AsType[*pgconn.ConnectError](err)
+	if !ok {
 		return text
 	}
 	attempts := connecterr.Attempts(connect)

@@ -24,8 +24,8 @@ type Object struct {
 // ObjectOf returns the object of an error: the fields of the server's error if there is one, or
 // else the error's text.
 func ObjectOf(err error) Object {
-	var pgErr *pgconn.PgError
-	if !errors.As(err, &pgErr) {
+	pgErr, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok {
 		return Object{Message: err.Error()}
 	}
 	return Object{

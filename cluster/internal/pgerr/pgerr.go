@@ -11,8 +11,8 @@ import (
 
 // Facts extracts from an error what the policy looks at.
 func Facts(err error) (sqlstate.Facts, *pgconn.PgError) {
-	var pgErr *pgconn.PgError
-	if !errors.As(err, &pgErr) {
+	pgErr, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok {
 		return sqlstate.Facts{}, nil
 	}
 	severity := pgErr.SeverityUnlocalized

@@ -148,7 +148,7 @@ func parseDotEnv(text string) (documents []any, err error) {
 func parseTOML(text string) ([]any, error) {
 	var document map[string]any
 	err := toml.Unmarshal([]byte(text), &document)
-	if located := new(toml.DecodeError); errors.As(err, &located) {
+	if located, ok := errors.AsType[*toml.DecodeError](err); ok {
 		line, _ := located.Position()
 		err = fmt.Errorf("line %d isn't valid toml", line) // the library's message may quote a password
 	}

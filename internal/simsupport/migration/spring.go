@@ -172,11 +172,11 @@ func checkSpringImports(s *files, dir string, all settingList) error {
 			if match == nil {
 				continue
 			}
-			text := ""
+			var text strings.Builder
 			for _, base := range []string{path.Dir(setting.file), dir, project} {
-				text += s.optional(path.Join(base, match[2]))
+				text.WriteString(s.optional(path.Join(base, match[2])))
 			}
-			if springMentions.MatchString(text) || text == "" && match[1] == "" {
+			if springMentions.MatchString(text.String()) || text.String() == "" && match[1] == "" {
 				return fmt.Errorf("%s: Spring's setting %s isn't supported for %s", setting.file, setting.key, match[2])
 			}
 		}

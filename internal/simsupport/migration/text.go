@@ -82,8 +82,8 @@ func checkIsText(name, text string) error {
 			return &formatError{name, format.description}
 		}
 	}
-	if zero := strings.IndexByte(text, 0); zero >= 0 {
-		return errorAt(name, 1+LineBreaks(text[:zero]), "the file has a zero byte, so it isn't SQL")
+	if before, _, ok := strings.Cut(text, "\x00"); ok {
+		return errorAt(name, 1+LineBreaks(before), "the file has a zero byte, so it isn't SQL")
 	}
 	return nil
 }

@@ -318,7 +318,7 @@ func (o *Owner) Drop(ctx context.Context, name string) error {
 
 func drop(ctx context.Context, conn *pgconn.PgConn, name string) error {
 	err := conn.Exec(ctx, "drop database if exists "+pgx.Identifier{name}.Sanitize()+" with (force)").Close()
-	if refusal := (*pgconn.PgError)(nil); errors.As(err, &refusal) && refusal.Code == sqlstate.InsufficientPrivilege {
+	if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && refusal.Code == sqlstate.InsufficientPrivilege {
 		// The role may not end one of the sessions. Without FORCE the server waits five seconds for them.
 		return conn.Exec(ctx, "drop database if exists "+pgx.Identifier{name}.Sanitize()).Close()
 	}

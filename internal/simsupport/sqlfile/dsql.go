@@ -266,8 +266,8 @@ func (s stepCheck) run(ctx context.Context, attempts []*attempt) (*attempt, *pgc
 		if err == nil {
 			continue
 		}
-		var refused *pgconn.PgError
-		if !errors.As(err, &refused) {
+		refused, ok := errors.AsType[*pgconn.PgError](err)
+		if !ok {
 			return nil, nil, &Error{File: a.File, Line: a.Line, Err: err}
 		}
 		if s.conn.TxStatus() != 'I' {

@@ -30,17 +30,18 @@ type Error struct {
 
 // Error returns the file, the line and the reason, with the server's SQLSTATE, detail and hint.
 func (e *Error) Error() string {
-	var refused *pgconn.PgError
-	if !errors.As(e.Err, &refused) {
+	refused, ok := errors.AsType[*pgconn.PgError](e.Err)
+	if !ok {
 		return fmt.Sprintf("%s:%d: %v", e.File, e.Line, e.Err)
 	}
-	text := fmt.Sprintf("%s:%d: %s (SQLSTATE %s)", e.File, e.Line, firstLine(refused.Message), refused.Code)
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("%s:%d: %s (SQLSTATE %s)", e.File, e.Line, firstLine(refused.Message), refused.Code))
 	for _, more := range []string{refused.Detail, refused.Hint, e.hint} {
 		if more != "" {
-			text += "\n\t" + more
+			text.WriteString("\n\t" + more)
 		}
 	}
-	return text
+	return text.String()
 }
 
 // firstLine shortens a server's message. After an open quote it has the rest of the file.
@@ -260,8 +261,8 @@ var templateVariable = regexp.MustCompile(`\$\{[\w.:-]+\}|\{\{-? *[.A-Za-z][^{}\
 
 // hintFor returns what the loader can add to the server's error, or "".
 func hintFor(step migration.Step, st migration.Statement, err error) string {
-	var refused *pgconn.PgError
-	if errors.As(err, &refused) && refused.Code == sqlstate.SyntaxError {
+	refused, ok := errors.AsType[*pgconn.PgError](err)
+	if ok && refused.Code == sqlstate.SyntaxError {
 		if variable := templateVariable.FindString(st.SQL); variable != "" {
 			return fmt.Sprintf("If %s is a variable that needs a value, %s.", variable, migration.RunTheTool(step.Tool))
 		}
@@ -287,8 +288,8 @@ var aboutItsServer = regexp.MustCompile(`^(` + setsAuthorization + `|SET \w+ =|G
 // isForeign reports whether a statement of pg_dump has failed for a role or a setting that only the
 // dumped server has.
 func isForeign(st migration.Statement, err error) bool {
-	var refused *pgconn.PgError
-	if !errors.As(err, &refused) || !aboutItsServer.MatchString(st.SQL) {
+	refused, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok || !aboutItsServer.MatchString(st.SQL) {
 		return false
 	}
 	const undefinedObject = "42704"
@@ -299,8 +300,8 @@ var lineOfData = regexp.MustCompile(`(?m)^COPY .*?, line (\d+)`)
 
 // lineOf returns the line of the file that an error of the statement points to.
 func lineOf(st migration.Statement, err error) int {
-	var refused *pgconn.PgError
-	if !errors.As(err, &refused) {
+	refused, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok {
 		return st.Line
 	}
 	if where := lineOfData.FindStringSubmatch(refused.Where); where != nil && st.DataLine > 0 {

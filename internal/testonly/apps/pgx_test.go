@@ -52,8 +52,7 @@ func TestDuplicateKey(t *testing.T) {
 	exists := false
 	for range 2 {
 		_, err := db.ExecContext(ctx, "insert into people (id, name) values ($1, $2)", 1, "Ada")
-		var pgErr *pgconn.PgError
-		if errors.As(err, &pgErr) && pgErr.Code == "23505" { // unique_violation
+		if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.Code == "23505" { // unique_violation
 			exists = true
 		}
 	}

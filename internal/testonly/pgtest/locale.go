@@ -27,8 +27,7 @@ func (s *Server) AmericanEnglish(t testing.TB) *Server {
 	}
 	defer func() { _ = conn.Close(t.Context()) }()
 	_, err = conn.Exec(t.Context(), "create database american template template0 locale 'en_US.UTF-8'")
-	var pgErr *pgconn.PgError
-	if errors.As(err, &pgErr) && pgErr.Code == invalidLocale {
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.Code == invalidLocale {
 		Missing(t, fmt.Errorf("this machine has no locale en_US.UTF-8: %w", err))
 	}
 	if err != nil {

@@ -73,14 +73,15 @@ func StartPatroni(t testing.TB) *Patroni {
 	}
 
 	p.Proxy = addrs[8]
-	config := fmt.Sprintf(haproxyConfig, p.Proxy)
+	var config strings.Builder
+	config.WriteString(fmt.Sprintf(haproxyConfig, p.Proxy))
 	for _, m := range p.Members {
 		_, port, _ := strings.Cut(m.api, ":")
-		config += fmt.Sprintf("  server %s %s check port %s\n", m.name, m.Addr, port)
+		config.WriteString(fmt.Sprintf("  server %s %s check port %s\n", m.name, m.Addr, port))
 	}
 	p.Settle(t)
 	root := p.folder(t, "haproxy")
-	p.write(t, root, "haproxy.cfg", config)
+	p.write(t, root, "haproxy.cfg", config.String())
 	p.run(t, root, "haproxy", "-db", "-f", "haproxy.cfg")
 	return p
 }

@@ -123,11 +123,11 @@ func (f *Finding) writeCommands(b *strings.Builder) {
 func (f *Finding) writeSteps(b *strings.Builder, limit, runes int) {
 	width := max(32, lineWidth/max(1, len(f.Copies))-2)
 	if len(f.Copies) > 1 {
-		heads := ""
+		var heads strings.Builder
 		for _, c := range f.Copies {
-			heads += fmt.Sprintf("  %-*s", width, fmt.Sprintf("copy %d", c.Number))
+			heads.WriteString(fmt.Sprintf("  %-*s", width, fmt.Sprintf("copy %d", c.Number)))
 		}
-		b.WriteString(strings.TrimRight(heads, " ") + "\n")
+		b.WriteString(strings.TrimRight(heads.String(), " ") + "\n")
 	}
 	// cell writes its parts on one line if they fit. Otherwise each part begins a line.
 	cell := func(number int, parts ...string) {

@@ -105,8 +105,8 @@ func (t *transaction) Commit(ctx context.Context, c session.Commit) error {
 // reword gives a conflict DSQL's message. The detail still names the key and the winner, and the
 // message the fault that has caused it.
 func (t *transaction) reword(err error) error {
-	var lost *sqlerr.Error
-	if !errors.As(err, &lost) || lost.Code != "40001" {
+	lost, ok := errors.AsType[*sqlerr.Error](err)
+	if !ok || lost.Code != "40001" {
 		return err
 	}
 	if t.content == changesSchema && lost.Rival != 0 {

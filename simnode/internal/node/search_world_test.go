@@ -245,9 +245,9 @@ func (s *modelStore) Load(c *checkpoint.Checkpoint) error {
 // read gives the value that a snapshot sees.
 func (s *modelStore) read(key txlog.Key, snapshot txlog.LSN) string {
 	versions := s.versions[key]
-	for i := len(versions) - 1; i >= 0; i-- {
-		if versions[i].lsn <= snapshot {
-			return versions[i].value
+	for _, version := range slices.Backward(versions) {
+		if version.lsn <= snapshot {
+			return version.value
 		}
 	}
 	return ""

@@ -119,8 +119,8 @@ func (r *commander) end(tag pgconn.CommandTag, err error) {
 		fmt.Fprintf(&r.out, "%s\n", tag)
 		return
 	}
-	var e *pgconn.PgError
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok {
 		fmt.Fprintf(&r.out, "%v\n", err)
 		return
 	}

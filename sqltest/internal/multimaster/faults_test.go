@@ -137,8 +137,8 @@ func retryConflicts(ctx context.Context, db *sql.DB, fn func(context.Context, *s
 		} else if err = tx.Commit(); err != nil {
 			err = fmt.Errorf("%w: %w", errAtCommit, err)
 		}
-		var refusal *pgconn.PgError
-		if !errors.As(err, &refusal) || refusal.Code != "40001" && refusal.Code != "40P01" {
+		refusal, ok := errors.AsType[*pgconn.PgError](err)
+		if !ok || refusal.Code != "40001" && refusal.Code != "40P01" {
 			return err
 		}
 	}

@@ -110,8 +110,8 @@ func TestForeignKeyRaceLeavesNoOrphan(t *testing.T) {
 }
 
 func violatesForeignKey(err error) bool {
-	var refusal *pgconn.PgError
-	return errors.As(err, &refusal) && refusal.Code == "23503"
+	refusal, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && refusal.Code == "23503"
 }
 
 // Two programs increment one row in bursts, and retry nothing.

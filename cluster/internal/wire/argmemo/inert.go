@@ -90,8 +90,8 @@ func isInert(t reflect.Type, seen map[reflect.Type]bool) bool {
 	case reflect.Map:
 		return isInert(t.Key(), seen) && isInert(t.Elem(), seen)
 	case reflect.Struct:
-		for i := range t.NumField() {
-			if f := t.Field(i); (f.IsExported() || f.Anonymous) && !isInert(f.Type, seen) {
+		for f := range t.Fields() {
+			if (f.IsExported() || f.Anonymous) && !isInert(f.Type, seen) {
 				return false
 			}
 		}

@@ -53,8 +53,8 @@ func IsFlat(t reflect.Type) bool {
 		if t == reflect.TypeFor[netip.Addr]() {
 			return true
 		}
-		for i := range t.NumField() {
-			if !IsFlat(t.Field(i).Type) {
+		for field := range t.Fields() {
+			if !IsFlat(field.Type) {
 				return false
 			}
 		}

@@ -295,8 +295,7 @@ func (o *Observer) query(ctx context.Context, s *cluster.Session, node, sql stri
 	// One round trip, and no prepared statement that a pooler could lose.
 	rows, err := s.Query(cluster.WithReadOnly(cluster.WithNode(ctx, node)), sql, []any{pgx.QueryExecModeExec})
 	if err != nil {
-		var said *pgconn.PgError
-		if errors.As(err, &said) && sqlstate.IsLastingRefusal(said.Code) {
+		if said, ok := errors.AsType[*pgconn.PgError](err); ok && sqlstate.IsLastingRefusal(said.Code) {
 			o.refused.Store(question{node, sql}, err)
 		}
 		return err

@@ -275,6 +275,6 @@ func Printable(text string) string {
 
 // blamesOtherNodes reports whether a node's error only says that two others don't belong together.
 func blamesOtherNodes(s cluster.NodeStats) bool {
-	var mismatch *cluster.IdentityError
-	return errors.As(s.Err, &mismatch) && !strings.HasPrefix(mismatch.NodeA, s.Addr) && !strings.HasPrefix(mismatch.NodeB, s.Addr)
+	mismatch, ok := errors.AsType[*cluster.IdentityError](s.Err)
+	return ok && !strings.HasPrefix(mismatch.NodeA, s.Addr) && !strings.HasPrefix(mismatch.NodeB, s.Addr)
 }

@@ -352,14 +352,14 @@ func (v *verifier) onNode(ctx context.Context, node string, f func(context.Conte
 }
 
 func (v *verifier) showLoad(total workload.Stats) {
-	down := ""
+	var down strings.Builder
 	for _, n := range v.cluster.Stats().Nodes {
 		if n.State == health.Down {
-			down += ", " + n.Addr + " is down"
+			down.WriteString(", " + n.Addr + " is down")
 		}
 	}
 	v.Progress("%6v  %d operations, %d of them failed or unknown, %d cuts%s",
-		total.Elapsed.Round(time.Second), total.Ops, total.Ops-total.OK, v.load.cutter.cuts.Load(), down)
+		total.Elapsed.Round(time.Second), total.Ops, total.Ops-total.OK, v.load.cutter.cuts.Load(), down.String())
 }
 
 // compare checks the histories against the rows of each node.

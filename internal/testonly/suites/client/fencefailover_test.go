@@ -163,8 +163,8 @@ func TestFencedCounter(t *testing.T) {
 func runTxAfterLostRuns(ctx context.Context, db *sql.DB, opts *sql.TxOptions, fn func(context.Context, *sql.Tx) error) error {
 	for {
 		err := drivertest.WorkloadTx(ctx, db, opts, fn)
-		var gaveUp *cluster.RetryError
-		if !errors.As(err, &gaveUp) || gaveUp.Stop != cluster.StopConnectionLost {
+		gaveUp, ok := errors.AsType[*cluster.RetryError](err)
+		if !ok || gaveUp.Stop != cluster.StopConnectionLost {
 			return err
 		}
 	}

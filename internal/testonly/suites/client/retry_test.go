@@ -217,7 +217,7 @@ func TestWorkThatLosesItsConnectionRunsThreeTimes(t *testing.T) {
 					require.False(p, driver.IsRetryable(err))
 					explanation, _ := driver.ExplainError(err)
 					stop := explanation.Stop
-					if gaveUp := new(driver.RetryError); errors.As(err, &gaveUp) {
+					if gaveUp, ok := errors.AsType[*driver.RetryError](err); ok {
 						stop = gaveUp.Stop
 					}
 					require.Equal(p, lostThreeTimes, stop.String())

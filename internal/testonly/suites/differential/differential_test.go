@@ -136,7 +136,7 @@ func shorten(t *testing.T, f failure) failure {
 		}
 	}
 	f.scenario.steps = f.scenario.steps[:len(f.log)]
-	for i := len(f.scenario.steps) - 1; i >= 0; i-- {
+	for i := range slices.Backward(f.scenario.steps) {
 		try(func(s *scenario) { s.steps = slices.Concat(s.steps[:i], s.steps[i+1:]) })
 	}
 	try(func(s *scenario) { s.setup.dialer = plainDialer })

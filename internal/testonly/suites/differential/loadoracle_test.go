@@ -90,7 +90,7 @@ func shortenLoad(t *testing.T, failed *loadComparison) *loadComparison {
 			failed = run
 		}
 	}
-	for i := len(failed.scenario.phases) - 1; i >= 0; i-- {
+	for i := range slices.Backward(failed.scenario.phases) {
 		try(func(s *loadScenario) { s.phases = slices.Concat(s.phases[:i], s.phases[i+1:]) })
 	}
 	for _, simplify := range simplifications() {

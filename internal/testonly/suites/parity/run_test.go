@@ -42,8 +42,8 @@ func (r record) failedToEncode() bool { return strings.HasPrefix(errorClass(r.er
 // mayBeOutdated reports whether the step has failed with an error that an outdated statement can cause.
 // The error of a function's RAISE isn't one.
 func (r record) mayBeOutdated() bool {
-	var refusal *pgconn.PgError
-	if !errors.As(r.err, &refusal) || refusal.Routine == "exec_stmt_raise" {
+	refusal, ok := errors.AsType[*pgconn.PgError](r.err)
+	if !ok || refusal.Routine == "exec_stmt_raise" {
 		return false
 	}
 	return slices.Contains([]string{"08", "0A", "22", "42"}, refusal.Code[:2])

@@ -66,8 +66,8 @@ func anyError(error) bool { return true }
 func conflict(err error) bool { return hasCode(err, "40001") }
 
 func hasCode(err error, code string) bool {
-	var failure *pgconn.PgError
-	return errors.As(err, &failure) && failure.Code == code
+	failure, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && failure.Code == code
 }
 
 // execer is a pgx connection, pool or transaction.

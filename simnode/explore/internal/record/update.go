@@ -114,16 +114,17 @@ const maxCandidates = 256
 // matches the most similar rows. The changes come in the order of added, and then of removed.
 func Pair(removed, added []Row, masked func(table, column string) bool, endpoint func(call Row) string) (changes []Change) {
 	identity := func(row Row) string {
-		id := row.Table.Name
+		var id strings.Builder
+		id.WriteString(row.Table.Name)
 		for i, c := range row.Table.Columns {
 			if c.Key && !masked(row.Table.Name, c.Name) {
-				id += "\x00" + row.Values[i].Text
+				id.WriteString("\x00" + row.Values[i].Text)
 			}
 		}
 		if row.Table.Name == CallTable {
-			id += "\x00" + endpoint(row)
+			id.WriteString("\x00" + endpoint(row))
 		}
-		return id
+		return id.String()
 	}
 	differing := func(a, b *Row) (columns []int) {
 		for i, c := range a.Table.Columns {

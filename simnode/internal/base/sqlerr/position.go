@@ -25,6 +25,6 @@ func Unplaced(err error) error {
 
 // HasCode reports whether err is an Error with that SQLSTATE.
 func HasCode(err error, code string) bool {
-	var e *Error
-	return errors.As(err, &e) && e.Code == code
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Code == code
 }

@@ -122,7 +122,7 @@ func (t *Txn) CreateTable(ctx context.Context, table *catalog.Table) error {
 func (t *Txn) createRowTypes(ctx context.Context, table *catalog.Table) error {
 	for _, rel := range table.RowTypes(t) {
 		err := t.CreateRelation(ctx, rel)
-		if e := (*sqlerr.Error)(nil); errors.As(err, &e) && e.Code == "42710" {
+		if e, ok := errors.AsType[*sqlerr.Error](err); ok && e.Code == "42710" {
 			return e.WithHint("A relation has an associated type of the same name, so you must use a name that doesn't conflict with any existing type.")
 		}
 		if err != nil {
@@ -175,7 +175,7 @@ func (t *Txn) ReplaceRelation(ctx context.Context, rel *catalog.Relation) error 
 		return err
 	}
 	_, err = t.update(ctx, catalog.Relations(), key, state)
-	if taken := (*UniqueViolation)(nil); errors.As(err, &taken) {
+	if _, ok := errors.AsType[*UniqueViolation](err); ok {
 		return duplicateOf(rel)
 	}
 	return err

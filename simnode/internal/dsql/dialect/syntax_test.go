@@ -62,7 +62,7 @@ func TestSyntaxErrorsKeepTheirPositions(t *testing.T) {
 		"alter table async t add column a int":           19,
 	} {
 		_, err := dialect.Parse(text)
-		if e := (*sqlerr.Error)(nil); !errors.As(err, &e) || e.Code != "42601" || e.Position != want {
+		if e, ok := errors.AsType[*sqlerr.Error](err); !ok || e.Code != "42601" || e.Position != want {
 			t.Errorf("%s: got %#v, want 42601 at %d", text, err, want)
 		}
 	}

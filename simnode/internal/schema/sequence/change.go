@@ -86,8 +86,8 @@ func (s *Session) Rollback() {
 
 // undoAfter undoes the changes of a sequence that its present descriptor, or nil, lacks.
 func (s *Session) undoAfter(oid uint32, now *catalog.Sequence) {
-	for i := len(s.changes) - 1; i >= 0; i-- {
-		if c := s.changes[i]; c.oid == oid {
+	for i, c := range slices.Backward(s.changes) {
+		if c.oid == oid {
 			if now != nil && c.version <= now.Version {
 				return
 			}

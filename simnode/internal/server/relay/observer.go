@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -54,15 +55,13 @@ func (s *Server) observe(ctx context.Context, database string, f func(*pgconn.Pg
 func (s *Server) connect(ctx context.Context, database string) (*pgconn.PgConn, error) {
 	config := s.config.Copy()
 	config.Database = database
-	for name, value := range map[string]string{
+	maps.Copy(config.RuntimeParams, map[string]string{
 		"application_name": "simnode", "client_encoding": "UTF8", "search_path": "public", "jit": "off",
 		"DateStyle": "ISO", "TimeZone": "UTC", "IntervalStyle": "postgres", "extra_float_digits": "1", "bytea_output": "hex",
 		"default_transaction_isolation": "repeatable read", "statement_timeout": "0",
 		"lock_timeout":    "1ms", // the least there is
 		"plan_cache_mode": "force_generic_plan",
-	} {
-		config.RuntimeParams[name] = value
-	}
+	})
 	conn, err := pgconn.ConnectConfig(ctx, config)
 	if err != nil {
 		return nil, err

@@ -212,8 +212,8 @@ func (r *relayed) substituteError(m *message) {
 
 // errorResponse is an error as the client gets it.
 func errorResponse(err error) []byte {
-	var e *sqlerr.Error
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*sqlerr.Error](err)
+	if !ok {
 		e = sqlerr.New("XX000", "%v", err)
 	}
 	return encode(e.Response())

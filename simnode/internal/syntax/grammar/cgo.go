@@ -12,7 +12,7 @@ import (
 // parse parses text with the C build of the grammar.
 func parse(text string) (*pgquery.ParseResult, error) {
 	tree, err := pgquery.Parse(text)
-	if e := (*parser.Error)(nil); errors.As(err, &e) {
+	if e, ok := errors.AsType[*parser.Error](err); ok {
 		return nil, &grammarError{message: e.Message, position: e.Cursorpos}
 	}
 	return tree, err
@@ -24,7 +24,7 @@ func deparse(tree *pgquery.ParseResult) (string, error) { return pgquery.Deparse
 // scan takes a text apart.
 func scan(text string) (*pgquery.ScanResult, error) {
 	tokens, err := pgquery.Scan(text)
-	if e := (*parser.Error)(nil); errors.As(err, &e) {
+	if e, ok := errors.AsType[*parser.Error](err); ok {
 		return nil, &grammarError{message: e.Message, position: e.Cursorpos}
 	}
 	return tokens, err

@@ -79,7 +79,7 @@ func reveal(m protoreflect.Message, words map[string]string) {
 func parseAs(text string, v pgdata.Version) (*pgquery.ParseResult, error) {
 	text, words := disguise(text, v)
 	tree, err := parseUnpatched(text)
-	if e := (*grammarError)(nil); errors.As(err, &e) {
+	if e, ok := errors.AsType[*grammarError](err); ok {
 		for name, word := range words {
 			e.message = strings.ReplaceAll(e.message, name, word)
 		}

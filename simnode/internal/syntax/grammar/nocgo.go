@@ -22,7 +22,7 @@ func parse(text string) (*pgquery.ParseResult, error) {
 	oneAtATime.Lock()
 	defer oneAtATime.Unlock()
 	tree, err := wasm.Parse(text)
-	if e := (*parser.Error)(nil); errors.As(err, &e) {
+	if e, ok := errors.AsType[*parser.Error](err); ok {
 		return nil, &grammarError{message: e.Message, position: e.Cursorpos}
 	}
 	return tree, err
@@ -40,7 +40,7 @@ func scan(text string) (*pgquery.ScanResult, error) {
 	oneAtATime.Lock()
 	defer oneAtATime.Unlock()
 	tokens, err := wasm.Scan(text)
-	if e := (*parser.Error)(nil); errors.As(err, &e) {
+	if e, ok := errors.AsType[*parser.Error](err); ok {
 		return nil, &grammarError{message: e.Message, position: e.Cursorpos}
 	}
 	return tokens, err

@@ -28,7 +28,7 @@ func checkText(text string) error {
 	if len(text) > maxTextBytes {
 		return sqlerr.New("54000", "query string of %d bytes is longer than the %d bytes that the simulated cluster takes", len(text), maxTextBytes)
 	}
-	if i := strings.IndexByte(text, 0); i >= 0 {
+	if strings.Contains(text, "\x00") {
 		return sqlerr.New("22021", "invalid byte sequence for encoding \"UTF8\": 0x00")
 	}
 	if !utf8.ValidString(text) {

@@ -1,6 +1,8 @@
 package plpgsql
 
 import (
+	"strings"
+
 	"github.com/anywriter/anywriter/simnode/internal/syntax/grammar"
 )
 
@@ -177,15 +179,15 @@ func (p *parser) cursorArgs(v *Variable) *Expr {
 		}
 	}
 	p.expect(")")
-	text := ""
+	var text strings.Builder
 	for i, value := range values {
 		if value == "" {
 			p.fail(p.i-1, "42601", "not enough arguments for cursor \"%s\"", v.Name)
 		}
 		if i > 0 {
-			text += ", "
+			text.WriteString(", ")
 		}
-		text += value
+		text.WriteString(value)
 	}
-	return p.keep(&Expr{Text: text, At: at, Scope: p.scope})
+	return p.keep(&Expr{Text: text.String(), At: at, Scope: p.scope})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -187,8 +188,8 @@ func parseFields(s string, typmod int32) (b builder, err error) {
 	}
 	said, current, negate := 0, NoUnit, false
 	open := true // no unit and no number has come yet
-	for i := len(fields) - 1; i >= 0; i-- {
-		f, now := fields[i], 0
+	for _, f := range slices.Backward(fields) {
+		now := 0
 		if f.Kind == FieldWord {
 			next, known := UnitNamed(f.Text)
 			switch {

@@ -1,6 +1,7 @@
 package jsonb
 
 import (
+	"slices"
 	"sort"
 	"strings"
 	"time"
@@ -118,8 +119,8 @@ func (v *Value) Field(key string) *Value {
 		}
 		return v.Items[i]
 	}
-	for i := len(v.Keys) - 1; i >= 0; i-- {
-		if v.Keys[i] == key {
+	for i, k := range slices.Backward(v.Keys) {
+		if k == key {
 			return v.Items[i]
 		}
 	}

@@ -43,7 +43,7 @@ func (n *Node) Regexp() (*regexp.Regexp, error) {
 
 func badPattern(err error) error {
 	what := ""
-	if e := (*syntax.Error)(nil); errors.As(err, &e) {
+	if e, ok := errors.AsType[*syntax.Error](err); ok {
 		switch e.Code {
 		case syntax.ErrMissingParen, syntax.ErrUnexpectedParen:
 			what = "parentheses () not balanced"

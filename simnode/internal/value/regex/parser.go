@@ -1,6 +1,7 @@
 package regex
 
 import (
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -166,8 +167,8 @@ func (p *parser) branch() *node {
 	}
 	// The first part is decided first: the others hang on its right.
 	out := &node{op: opEmpty}
-	for i := len(parts) - 1; i >= 0; i-- {
-		out = cat(parts[i], out)
+	for _, part := range slices.Backward(parts) {
+		out = cat(part, out)
 	}
 	return out
 }

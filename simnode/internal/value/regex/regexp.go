@@ -3,6 +3,7 @@ package regex
 import (
 	"context"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -47,8 +48,8 @@ func Compile(expression, options string) (*Regexp, error) {
 func (p *parser) literal() *node {
 	out := &node{op: opEmpty}
 	rest := []rune(p.src[p.pos:])
-	for i := len(rest) - 1; i >= 0; i-- {
-		out = cat(p.char(rest[i]), out)
+	for _, r := range slices.Backward(rest) {
+		out = cat(p.char(r), out)
 	}
 	return out
 }

@@ -92,7 +92,7 @@ func parseOther(oid OID, s string, env Env) (Datum, error) {
 
 // checkString refuses what the server encoding cannot hold.
 func checkString(s string) (Datum, error) {
-	if i := strings.IndexByte(s, 0); i >= 0 {
+	if strings.Contains(s, "\x00") {
 		return nil, sqlerr.New("22021", "invalid byte sequence for encoding \"UTF8\": 0x00")
 	}
 	if utf8.ValidString(s) {

@@ -56,8 +56,8 @@ func (c *rowParser) next() ([]types.Datum, error) {
 // Located adds the line to an error.
 func (a *Rows) Located(err error) error {
 	c := a.in
-	var e *sqlerr.Error
-	if !errors.As(err, &e) || e.Severity == "FATAL" {
+	e, ok := errors.AsType[*sqlerr.Error](err)
+	if !ok || e.Severity == "FATAL" {
 		return err
 	}
 	if e.Code == "23505" {

@@ -18,7 +18,7 @@ import (
 func (c *command) alterComposite(n *ast.AlterComposite) error {
 	t, err := c.findType(n.Type)
 	if err != nil {
-		if e := (*sqlerr.Error)(nil); errors.As(err, &e) && e.Code == "42704" {
+		if e, ok := errors.AsType[*sqlerr.Error](err); ok && e.Code == "42704" {
 			return sqlerr.New("42P01", "relation \"%s\" does not exist", n.Type.Name)
 		}
 		return err

@@ -48,7 +48,7 @@ func detachedCaller(r catalog.Reader, path catalog.Path) (dml.Caller, error) {
 		defer mu.Unlock()
 		defer env.Enter(ctx, tx)()
 		d, err := env.Call(f, args, call)
-		if e := (*sqlerr.Error)(nil); errors.As(err, &e) && e.Code == "42P01" {
+		if e, ok := errors.AsType[*sqlerr.Error](err); ok && e.Code == "42P01" {
 			return nil, sqlerr.Unsupported("an index whose function reads a table")
 		}
 		return d, err

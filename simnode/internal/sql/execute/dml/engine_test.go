@@ -2,6 +2,7 @@ package dml_test
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -264,9 +265,9 @@ func (c *client) control(t *ast.Transaction) (string, error) {
 		c.marks = append(c.marks, savepoint{t.Savepoint, c.tx.Savepoint()})
 		return "SAVEPOINT", nil
 	case ast.OpRollbackTo:
-		for i := len(c.marks) - 1; i >= 0; i-- {
-			if c.marks[i].name == t.Savepoint {
-				c.tx.RollbackTo(c.marks[i].mark)
+		for i, v := range slices.Backward(c.marks) {
+			if v.name == t.Savepoint {
+				c.tx.RollbackTo(v.mark)
 				c.marks, c.failed = c.marks[:i+1], false
 				return "ROLLBACK", nil
 			}

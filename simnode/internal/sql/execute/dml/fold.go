@@ -126,7 +126,7 @@ func (fo *folder) call(e *tree.Call) (types.Datum, bool, error) {
 	default:
 		d, err = e.Fn.Two(fo.c, ds[0], ds[1])
 	}
-	if refusal := (*sqlerr.Error)(nil); errors.As(err, &refusal) && refusal.Code == "0A000" {
+	if refusal, ok := errors.AsType[*sqlerr.Error](err); ok && refusal.Code == "0A000" {
 		// An immutable function may read the catalogs, as acldefault does for names. And what only the
 		// simulator lacks mustn't fail the statement before a row needs it.
 		if fo.c.Catalog == nil || strings.Contains(refusal.Message, sqlerr.RealServerAdvice) {

@@ -225,7 +225,7 @@ func (r *runner) compileBody(tx *mvcc.Txn, fn *function) error {
 	}
 	for _, v := range body.Variables[len(fn.params):] {
 		resolved, err := r.variable(tx, fn, v)
-		if e := (*sqlerr.Error)(nil); errors.As(err, &e) && e.Code == "42704" {
+		if e, ok := errors.AsType[*sqlerr.Error](err); ok && e.Code == "42704" {
 			err = e.At(v.Type.Place)
 		}
 		if err != nil {

@@ -3,6 +3,7 @@ package routine
 import (
 	"context"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
@@ -235,8 +236,8 @@ func (a *activation) alive() error {
 // context tells what called what, the innermost first.
 func (r *runner) context() string {
 	var lines []string
-	for i := len(r.stack) - 1; i >= 0; i-- {
-		lines = append(lines, r.stack[i].where()...)
+	for _, v := range slices.Backward(r.stack) {
+		lines = append(lines, v.where()...)
 	}
 	return strings.Join(lines, "\n")
 }

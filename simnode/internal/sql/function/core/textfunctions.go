@@ -3,6 +3,7 @@ package core
 import (
 	"crypto/md5"
 	"encoding/hex"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -196,8 +197,8 @@ func pad(s string, width int, fill string, left bool) (types.Datum, error) {
 
 func translate(s string, from, to []rune) string {
 	first := make(map[rune]int)
-	for i := len(from) - 1; i >= 0; i-- {
-		first[from[i]] = i
+	for i, f := range slices.Backward(from) {
+		first[f] = i
 	}
 	return strings.Map(func(c rune) rune {
 		switch i, found := first[c]; {

@@ -107,11 +107,12 @@ func md5Crypt(password, salt string) string {
 		}
 		sum = md5.Sum(append(text, after...)) //nolint:gosec // as asked for
 	}
-	out := "$1$" + salt + "$"
+	var out strings.Builder
+	out.WriteString("$1$" + salt + "$")
 	for _, p := range [][3]int{{0, 6, 12}, {1, 7, 13}, {2, 8, 14}, {3, 9, 15}, {4, 10, 5}} {
-		out += cryptNumber(int(sum[p[0]])<<16|int(sum[p[1]])<<8|int(sum[p[2]]), 4)
+		out.WriteString(cryptNumber(int(sum[p[0]])<<16|int(sum[p[1]])<<8|int(sum[p[2]]), 4))
 	}
-	return out + cryptNumber(int(sum[11]), 2)
+	return out.String() + cryptNumber(int(sum[11]), 2)
 }
 
 // cryptNumber writes a number in so many digits of six bits, the lowest first.

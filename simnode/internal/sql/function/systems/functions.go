@@ -183,19 +183,20 @@ func functionDefinition(s *pgcatalog.Source, args []types.Datum) (types.Datum, e
 	if p.Kind == 'p' {
 		kind = "PROCEDURE "
 	}
-	out := "CREATE OR REPLACE " + kind + s.Quote(f.Schema) + "." + s.Quote(p.Name) + "(" + list + ")\n"
+	var out strings.Builder
+	out.WriteString("CREATE OR REPLACE " + kind + s.Quote(f.Schema) + "." + s.Quote(p.Name) + "(" + list + ")\n")
 	if p.Kind != 'p' {
-		out += " RETURNS " + resultText(s, p) + "\n"
+		out.WriteString(" RETURNS " + resultText(s, p) + "\n")
 	}
-	out += " LANGUAGE " + s.Quote(f.Language) + "\n"
+	out.WriteString(" LANGUAGE " + s.Quote(f.Language) + "\n")
 	if traits := traitsOf(f, support); traits != nil {
-		out += " " + strings.Join(traits, " ") + "\n"
+		out.WriteString(" " + strings.Join(traits, " ") + "\n")
 	}
 	for _, setting := range f.Settings {
 		name, value, _ := strings.Cut(setting, "=")
-		out += " SET " + s.Quote(name) + " TO " + quoted(name, value) + "\n"
+		out.WriteString(" SET " + s.Quote(name) + " TO " + quoted(name, value) + "\n")
 	}
-	return out + bodyText(s, f) + "\n", nil
+	return out.String() + bodyText(s, f) + "\n", nil
 }
 
 // builtIn describes a function of PostgreSQL or an extension by its row in pg_proc. support names its

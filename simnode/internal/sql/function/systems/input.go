@@ -19,7 +19,7 @@ func inputIsValid(c *core.Context, args []types.Datum) (types.Datum, error) {
 		return nil, sqlerr.Unplaced(err)
 	}
 	_, err = types.ParseTextIn(t.Type, t.TypMod, args[0].(string), c.Values)
-	if e := (*sqlerr.Error)(nil); errors.As(err, &e) && !e.IsOfCheck {
+	if e, ok := errors.AsType[*sqlerr.Error](err); ok && !e.IsOfCheck {
 		switch e.Code[:2] {
 		case "22", "23", "3F", "42": // bad data, a domain's constraint, an unknown name, bad syntax
 			return false, nil

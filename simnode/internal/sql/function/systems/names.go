@@ -35,7 +35,7 @@ func names() map[string]core.Code {
 // an error still.
 func maybe(s *pgcatalog.Source, of types.OID, name string) (types.Datum, error) {
 	oid, err := s.ObjectNamed(of, name)
-	if e := (*sqlerr.Error)(nil); errors.As(err, &e) {
+	if e, ok := errors.AsType[*sqlerr.Error](err); ok {
 		switch e.Code {
 		case "42704", "42883", "42725", "3F000":
 			return nil, nil

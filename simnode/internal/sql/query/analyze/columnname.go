@@ -1,5 +1,7 @@
 package analyze
 
+import "slices"
+
 import "github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 
 // anonymous is what PostgreSQL calls a column for which no better name is found.
@@ -60,9 +62,9 @@ func figureName(e ast.Expr) (string, int) {
 	case *ast.Subquery:
 		return subqueryName(e)
 	case *ast.Pick:
-		for i := len(e.Steps) - 1; i >= 0; i-- {
-			if e.Steps[i].Name != "" {
-				return e.Steps[i].Name, 2
+		for _, v := range slices.Backward(e.Steps) {
+			if v.Name != "" {
+				return v.Name, 2
 			}
 		}
 		return figureName(e.Arg)
