@@ -8,7 +8,7 @@ import (
 
 // This file logs what an operator must know of the one writer and its reserves, apart from the elector's verdicts.
 
-// noteOvertaken takes a node's record, and warns when the node has become an overtaken reserve.
+// noteOvertaken logs a warning when a node's record first shows that the node is an overtaken reserve.
 func (n *Node) noteOvertaken(r meshrecord.Record) {
 	isOvertaken := r.Overtaken && r.State != meshrecord.Writer
 	if was := n.overtaken.Swap(isOvertaken); isOvertaken && !was {
@@ -17,7 +17,8 @@ func (n *Node) noteOvertaken(r meshrecord.Record) {
 	}
 }
 
-// noteOneWriter adds a report to news if a new view has another one writer, where that isn't elected. The caller holds t.mu.
+// noteOneWriter adds a WriterChanged event to news if a new view sends all writes to a different node. It skips clusters
+// that elect their writer. The caller holds t.mu.
 func (t *Topology) noteOneWriter(v *view, news *aftermath) {
 	if v.elects || v.oneWriterPending || v.started != nil || len(v.nodes) < 2 {
 		return

@@ -107,7 +107,7 @@ func TestWithoutTheTableAWriteNeedsAFreshReportOfAnEarlierServer(t *testing.T) {
 	first := in.election.Servers[0]
 	s.runUntil(10*time.Second, func() bool {
 		if in.verdict.Ready {
-			require.False(t, in.verdict.StaleAt.After(first.last.AskedAt.Add(meshrecord.Validity)))
+			require.False(t, in.verdict.StaleAt.After(first.report.AskedAt.Add(meshrecord.Validity)))
 		}
 		return false
 	})

@@ -1,9 +1,9 @@
 package election
 
-// An operator who removes the writer from a mesh drops the subscriptions to it, and stops it some time later. Its
-// commits reach no other server meanwhile, so it gets no writes. The drops have erased what each reserve had applied,
-// so the operator must name the successor. If the reserves subscribe to the writer again instead, they have skipped
-// commits, and are overtaken.
+// An operator who removes the writer from a mesh drops the subscriptions to it, and stops it some time later. The writer
+// is "deserted" meanwhile: its commits reach no other server, so it gets no writes. Dropping a subscription erases how far
+// the reserve had applied, so the operator must name the successor. If the reserves subscribe to the writer again instead,
+// they have skipped commits, and are overtaken.
 
 // isDeserted reports whether all reserves have dropped their subscriptions to the writer, and two of them still
 // subscribe to each other. Reserves that an operator removed while they were down don't desert the writer when they

@@ -9,8 +9,9 @@ import (
 )
 
 // Programs on pgx write to the first listed host, and programs with writer_order=identity to the first server in that
-// order. While there are no records, a program with Config.RequiresFirstListed can't tell which kind runs beside it. If
-// the two servers differ, it writes to neither. Once the table is installed, it moves the writes to the first listed one.
+// order. While there are no records, a program with Config.RequiresFirstListed can't tell which kind of program runs
+// beside it. If the two servers differ, it writes to neither. Once the table is installed, it moves the writes to the
+// first listed server.
 
 // appointedTerm is the term of a writer that had the writes before there were records. Each ballot is higher.
 const appointedTerm = 1
@@ -60,7 +61,7 @@ func (e *Election) leaveAppointed(writer, rival *Server, now time.Time) (why str
 		_, why = e.elect(now)
 		return why
 	}
-	writer.propose(meshrecord.Record{Term: appointedTerm, State: meshrecord.SteppingDown, Run: writer.last.Run})
+	writer.propose(meshrecord.Record{Term: appointedTerm, State: meshrecord.SteppingDown, Run: writer.report.Run})
 	return writer.Addr + " is handing the writes over"
 }
 

@@ -21,17 +21,17 @@ func (s *Server) mayHaveGap(writer *Server) bool {
 	return s.record().SubscribedToAll && !s.subscribesTo(writer)
 }
 
-// hasGap confirms mayHaveGap, once the writer and all servers that answer have reported again. Older reports can mislead:
-// the writer's may lack a new slot, or be the last of a writer that an operator has given up, and a reserve's may hide
-// that the writer is deserted.
+// hasGap confirms mayHaveGap, once the writer and all servers that answer have reported again. Older reports can mislead.
+// The writer's may lack a new slot, or an operator may have given that writer up since. A reserve's may not show yet that
+// the writer is deserted.
 func (m mesh) hasGap(s, writer *Server, now time.Time) bool {
 	isOutdated := func(o *Server) bool {
-		return (o == writer || o.answers(now)) && !o.last.AskedAt.After(s.unsubscribedAt)
+		return (o == writer || o.answers(now)) && !o.report.AskedAt.After(s.unsubscribedAt)
 	}
 	return s.mayHaveGap(writer) && !m.any(isOutdated)
 }
 
-// watchSubscription sets unsubscribedAt.
+// watchSubscription records since when a reserve has shown no subscription to the writer, for hasGap.
 func (s *Server) watchSubscription(writer *Server, now time.Time) {
 	if s.mayHaveGap(writer) {
 		s.unsubscribedAt = cmp.Or(s.unsubscribedAt, now)

@@ -9,9 +9,9 @@ import (
 
 // pgactive and PGD show their slots, but not which server reads each.
 
-// hasApplied reports whether a successor has confirmed a former writer's log up to a position. If the successor's slot
-// is unknown, each connected peer must have confirmed it, and at least as many peers as there are other members that
-// answer.
+// hasApplied reports whether a successor has confirmed a former writer's log up to a position. If the successor's slot is
+// unknown, all active peer slots must have confirmed the position. The slots that have confirmed it must also be at least
+// as many as the other members that answer.
 func (m mesh) hasApplied(successor, former *Server, position uint64, now time.Time) bool {
 	if !successor.HidesFeeds {
 		return successor.hasReached(former, position)
@@ -36,7 +36,7 @@ func (m mesh) hasApplied(successor, former *Server, position uint64, now time.Ti
 // nothing for hours.
 func (s *Server) peerSlots() map[string]meshrecord.Slot {
 	slots := map[string]meshrecord.Slot{}
-	for name, slot := range s.last.Slots {
+	for name, slot := range s.report.Slots {
 		if strings.HasPrefix(name, "pgactive_") || strings.HasPrefix(name, "bdr_") {
 			slots[name] = slot
 		}

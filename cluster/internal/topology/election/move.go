@@ -8,20 +8,22 @@ import (
 	"github.com/anywriter/anywriter/internal/meshrecord"
 )
 
-// A server applies each provider's commits in their order, but the providers' side by side. If it still lacks
-// commits of a writer when the successor begins, older rows can replace newer ones there, and no catching up repairs
-// that. Such a server is overtaken. It isn't elected until an operator has rebuilt or accepted it.
+// A server applies one provider's commits in order, but the commits of different providers in any order. If it still lacks
+// commits of a writer when the successor begins, older rows can replace newer ones there, and no catching up repairs that.
+// Such a server is overtaken. It isn't elected until an operator has rebuilt or accepted it.
 //
-// So a handover waits a moment for all members, and the writes don't return while that would overtake one. Where the
-// writes move all the same, the new writer's record has the move, and each server's own record shows whether it was
-// ready for it. After a crash, a reserve that kept up counts as ready, although the writer's last commits may reach it late.
+// So a handover waits a moment for all members, and the writes don't return to an earlier server while that would overtake
+// a member. If the writes move anyway, the new writer's record has the move, and each server's own record shows whether it
+// had caught up. After a crash, a reserve that kept up counts as caught up, although the writer's last commits may reach
+// it late.
 
 // latestMove returns the latest move that any record has shown, or zero.
 func (m mesh) latestMove() meshrecord.Move { return meshrecord.LatestMove(m, (*Server).record) }
 
 func (s *Server) isOvertaken(latest meshrecord.Move) bool { return s.record().IsOvertaken(latest) }
 
-// whyOvertaken returns why an overtaken candidate can't be elected, or "". The last writer's rows are the ones that count.
+// whyOvertaken returns why an overtaken candidate can't be elected, or "". The last writer is exempt, because its rows are
+// by definition the right ones.
 func (e *Election) whyOvertaken(candidate *Server) string {
 	if candidate == e.mesh.lastWriter() || !candidate.isOvertaken(e.mesh.latestMove()) && !e.mesh.hasResubscribed(candidate) {
 		return ""
@@ -50,7 +52,7 @@ func (e *Election) recordMove(now time.Time) {
 // moveTo returns the move that a nominee must record when it becomes the writer, or zero if that overtakes no server.
 func (e *Election) moveTo(nominee *Server, now time.Time) meshrecord.Move {
 	m, last := e.mesh, e.mesh.lastWriter()
-	hasDelivered := last != nil && last.answers(now) && last.hasDelivered() && (!m.isBlind() || m.allAnswer(now))
+	hasDelivered := last != nil && last.answers(now) && last.hasDelivered() && (!m.showsNoFeeds() || m.allAnswer(now))
 	if !m.hasRecords() || nominee == last || hasDelivered {
 		return meshrecord.Move{}
 	}
@@ -76,16 +78,17 @@ func (s *Server) hasDelivered() bool {
 	return s.barrier() > 0
 }
 
-// isUnready reports whether a nominee would overtake a server that agrees to it now.
-func (e *Election) isUnready(s, nominee *Server, now time.Time) bool {
+// wouldBeOvertaken reports whether a server that votes now lacks commits of the last writer, so that the election of the nominee
+// would leave it overtaken.
+func (e *Election) wouldBeOvertaken(s, nominee *Server, now time.Time) bool {
 	m, r := e.mesh, s.record()
-	wasReadyForRival := r.Ballot > m.term() && !r.Nominee && !r.Behind && r.Run == s.last.Run // its vote has changed Lacks
+	wasReadyForRival := r.Ballot > m.term() && !r.Nominee && !r.Behind && r.Run == s.report.Run // that vote has overwritten Lacks, so isCurrent can't tell
 	keptUp := m.isCurrent(s) || wasReadyForRival
 	switch last := m.lastWriter(); {
 	case !m.hasRecords(), s == last, !s.hasJoined():
 		return false
 	case last == nil:
-		mayBeThatWriter := r.Term < m.term() && r.Lacks == meshrecord.LacksNothing && m.allAnswer(now) // and has lost its record
+		mayBeThatWriter := r.Term < m.term() && r.Lacks == meshrecord.LacksNothing && m.allAnswer(now) // the last writer, whose record was deleted
 		return !(keptUp || mayBeThatWriter) || m.any(s.isBehind)
 	case last.answers(now) && nominee != last:
 		return !s.hasReached(last, last.barrier())
@@ -94,8 +97,8 @@ func (e *Election) isUnready(s, nominee *Server, now time.Time) bool {
 	}
 }
 
-// whyOthersLag returns which member is likely to apply a former writer's commits soon, or "". Call it once the
-// successor has them. The wait ends lagTolerance after the first call.
+// whyOthersLag names a member that is still applying a former writer's commits, so that the handover waits for it, or
+// returns "". Call it once the successor has those commits. The wait ends lagTolerance after the first call.
 func (m mesh) whyOthersLag(former *Server, now time.Time) string {
 	h, latest := &former.handover, m.latestMove()
 	h.reachedAt = cmp.Or(h.reachedAt, now)
@@ -109,15 +112,15 @@ func (m mesh) whyOthersLag(former *Server, now time.Time) string {
 	return yetToApply(m[i], former)
 }
 
-// returnWouldOvertake reports whether a return of the writes to a target must wait for another member. Programs
-// on pgx write to the first listed server that runs, so the return waits for no later one.
+// returnWouldOvertake reports whether a return of the writes to target would overtake a member that is behind or missing.
+// Members after target in the order are ignored, because programs on pgx write to target as soon as it runs.
 func (e *Election) returnWouldOvertake(target, writer *Server, now time.Time) bool {
 	m, latest := e.mesh, e.mesh.latestMove()
 	return m.any(func(s *Server) bool {
 		switch {
 		case s == target, s == writer, s.isOvertaken(latest), m.precedes(target, s):
 			return false
-		case m.isBlind():
+		case m.showsNoFeeds():
 			return !s.answers(now)
 		case !s.everSeen():
 			return len(m.unreadSlots(writer)) > 0

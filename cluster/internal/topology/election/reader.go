@@ -28,7 +28,7 @@ func (e *Election) findReader(now time.Time) *Server {
 		return nil
 	case last != nil && e.readsWaitFor(last, now), last != nil && last == m.writer() && last.answers(now):
 		return last
-	case m.any(func(s *Server) bool { return s.isUnheard(now) }):
+	case m.any(func(s *Server) bool { return s.isReportPending(now) }):
 		return nil
 	case last != nil && last.answers(now):
 		return last
@@ -56,8 +56,8 @@ func (e *Election) readsWaitFor(s *Server, now time.Time) bool {
 	}
 }
 
-// guessWriter is for an instance that knows no writer. It returns the server that would be appointed, or else a
-// missing one that may have the writes, or nil.
+// guessWriter chooses the server for the reads while the instance knows no writer. It returns the server that would be
+// appointed, or else a missing server that may have the writes, or nil.
 func (e *Election) guessWriter(now time.Time) *Server {
 	m := e.mesh
 	if !m.hasRecords() {

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// A member may have a physical standby. When an operator promotes that, it has the member's record, subscriptions and
-// slots, so it counts as the member after a restart. meshrecord.Request.Parse tells it from a copy that has
-// joined with subscriptions of its own.
+// A member may have a physical standby. A promoted standby has the member's record, subscriptions and slots, so it is
+// treated as that member after a restart. meshrecord.Request.Parse distinguishes it from a restored copy that has joined
+// with subscriptions of its own.
 
 // withoutReplaced leaves out each missing server whose promoted standby now feeds its subscribers. The caller drops such
 // a server from Election.Servers too, but only after it has compared the timelines.
@@ -23,7 +23,7 @@ func (m mesh) withoutReplaced(now time.Time) mesh {
 
 // isContinuedBy reports whether another server has a copy of this server's record.
 func (s *Server) isContinuedBy(other *Server) bool {
-	isFromAnotherRun := other.HasRecord() && other.record().Run != other.last.Run
+	isFromAnotherRun := other.HasRecord() && other.record().Run != other.report.Run
 	return other != s && s.HasRecord() && isFromAnotherRun && other.record().Run == s.record().Run
 }
 
@@ -50,7 +50,7 @@ func (e *Election) whyPromotedTooSoon(now time.Time) string {
 // hasOvertakenWriter reports whether the last writer answers, and has the mark of whyPromotedTooSoon.
 func (m mesh) hasOvertakenWriter(now time.Time) bool {
 	last := m.answeringLastWriter(now)
-	return last != nil && last.record().Overtaken && last.record().Run != last.last.Run
+	return last != nil && last.record().Overtaken && last.record().Run != last.report.Run
 }
 
 func whyOvertakenWriter(promoted *Server) string {

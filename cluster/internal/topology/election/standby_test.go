@@ -56,11 +56,11 @@ func TestCopyThatFeedsNoReserveReplacesNoWriter(t *testing.T) {
 func TestPromotedStandbyThatLacksCommitsGetsNoWrites(t *testing.T) {
 	p := newPromotion(99, false)
 	p.Decide(p.now)
-	grown := p.a2.last // its own log has passed that position when b connects
+	grown := p.a2.report // its own log has passed that position when b connects
 	grown.Position, grown.Slots = 150, map[string]meshrecord.Slot{"ab": {Confirmed: 50, Active: true}}
 	p.Record(p.a2, grown, p.now)
 	require.Contains(t, p.Decide(p.now).Why, "a2 was promoted in the writer's place, but lacks commits")
-	marked := p.a2.last
+	marked := p.a2.report
 	marked.Record, marked.Stored, marked.Position = p.a2.Swap.Next, "y", 200
 
 	restarted := Election{Servers: []*Server{p.b, p.a2}, WantsWrites: true}

@@ -62,7 +62,7 @@ func TestTablesQuery(t *testing.T) {
 	for i, c := range cases {
 		var from, to Server
 		feed := fmt.Sprint("s", i)
-		from.last.Slots, to.last.Feeds = map[string]meshrecord.Slot{feed: {}}, []string{feed}
+		from.report.Slots, to.report.Feeds = map[string]meshrecord.Slot{feed: {}}, []string{feed}
 		from.SetTables(tables[0], time.Now())
 		to.SetTables(tables[1], time.Now())
 		require.NotEmpty(t, from.tables.published[fmt.Sprint("p", i)], c.publication)
