@@ -21,6 +21,6 @@ func LatestMove[S any](servers []S, recordOf func(S) Record) (latest Move) {
 // WasWriterOf reports whether the server is the writer of a term, even if it has restarted or stepped down since.
 func (r Record) WasWriterOf(term uint64) bool { return r.State != Reserve && r.Term == term }
 
-// HasDeserted reports whether the server has dropped its subscription to the writer of the latest term. If it has
-// voted for that writer, the subscription led to an earlier one.
+// HasDeserted reports whether the server has dropped its subscription to the writer of the latest term. If the server has
+// voted for that writer, Deserted refers to an earlier writer.
 func (r Record) HasDeserted(latestTerm uint64) bool { return r.Deserted && r.Ballot != latestTerm }

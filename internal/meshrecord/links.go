@@ -2,8 +2,8 @@ package meshrecord
 
 import "slices"
 
-// Unmatched returns those of some feeds that have no slot among otherEnds, or those of some slots that have no
-// feed there. Several servers may have slots of one name, so each of otherEnds accounts for only one of names.
+// Unmatched returns the names that have no counterpart in otherEnds: feeds without a slot, or slots without a feed.
+// Several servers may have slots of one name, so each element of otherEnds matches only one name.
 func Unmatched(names, otherEnds []string) []string {
 	names = slices.Clone(names)
 	for _, end := range otherEnds {
