@@ -30,7 +30,7 @@ func (in *installation) firstListed(ctx context.Context) (first *session, err er
 	return first, err
 }
 
-// announceFirstListed calls Config.BeforeFirstElection.
+// announceFirstListed tells Config.BeforeFirstElection which server will be the writer.
 func (in *installation) announceFirstListed(ctx context.Context) error {
 	first, err := in.firstListed(ctx)
 	if first == nil || err != nil || in.BeforeFirstElection == nil {

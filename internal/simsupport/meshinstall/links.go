@@ -7,7 +7,7 @@ import (
 	"github.com/anywriter/anywriter/internal/meshrecord"
 )
 
-// links is the logical replication of the listed servers.
+// links summarizes the subscriptions and slots of the listed servers.
 type links struct {
 	// members counts the servers for which isMember holds.
 	members int
