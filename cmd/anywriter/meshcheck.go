@@ -32,7 +32,7 @@ const defaultLockTimeout = 200 * time.Millisecond
 
 // parseComparison parses the command line of check or accept, and connects. The caller must close the result's Mesh.
 func parseComparison(ctx context.Context, flags *flag.FlagSet, args []string, stderr io.Writer) (c check.Config, config cluster.Config, err error) {
-	flags.DurationVar(&c.Timeout, "timeout", meshPatience, "how long to wait for a reserve, and to keep trying to lock a table")
+	flags.DurationVar(&c.Timeout, "timeout", meshTimeout, "how long to wait for a reserve, and to keep trying to lock a table")
 	flags.DurationVar(&c.LockTimeout, "lock-timeout", defaultLockTimeout, "how long the writes to a table may wait for its open transactions, and then for the reserves")
 	if config, err = parseMeshTarget(flags, args, &c.Timeout, stderr); err != nil {
 		return c, config, err

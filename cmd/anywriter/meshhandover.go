@@ -34,7 +34,7 @@ func runMeshHandover(ctx context.Context, args []string, stdout, stderr io.Write
 	flags.Func("lost", "give up this `host`, which is gone for good, with the commits that it hadn't sent", setHost(&c.Lost))
 	flags.BoolVar(&c.KeepWritable, "keep-writable", false, "make the old writer writable again, as failover_delay needs")
 	flags.BoolVar(&c.DryRun, "dry-run", false, "make the checks and print the plan, but change nothing")
-	flags.DurationVar(&c.Timeout, "timeout", meshPatience, "how long to wait for a reserve, and for the writer's transactions")
+	flags.DurationVar(&c.Timeout, "timeout", meshTimeout, "how long to wait for a reserve, and for the writer's transactions")
 	config, err := parseMeshTarget(flags, args, &c.Timeout, stderr)
 	if err != nil {
 		return err
@@ -53,7 +53,8 @@ func runMeshHandover(ctx context.Context, args []string, stdout, stderr io.Write
 	return withGrants(handover.Run(ctx, c), stderr)
 }
 
-// setHost refuses an empty value, which is most likely an unset variable.
+// setHost returns the parser of a flag that names a host. It refuses an empty value, which is most likely an unset shell
+// variable.
 func setHost(host *string) func(string) error {
 	return func(value string) error {
 		if *host = value; value == "" {
@@ -96,7 +97,8 @@ func writeNothing(ctx context.Context, config cluster.Config, addresses []mesh.A
 	config.Nodes = nodes
 	settings := &config.Settings
 	settings.Engine, settings.MaxWriters = "mesh", 1
-	// The command's role may be exempt from read-only, as on Spock. Its pool must then move no writes by itself.
+	// The command's role may be exempt from read-only, as on Spock, and so see all servers as writable. With this order,
+	// the pool doesn't hand the writes back to an earlier server.
 	settings.WriterOrder = "identity"
 	pool, err := cluster.Open(ctx, config)
 	if err != nil {

@@ -30,7 +30,7 @@ type sequenceKeeper struct {
 	stdout  io.Writer
 
 	conns []*pgx.Conn
-	// stop ends the rounds, and result then gets their error. Both are nil unless the rounds have begun.
+	// stop ends the goroutine that runs follow, and result then gets its error. Both are nil unless start has succeeded.
 	stop   chan struct{}
 	result chan error
 }
@@ -65,7 +65,7 @@ func (k *sequenceKeeper) start(ctx context.Context, first string, others []strin
 	return nil
 }
 
-// follow makes rounds until one fails, and a last one after stop.
+// follow advances the sequences every followInterval until that fails, and once more after stop is closed.
 func (k *sequenceKeeper) follow(ctx context.Context, followers []*sequence.Follower) error {
 	for isLast, ticks := false, time.Tick(followInterval); !isLast; {
 		select {
@@ -82,7 +82,7 @@ func (k *sequenceKeeper) follow(ctx context.Context, followers []*sequence.Follo
 	return nil
 }
 
-// finish ends the rounds, and closes the sessions.
+// finish stops follow, and closes the sessions.
 func (k *sequenceKeeper) finish(ctx context.Context) (err error) {
 	if k.stop != nil {
 		close(k.stop)

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// trafficWriters of the clients write. The others only read, so reads go on while writes wait for a node.
+	// trafficWriters is how many of the clients write. The others only read, so reads go on while writes wait for a node.
 	trafficWriters = demoClients / 2
-	// trafficGrace lets the last statements of the traffic finish. The page would show cancelled ones as failures.
-	trafficGrace = 500 * time.Millisecond
+	// trafficDrainTime lets the last statements of the traffic finish. The page would show cancelled ones as failures.
+	trafficDrainTime = 500 * time.Millisecond
 )
 
 // traffic is the sample load of the page, as large as the demo's. On a healthy cluster none of its statements fails.
@@ -48,7 +48,7 @@ func (t *traffic) run(ctx context.Context) {
 		})
 	}
 	<-ctx.Done()
-	defer time.AfterFunc(trafficGrace, cancel).Stop()
+	defer time.AfterFunc(trafficDrainTime, cancel).Stop()
 	clients.Wait()
 }
 
@@ -70,7 +70,7 @@ func (t *traffic) send(ctx context.Context, client, row int) {
 	}
 }
 
-// allNodesHaveTable is false while a node that serves lags behind the creation of the table, as a replica may.
+// allNodesHaveTable reports whether each working node has applied the creation of the table. A replica may lag behind it.
 func (t *traffic) allNodesHaveTable() bool {
 	lsn := t.tableLSN.Load()
 	return lsn > 0 && !slices.ContainsFunc(t.sim.Nodes(), func(n *simnode.Node) bool {

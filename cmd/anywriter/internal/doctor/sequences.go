@@ -32,7 +32,7 @@ func (e *examination) sequences(ctx context.Context, r status.Report) []Finding 
 		copies := copiesOf(name, sets)
 		switch s := copies[0]; {
 		case len(copies) < len(members), s.IsSnowflake, feedsOnly(s, members[0].LocalTables):
-		case !sequence.Collide(copies) && !(isExact && e.passUsedValues(ctx, members, copies)):
+		case !sequence.Collide(copies) && !(isExact && e.raiseToUsedValues(ctx, members, copies)):
 		case !isExact && s.Increment*s.Increment != 1: // it may have an offset that only RESTART has set
 			unknown = append(unknown, name)
 		default:
@@ -76,9 +76,10 @@ func (e *examination) readSequences(ctx context.Context, members replication.Cat
 	return sets, isExact, nil
 }
 
-// passUsedValues finds a copy of a sequence whose next values its column has already, as on a server that was rebuilt.
-// It sets that copy's last value to the column's largest, and reports whether there was one. A handover would advance it.
-func (e *examination) passUsedValues(ctx context.Context, members replication.Catalogs, copies []sequence.Sequence) (found bool) {
+// raiseToUsedValues looks for copies of a sequence that would give out values which their column already has, as on a
+// server that was rebuilt. It raises Last of each such element of copies to the column's largest value, and reports
+// whether it found any. It does nothing if only a handover moves the writes, because that advances the sequence.
+func (e *examination) raiseToUsedValues(ctx context.Context, members replication.Catalogs, copies []sequence.Sequence) (found bool) {
 	if e.movesWithoutHandover() == "" {
 		return false
 	}
@@ -102,7 +103,7 @@ func copiesOf(name string, sets []sequence.Set) (copies []sequence.Sequence) {
 	return copies
 }
 
-// feedsOnly reports whether all columns of a sequence belong to some tables, and it has any.
+// feedsOnly reports whether a sequence fills at least one column, and only columns of the given tables.
 func feedsOnly(s sequence.Sequence, tables []string) bool {
 	return len(s.Columns) > 0 && !slices.ContainsFunc(s.Columns, func(c sequence.Column) bool { return !slices.Contains(tables, c.Table) })
 }

@@ -17,6 +17,6 @@ func (e *examination) replicatedRecords(ctx context.Context, n status.Node) []Fi
 		"Run anywriter mesh install as a superuser, which takes the table out of its set. Do that before you change spock.exception_behaviour.")}
 }
 
-// readableSpockSets counts the view of Spock's replication sets if the role may read it.
+// readableSpockSets returns 1 if the role may read the view of Spock's replication sets, and otherwise 0.
 const readableSpockSets = `select count(*) from pg_catalog.pg_class c join pg_catalog.pg_namespace n on n.oid = c.relnamespace
 	where n.nspname = 'spock' and c.relname = 'tables' and pg_catalog.has_schema_privilege(n.oid, 'usage') and pg_catalog.has_table_privilege(c.oid, 'select')`

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Privilege is a query for one column. It has a statement for each grant that the session's role lacks.
-// The empty Privilege needs no grant.
+// Privilege is a query with one column. It returns a statement, such as a GRANT, for each right that the session's role
+// lacks. The empty Privilege needs no grant.
 type Privilege string
 
 // Grants collects the privileges that a command lacks, so that its error names all of them.
@@ -46,7 +46,7 @@ type PrivilegeError struct {
 	Script []string
 }
 
-// Error refers to Script, which the caller must print first.
+// Error returns a message that refers to Script, so the caller must print Script first.
 func (*PrivilegeError) Error() string {
 	return "this role lacks privileges; use a superuser, or let one run the statements above"
 }
@@ -78,12 +78,13 @@ func OnRelations(privileges string, names []string) Privilege {
 		from pg_class where ` + isNamed(names))
 }
 
-// isNamed is a condition on pg_class. A cast of the names to regclass would need the privilege on their schemas.
+// isNamed returns a condition on pg_class that selects the named relations. It compares texts, because a cast of the names
+// to regclass would need USAGE on their schemas.
 func isNamed(names []string) string {
 	return "oid::regclass::text in (select unnest(" + arrayOf(names) + "))"
 }
 
-// SeesAllRows is the exemption from the policies of some tables.
+// SeesAllRows is BYPASSRLS, if row-level security applies to the role on any of the tables.
 func SeesAllRows(tables []string) Privilege {
 	return Privilege("select format('ALTER ROLE %I BYPASSRLS', current_user) from pg_class where row_security_active(oid) and " + isNamed(tables))
 }
@@ -93,8 +94,8 @@ func Owns(table string) Privilege {
 	return Privilege("select " + GrantRoleSQL("relowner") + " from pg_class where not pg_has_role(relowner, 'usage') and " + isNamed([]string{table}))
 }
 
-// GrantRoleSQL returns the expression for the statement that grants a role, which a column has as an OID. The statement
-// warns if that role is a superuser.
+// GrantRoleSQL returns a SQL expression that builds a GRANT of a role to the current user. column holds that role's OID.
+// The GRANT has a warning if that role is a superuser.
 func GrantRoleSQL(column string) string {
 	return "format('GRANT %s TO %I%s', " + column + "::regrole, current_user, " +
 		"(select ' /* a superuser, so this gives all rights */' from pg_roles where pg_roles.oid = " + column + " and rolsuper))"

@@ -30,8 +30,8 @@ type Subscription struct {
 	IsEnabled    bool
 	// Publications has the publications or replication sets that it reads.
 	Publications []string
-	// Ready has the tables whose initial copy has ended, and is empty for an extension's subscription. That has
-	// Uncopied instead, the tables whose copy hasn't ended.
+	// Ready has the tables whose initial copy has ended, for PostgreSQL's own subscriptions. Uncopied has the tables whose
+	// initial copy hasn't ended, for an extension's subscriptions.
 	Ready, Uncopied []string
 	// ID is the subscription's ID in its catalog.
 	ID int64
@@ -49,7 +49,8 @@ const otherEngineSQL = "select coalesce(min(extname::text), '') from pg_extensio
 
 const extensionSQL = "select coalesce(max(extname::text), '') from pg_extension where extname in ('pglogical', 'spock')"
 
-// leavesSQL returns the names of the tables that hold the rows of the tables in a query's column relid.
+// leavesSQL returns an array of the names of the tables in a query's column relid, with each partitioned table replaced by
+// its leaf partitions.
 func leavesSQL(query string) string {
 	return `array(select coalesce(p.relid, t.relid::regclass)::text from (` + query + `) t
 		left join lateral pg_partition_tree(t.relid) p on true where p.isleaf is not false)`
@@ -108,7 +109,7 @@ func (m *Mesh) ReadLinks(ctx context.Context) error {
 	return nil
 }
 
-// readLinks needs Links.Extension to name the installed extension.
+// readLinks sets Links. The caller must first set Links.Extension to the installed extension.
 func (s *Server) readLinks(ctx context.Context) error {
 	extension := s.Links.Extension
 	links, err := Value[Links](ctx, s, nativeLinksSQL())
@@ -149,8 +150,8 @@ func (s *Server) SubscriptionsTo(provider *Server) (found []Subscription) {
 // SubscribesTo reports whether the server reads a slot of a provider.
 func (s *Server) SubscribesTo(provider *Server) bool { return len(s.SubscriptionsTo(provider)) > 0 }
 
-// offered returns the tables that the server publishes to a subscription.
-func (s *Server) offered(sub Subscription) (tables []string) {
+// publishedTo returns the tables that the server publishes to a subscription.
+func (s *Server) publishedTo(sub Subscription) (tables []string) {
 	publications := s.Links.Publications
 	if sub.Extension != "" {
 		publications = s.Links.Sets
@@ -168,7 +169,7 @@ func (m *Mesh) Replicated() []string {
 	for _, provider := range m.Servers {
 		for _, reader := range m.Servers {
 			for _, sub := range reader.SubscriptionsTo(provider) {
-				maps.Copy(tables, setOf(provider.offered(sub)))
+				maps.Copy(tables, setOf(provider.publishedTo(sub)))
 			}
 		}
 	}
@@ -180,7 +181,7 @@ func (m *Mesh) Replicated() []string {
 func (s *Server) Unsubscribed(provider *Server, tables []string) []string {
 	tables = slices.Clone(tables)
 	for _, sub := range s.SubscriptionsTo(provider) {
-		offered, ready, uncopied := setOf(provider.offered(sub)), setOf(sub.Ready), setOf(sub.Uncopied)
+		offered, ready, uncopied := setOf(provider.publishedTo(sub)), setOf(sub.Ready), setOf(sub.Uncopied)
 		tables = slices.DeleteFunc(tables, func(name string) bool {
 			return offered[name] && (ready[name] || sub.Extension != "" && !uncopied[name])
 		})
@@ -192,9 +193,9 @@ func (s *Server) Unsubscribed(provider *Server, tables []string) []string {
 const filledSQL = `select array(select oid::regclass::text from pg_class where oid::regclass::text in (select unnest($1::text[]))
 	and case when relkind = 'r' and relpersistence = 'p' then pg_relation_size(oid) > 0 end order by 1)`
 
-// Stranded returns those of the writer's tables that no server publishes, and that have rows there but have never had
-// any on a reserve. Such a table was most likely forgotten. One that is meant to be local, as for a migration tool's
-// versions, has rows on each server.
+// Stranded returns those of the writer's tables that no server publishes, and that have rows on the writer but have never
+// had any on a reserve. The operator has most likely forgotten to publish such a table. A table that is meant to be local,
+// such as a migration tool's table of versions, has rows on each server.
 func (m *Mesh) Stranded(ctx context.Context, writer, reserve *Server, tables []string) (stranded []string, err error) {
 	replicated := setOf(m.Replicated())
 	local := slices.DeleteFunc(slices.Clone(tables), func(name string) bool { return replicated[name] })
@@ -210,7 +211,7 @@ func (m *Mesh) Stranded(ctx context.Context, writer, reserve *Server, tables []s
 		if slices.Contains(alsoFilled, name) {
 			return true
 		}
-		isEmpty, _ := Value[bool](ctx, writer, "select not exists (select from only "+name+")") // without the privilege, its pages count
+		isEmpty, _ := Value[bool](ctx, writer, "select not exists (select from only "+name+")") // if the role may not read the table, assume that it has rows
 		return isEmpty
 	}), nil
 }

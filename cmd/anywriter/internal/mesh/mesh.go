@@ -108,7 +108,8 @@ func (m *Mesh) IsOvertaken(s *Server) bool {
 	return s != writer && (r.IsOvertaken(m.LatestMove()) || hasResubscribed)
 }
 
-// IsMember reports whether a server is more than a one-way subscriber, or a server that has yet to join.
+// IsMember reports whether a server belongs to the mesh: another server subscribes to it, or its record shows that it has
+// been a member. A one-way subscriber isn't a member, nor is a server that has yet to join.
 func (m *Mesh) IsMember(s *Server) bool {
 	return s.Report.Record.HadSubscription || slices.ContainsFunc(m.Servers, func(o *Server) bool { return o.SubscribesTo(s) })
 }
@@ -143,7 +144,8 @@ func (m *Mesh) CheckLinked() error {
 	}
 }
 
-// CheckComplete fails if each member both reads from and provides to a server that isn't listed.
+// CheckComplete fails if the list seems to lack a member: each listed member has both a subscription to an unlisted server
+// and a slot that no listed server reads.
 func (m *Mesh) CheckComplete() error {
 	var slot string
 	for _, s := range m.Servers {

@@ -147,7 +147,7 @@ func Scan[T any](ctx context.Context, s *Server, sql string, args ...any) ([]T, 
 	return all, s.named(err)
 }
 
-// Query runs a query for one value, for the packages that anywriter doctor uses too.
+// Query runs a query for one value. It has the signature that package sequence needs, which anywriter doctor uses too.
 func (s *Server) Query(ctx context.Context, sql string, value any) error {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
@@ -173,7 +173,7 @@ func (s *Server) endTransaction(ctx context.Context) error {
 	return err
 }
 
-// Refresh sets Report.
+// Refresh reads the server's record and replication state into Report.
 func (s *Server) Refresh(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()

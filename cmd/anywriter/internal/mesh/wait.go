@@ -16,7 +16,7 @@ type Progress func(format string, args ...any)
 const (
 	// A wait polls quickly at first, because writes may wait too, and then slows down to spare the servers.
 	firstPoll, slowestPoll = time.Millisecond, 50 * time.Millisecond
-	// quietFor is how long a wait lasts before it is worth a line, and before a second one.
+	// quietFor is how long a wait lasts before it prints a line of progress, and the least time between two lines.
 	quietFor = time.Second
 )
 
@@ -26,7 +26,8 @@ type TimeoutError struct{ WaitsFor string }
 // Error returns a clause without its subject.
 func (e *TimeoutError) Error() string { return "gave up waiting for " + e.WaitsFor }
 
-// Await polls until a function returns "" or an error. Any other result says what it waits for.
+// Await calls poll until it returns "" or an error. Any other result says what it waits for, and is printed as progress.
+// After timeout, Await returns a *TimeoutError.
 func Await(ctx context.Context, timeout time.Duration, progress Progress, poll func() (waitsFor string, err error)) error {
 	began := time.Now()
 	printed, printedAt := "", began
@@ -57,8 +58,8 @@ func Pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Mark writes a marker into the server's log, and returns its position. The marker changes no table, and
-// subscribers ignore it. Its commit flushes all earlier ones, also those that the server has applied for others.
+// Mark writes a marker into the server's log, and returns its position. The marker changes no table, and subscribers
+// ignore it. Its commit flushes all earlier commits, including those that the server has applied as a subscriber.
 func (s *Server) Mark(ctx context.Context) (uint64, error) {
 	position, err := Value[string](ctx, s, "select pg_logical_emit_message(true, 'anywriter', '')::text")
 	return lsn.Parse(position), err
@@ -76,7 +77,7 @@ func (s *Server) CatchUp(ctx context.Context, readers []*Server, timeout time.Du
 			return "", err
 		}
 		readers = slices.DeleteFunc(readers, func(r *Server) bool { return r.hasConfirmed(s, marker) })
-		return s.hurry(ctx, readers)
+		return s.requestConfirmations(ctx, readers)
 	})
 }
 
@@ -86,9 +87,10 @@ func (s *Server) hasConfirmed(provider *Server, position uint64) bool {
 	})
 }
 
-// hurry makes readers that are behind confirm their position, and says what they must still do. By itself, a
-// reader takes up to a second: it confirms only what it has flushed, and only when its provider sends something.
-func (s *Server) hurry(ctx context.Context, readers []*Server) (waitsFor string, err error) {
+// requestConfirmations writes markers so that lagging readers confirm their position at once, and says what they must
+// still do. Otherwise a reader takes up to a second: it confirms only what it has flushed, and only when its provider
+// sends something.
+func (s *Server) requestConfirmations(ctx context.Context, readers []*Server) (waitsFor string, err error) {
 	var waits []string
 	anyIsConnected := false
 	for _, r := range readers {

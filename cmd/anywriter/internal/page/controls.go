@@ -263,7 +263,7 @@ func (cs *controls) heal() error {
 	if sim == nil {
 		return nil
 	}
-	return withPatience("not all nodes serve", sim.EndFaults)
+	return withMemberTimeout("not all nodes serve", sim.EndFaults)
 }
 
 // endFault ends the fault with an ID, if it is active.

@@ -10,14 +10,14 @@ import (
 	"github.com/anywriter/anywriter/simnode"
 )
 
-// memberPatience bounds a change of members or the start of a node, which a fault of the storage can hold up.
-const memberPatience = 15 * time.Second
+// memberTimeout bounds a change of members or the start of a node, which a fault of the storage can hold up.
+const memberTimeout = 15 * time.Second
 
 func addNode(sim *simnode.Sim) error {
 	if err := friend.Of(sim).CheckAddable(sim); err != nil {
 		return err
 	}
-	return withPatience("no node was added", func(ctx context.Context) error {
+	return withMemberTimeout("no node was added", func(ctx context.Context) error {
 		_, err := sim.AddNode(ctx)
 		return err
 	})
@@ -27,16 +27,16 @@ func removeNode(sim *simnode.Sim, n *simnode.Node) error {
 	if err := friend.Of(sim).CheckRemovable(sim, n); err != nil {
 		return err
 	}
-	return withPatience(nodeName(n)+" was not removed", func(ctx context.Context) error { return sim.RemoveNode(ctx, n.Number()) })
+	return withMemberTimeout(nodeName(n)+" was not removed", func(ctx context.Context) error { return sim.RemoveNode(ctx, n.Number()) })
 }
 
-// withPatience runs a step that waits for the cluster. failure begins the error if the time runs out.
-func withPatience(failure string, step func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), memberPatience)
+// withMemberTimeout runs a step that waits for the cluster. failure begins the error if the time runs out.
+func withMemberTimeout(failure string, step func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), memberTimeout)
 	defer cancel()
 	err := step(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%s: the cluster didn't respond within %v; end the faults, and try again", failure, memberPatience)
+		return fmt.Errorf("%s: the cluster didn't respond within %v; end the faults, and try again", failure, memberTimeout)
 	}
 	return err
 }

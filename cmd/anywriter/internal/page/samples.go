@@ -19,7 +19,7 @@ type nodeSample struct {
 	LatencyMillis *float64 `json:"latency_ms"`
 }
 
-// addSample sets the frame's samples to the latest of the earlier ones, and its own.
+// addSample sets f.Samples to the earlier samples and the frame's own, and drops the oldest beyond keptSamples.
 func (f *frame) addSample(earlier []sample) {
 	s := sample{Time: f.Time, Failed: f.FailedRate, Nodes: []nodeSample{}}
 	for _, n := range f.Nodes {

@@ -10,10 +10,10 @@ import (
 // This file has the statements that start to replicate a table in a mesh. Each reserve must copy the rows once,
 // and from the writer: a second copy fails on their keys, and without one they stay missing.
 
-// mayWrite begins a script, because a handover leaves servers read-only.
-const mayWrite = "SET default_transaction_read_only = off;"
+// readWriteSQL begins each script, because a handover leaves servers read-only.
+const readWriteSQL = "SET default_transaction_read_only = off;"
 
-// emptyTableAdvice goes with each copy.
+// emptyTableAdvice ends each remedy that copies rows.
 const emptyTableAdvice = "The copy needs the tables to be empty on the reserves. To empty one, drop and create it there: DELETE and TRUNCATE reach all servers."
 
 // Writer returns the only server that gets writes, or false.
@@ -30,7 +30,7 @@ func refreshAdvice(s Subscription, providers, all Catalogs) (remedy string, stat
 	writer, isKnown := all.Writer()
 	readsWriter := slices.ContainsFunc(providers, func(c Catalog) bool { return c.Server == writer.Server })
 	refresh := func(copyData bool) []string {
-		return []string{mayWrite, fmt.Sprintf("ALTER SUBSCRIPTION %s REFRESH PUBLICATION WITH (copy_data = %t);", s.Name, copyData)}
+		return []string{readWriteSQL, fmt.Sprintf("ALTER SUBSCRIPTION %s REFRESH PUBLICATION WITH (copy_data = %t);", s.Name, copyData)}
 	}
 	switch {
 	case !isKnown, readsWriter && len(providers) > 1:
@@ -62,7 +62,7 @@ func addToSetAdvice(provider Catalog, all Catalogs, tables, sets []string) (reme
 	if provider.Server.Extension() == "spock" {
 		function = "spock.repset_add_table"
 	}
-	statements = []string{mayWrite}
+	statements = []string{readWriteSQL}
 	for _, table := range tables {
 		statements = append(statements, fmt.Sprintf("SELECT %s(%s, %s, synchronize_data => %t);", function, mesh.Literal(set), mesh.Literal(table), isWriter))
 	}

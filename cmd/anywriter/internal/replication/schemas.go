@@ -10,8 +10,8 @@ import (
 // shownDifferences is how many of a server's differences get a finding. anywriter mesh check names them all.
 const shownDifferences = 10
 
-// CheckSchemas finds the members of a mesh whose columns or unique indexes differ from the writer's. A column stops
-// a subscription at the next row. Without a unique index, a server accepts rows that the others refuse.
+// CheckSchemas finds the members of a mesh whose columns or unique indexes differ from the writer's. A differing column
+// stops a subscription at the next row. Without a unique index, a server accepts rows that the others refuse.
 func CheckSchemas(ctx context.Context, query Query, all Catalogs) (f Findings) {
 	members := all.Members()
 	if len(members) < 2 {
@@ -23,7 +23,7 @@ func CheckSchemas(ctx context.Context, query Query, all Catalogs) (f Findings) {
 		if err := query(ctx, m.Server.Addr, schema.SQL, &s); err != nil {
 			f.unchecked(m.Server.Addr, "Whether it has the writer's columns", err)
 		}
-		schemas[m.Server] = s // without tables, it differs in nothing that counts
+		schemas[m.Server] = s // after an error the schema is empty, which causes no finding
 	}
 	model := members[0].Server
 	for _, m := range members[1:] {

@@ -32,7 +32,7 @@ type Config struct {
 type comparison struct {
 	Config
 	report Report
-	// term is the writer's, when the run began.
+	// term is the writer's term when the run began.
 	term      uint64
 	schemas   map[*mesh.Server]schema.Schema
 	sequences map[*mesh.Server]sequence.Set
@@ -68,7 +68,7 @@ func (c *comparison) replicated() []string {
 	return slices.DeleteFunc(c.Mesh.Replicated(), func(name string) bool { _, has := slices.BinarySearch(own, name); return !has })
 }
 
-func (c *comparison) differs(kind, table, what string, servers ...*mesh.Server) *Difference {
+func (c *comparison) addDifference(kind, table, what string, servers ...*mesh.Server) *Difference {
 	d := Difference{Kind: kind, Table: table, What: what}
 	for _, s := range servers {
 		d.Servers = append(d.Servers, s.Name)
@@ -77,7 +77,7 @@ func (c *comparison) differs(kind, table, what string, servers ...*mesh.Server) 
 	return &c.report.Differences[len(c.report.Differences)-1]
 }
 
-// readCatalogs also compares the schemas, and checks the role's privileges.
+// readCatalogs reads each server's schema and sequences, checks the role's privileges, and compares the schemas.
 func (c *comparison) readCatalogs(ctx context.Context) (err error) {
 	var grants mesh.Grants
 	for _, s := range c.servers() {
@@ -99,7 +99,7 @@ func (c *comparison) readCatalogs(ctx context.Context) (err error) {
 	for _, r := range c.Reserves {
 		for _, d := range schema.Compare(c.schemas[c.Writer], c.schemas[r]) {
 			o := d.Object()
-			c.differs(string(o.Kind), o.Of, r.Name+" "+d.Describe(c.Writer.Name), r, c.Writer)
+			c.addDifference(string(o.Kind), o.Of, r.Name+" "+d.Describe(c.Writer.Name), r, c.Writer)
 			if d.ChangesRows() || o.Kind == schema.Table && d.IsMissing() {
 				c.excluded[exclusion{r, o.Of}] = "its columns differ on " + r.Name
 			}
@@ -108,7 +108,8 @@ func (c *comparison) readCatalogs(ctx context.Context) (err error) {
 	return grants.Err()
 }
 
-// compareSequences ignores a reserve's values, which a handover advances.
+// compareSequences compares the sequences' definitions, and checks that the writer's sequences won't give out used IDs. It
+// ignores a reserve's values, which a handover advances.
 func (c *comparison) compareSequences(ctx context.Context) error {
 	for _, s := range c.servers() {
 		if err := c.sequences[s].ReadStates(ctx, s.Query); err != nil {
@@ -122,14 +123,14 @@ func (c *comparison) compareSequences(ctx context.Context) error {
 			return err
 		}
 		if taken != nil {
-			c.differs("sequence", name, fmt.Sprintf("%s is the writer, but its sequence %s will give out %d, which a row has already", c.Writer, name, *taken), c.Writer)
+			c.addDifference("sequence", name, fmt.Sprintf("%s is the writer, but its sequence %s will give out %d, which a row has already", c.Writer, name, *taken), c.Writer)
 		}
 	}
 	for _, r := range c.Reserves {
 		names := slices.Compact(slices.Sorted(slices.Values(append(own.Names(), c.sequences[r].Names()...))))
 		for _, name := range names {
 			if what := describeSequence(own[name], c.sequences[r][name], c.Writer.Name); what != "" {
-				c.differs("sequence", name, r.Name+" "+what, r, c.Writer)
+				c.addDifference("sequence", name, r.Name+" "+what, r, c.Writer)
 			}
 		}
 	}
@@ -150,11 +151,12 @@ func describeSequence(want, got sequence.Sequence, writer string) string {
 	}
 }
 
-// compareLinks also waits for the subscriptions, because a former writer's commits may still be on their way.
+// compareLinks checks that each server gets all replicated tables from each member. It also waits until the subscriptions
+// have caught up, because a former writer's commits may still be on their way.
 func (c *comparison) compareLinks(ctx context.Context) error {
 	tables := c.replicated()
 	if len(tables) == 0 && len(c.schemas[c.Writer].Tables()) > 0 {
-		c.differs("subscription", "", c.Writer.Name+" publishes none of its tables", c.Writer)
+		c.addDifference("subscription", "", c.Writer.Name+" publishes none of its tables", c.Writer)
 	}
 	for _, r := range c.Reserves {
 		stranded, err := c.Mesh.Stranded(ctx, c.Writer, r, c.schemas[c.Writer].Tables())
@@ -162,7 +164,7 @@ func (c *comparison) compareLinks(ctx context.Context) error {
 			return err
 		}
 		for _, table := range stranded {
-			c.differs("subscription", table, mesh.DescribeStranded(table, c.Writer, r), r, c.Writer)
+			c.addDifference("subscription", table, mesh.DescribeStranded(table, c.Writer, r), r, c.Writer)
 		}
 	}
 	for _, provider := range c.Mesh.Servers {
@@ -185,7 +187,7 @@ func (c *comparison) compareLink(ctx context.Context, reader, provider *mesh.Ser
 	why := reader.WhyNotFollowing(provider)
 	if why == "" {
 		for _, table := range reader.Unsubscribed(provider, tables) {
-			c.differs("subscription", table, fmt.Sprintf("%s gets no changes of %s from %s", reader, table, provider), reader, provider)
+			c.addDifference("subscription", table, fmt.Sprintf("%s gets no changes of %s from %s", reader, table, provider), reader, provider)
 		}
 		_, err := provider.CatchUp(ctx, []*mesh.Server{reader}, c.Timeout, c.Progress)
 		timeout, timedOut := errors.AsType[*mesh.TimeoutError](err)
@@ -194,7 +196,7 @@ func (c *comparison) compareLink(ctx context.Context, reader, provider *mesh.Ser
 		}
 		why = "the command " + timeout.Error()
 	}
-	c.differs("subscription", "", why, reader, provider)
+	c.addDifference("subscription", "", why, reader, provider)
 	if provider == c.Writer {
 		c.excluded[exclusion{reader, ""}] = reader.Name + " doesn't follow the writer"
 	}
@@ -257,7 +259,7 @@ func (c *comparison) compareTable(ctx context.Context, snapshots *snapshotter, n
 	table.Result = Different
 	for _, m := range mismatches {
 		what := fmt.Sprintf("%s has other rows in %s than %s (%d and %d)%s", m.reserve, name, c.Writer, m.rows, table.Rows, m.keys.describe())
-		c.differs("rows", name, what, m.reserve, c.Writer).Keys = m.keys
+		c.addDifference("rows", name, what, m.reserve, c.Writer).Keys = m.keys
 	}
 	return table, c.checkWriterHasStayed(ctx)
 }

@@ -1,6 +1,6 @@
 package check
 
-// Version is that of the JSON of a Report. A change that a reader must not ignore raises it.
+// Version is the version of a Report's JSON. A change that a reader must not ignore raises it.
 const Version = 1
 
 // Report is the result of a comparison. Its JSON is the output of mesh check --json.
@@ -32,7 +32,8 @@ type Difference struct {
 	Keys
 }
 
-// Keys has some of the keys of the rows that a server lacks, that only it has, and that have other values there.
+// Keys has examples of the rows that differ, by their keys: rows that a server lacks, rows that only it has, and rows with
+// other values there.
 type Keys struct {
 	Missing []string `json:"missing_keys,omitempty"`
 	Extra   []string `json:"extra_keys,omitempty"`
@@ -42,7 +43,7 @@ type Keys struct {
 // Result says what the comparison of a table's rows has found.
 type Result string
 
-// The results of a table. Different comes before NotCompared where both hold.
+// The results of a table. A table that differs on one server and wasn't compared on another is Different.
 const (
 	Equal       Result = "equal"
 	Different   Result = "different"

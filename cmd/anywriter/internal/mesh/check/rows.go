@@ -14,9 +14,9 @@ import (
 const (
 	// shownKeys is how many keys of each kind a difference names.
 	shownKeys = 5
-	// bucketBits splits the rows into 1,024 buckets with each scan, by the hash of their key.
+	// bucketBits is how many more bits of a key's hash each scan uses, so each scan splits a bucket of rows into 1,024.
 	bucketBits = 10
-	// fetchedRows is the largest bucket whose keys are fetched. It bounds the command's memory.
+	// fetchedRows is the most rows that a bucket may have when its keys are fetched. It bounds the command's memory.
 	fetchedRows = 2000
 	// longestKey keeps a line readable.
 	longestKey = 200
@@ -52,7 +52,8 @@ type digest struct {
 	Sum          string
 }
 
-// compareRows needs the servers' sessions to have their snapshots. It also returns the writer's count.
+// compareRows compares a table's rows on the reserves with the writer's, and also returns the writer's count of rows. The
+// servers' sessions must have their snapshots.
 func compareRows(ctx context.Context, table string, writer *mesh.Server, reserves []*mesh.Server) (rows int64, _ []mismatch, err error) {
 	l, err := mesh.Value[layout](ctx, writer, layoutSQL, table)
 	if err != nil {
@@ -88,7 +89,8 @@ func scanAll[T any](ctx context.Context, servers []*mesh.Server, sql string, arg
 	return results, cmp.Or(errs...)
 }
 
-// findKeys splits a few buckets that differ, until they are small enough to fetch their keys.
+// findKeys returns examples of the keys whose rows differ. It splits a few buckets that differ until they are small enough
+// to fetch.
 func (l layout) findKeys(ctx context.Context, writer, reserve *mesh.Server) (Keys, error) {
 	if l.Key == "" {
 		return Keys{}, nil

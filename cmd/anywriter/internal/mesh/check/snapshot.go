@@ -13,8 +13,9 @@ import (
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
-// lockRest is the pause after a failed attempt to lock a table, in multiples of the lock's timeout. The writes catch up meanwhile.
-const lockRest = 4
+// lockPauseFactor is the pause after a failed attempt to lock a table, in multiples of the lock's timeout. The writes
+// catch up meanwhile.
+const lockPauseFactor = 4
 
 // snapshotter gives all servers snapshots in which a table has the same commits. It holds up the table's writes
 // on the writer until the reserves have applied them. Without that, a row in transit would look like a difference.
@@ -45,7 +46,7 @@ func (s *snapshotter) with(ctx context.Context, table string, reserves []*mesh.S
 		if waitsFor == "" || err != nil {
 			return "", err
 		}
-		return waitsFor, cmp.Or(rollBack(ctx, servers), mesh.Pause(ctx, lockRest*s.lockTimeout))
+		return waitsFor, cmp.Or(rollBack(ctx, servers), mesh.Pause(ctx, lockPauseFactor*s.lockTimeout))
 	})
 	if err == nil {
 		err = read()
@@ -98,8 +99,8 @@ func (s *snapshotter) lockSQL(table string) string {
 	return fmt.Sprintf("set local lock_timeout = %d; lock table only %s", max(s.lockTimeout.Milliseconds(), 1), table)
 }
 
-// take runs while the table is locked. Each snapshot has a lock of its own, because TRUNCATE and some forms of
-// ALTER TABLE would empty the table even for an older snapshot.
+// take begins a snapshot on each server, while the table is locked on the writer. Each snapshot also locks the table,
+// because TRUNCATE and some forms of ALTER TABLE would empty the table even for an older snapshot.
 func (s *snapshotter) take(ctx context.Context, table string, reserves []*mesh.Server) error {
 	if _, err := s.writer.CatchUp(ctx, reserves, s.lockTimeout, func(string, ...any) {}); err != nil {
 		return err

@@ -24,7 +24,8 @@ type database struct {
 	sequences map[string]sequence.Set
 }
 
-// newDatabase takes the mesh over. If a server is lost, a member may be linked with that server alone.
+// newDatabase takes ownership of the mesh. With hasLostServer, a server also counts as a member if its only links are with
+// the lost server.
 func newDatabase(m *mesh.Mesh, hasLostServer bool) *database {
 	d := &database{Mesh: m, writer: m.LastWriter(), notes: map[string]note{}, schemas: map[string]schema.Schema{}, sequences: map[string]sequence.Set{}}
 	for _, s := range m.Servers {
@@ -87,7 +88,8 @@ func (d *database) readCatalogs(ctx context.Context) (err error) {
 	return nil
 }
 
-// needPrivileges asks for the same on all members, because each may be the successor in the next handover.
+// needPrivileges collects the grants that the role lacks. It requires the same privileges on all members, because any of
+// them may be the successor in the next handover.
 func (d *database) needPrivileges(ctx context.Context, grants *mesh.Grants) error {
 	for _, s := range d.members {
 		set := d.sequences[s.Name]

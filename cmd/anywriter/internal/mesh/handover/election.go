@@ -10,25 +10,25 @@ import (
 	"github.com/anywriter/anywriter/internal/meshrecord"
 )
 
-// election records a successor by the steps of the driver's package election: a nomination, a vote on each other
-// member, and the writer's record. The driver elects only a writable server, which could get writes too early.
-// All members must be read-only, so that no instance has a candidate of its own.
+// election records a successor by the steps of the driver's package election: a nomination, a vote on each other member,
+// and the writer's record. The command can't leave this to the driver, which elects only a writable server; that server
+// could get writes too early. All members must be read-only, so that no instance has a candidate of its own.
 type election struct {
 	*database
 	successor *mesh.Server
 	// rank is the successor's place in the list.
 	rank int
-	// barrier covers the last commit of the old writer. It is 0 if that server is lost.
+	// barrier is the log position that covers the old writer's last commit. It is 0 if that server is lost.
 	barrier uint64
 	// overtaken has the members that don't have the same commits as the successor.
 	overtaken []*mesh.Server
 
-	// term is the old writer's, and ballot the successor's.
+	// term is the old writer's term, and ballot becomes the successor's term.
 	term, ballot uint64
 	move         meshrecord.Move
 }
 
-// vote takes all steps but the last. withdraw can undo them.
+// vote nominates the successor, and records each other member's vote. withdraw can undo that.
 func (e *election) vote(ctx context.Context) error {
 	if err := e.Refresh(ctx); err != nil {
 		return err
@@ -73,7 +73,7 @@ func (e *election) agree(s *mesh.Server, r *meshrecord.Record) error {
 	return nil
 }
 
-// record makes the successor the writer. After an error, the caller must assume that it may be.
+// record makes the successor the writer. After an error, the caller must assume that the successor may be the writer.
 func (e *election) record(ctx context.Context) error {
 	if e.barrier == 0 { // so that a member which wasn't listed counts as overtaken
 		e.move = meshrecord.Move{From: e.term, To: e.ballot}
@@ -121,7 +121,7 @@ func (d *database) withdraw(ctx context.Context) error {
 	return resume(ctx, d.writer)
 }
 
-// resume gives the writes back to a writer that has stepped down for no successor.
+// resume gives the writes back to a writer that has stepped down, when no successor was recorded.
 func resume(ctx context.Context, writer *mesh.Server) error {
 	return writer.UpdateRecord(ctx, func(r *meshrecord.Record) error {
 		if r.State != meshrecord.Writer && r.State != meshrecord.Reserve {

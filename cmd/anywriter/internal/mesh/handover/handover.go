@@ -12,8 +12,8 @@ import (
 	"github.com/anywriter/anywriter/internal/meshrecord"
 )
 
-// noticeTime is how long an instance may go on by its last report of a server: meshrecord.Validity, and the
-// time that a write takes to arrive.
+// noticeTime is how long an instance's writes may still arrive at a server after its record or role has changed:
+// meshrecord.Validity, plus time for the network.
 const noticeTime = meshrecord.Validity + 250*time.Millisecond
 
 // Config describes a handover.
@@ -37,7 +37,7 @@ type Config struct {
 // session in only one database.
 type operation struct {
 	Config
-	// databases has that of the data source name first.
+	// databases has the databases that are meshes. The first is the one in the data source name.
 	databases []*database
 	// from is the old writer, and to the successor. from is "" if the writes are with the successor already.
 	from, to string
@@ -62,7 +62,7 @@ func (op *operation) close() {
 	}
 }
 
-// members returns a session on each member, for what concerns the whole server.
+// members returns a session on each member, for steps that concern the whole server and not one database.
 func (op *operation) members() []*mesh.Server { return op.databases[0].members }
 
 func (op *operation) server(name string) *mesh.Server { return op.databases[0].Named(name) }
@@ -119,7 +119,7 @@ func firstError(ctx context.Context, steps ...func(context.Context) error) error
 	return nil
 }
 
-// otherDatabasesSQL returns the server's other databases that provide changes.
+// otherDatabasesSQL returns the server's other databases that have logical replication slots.
 const otherDatabasesSQL = "select array(select distinct database::text from pg_replication_slots where database <> current_database() order by 1)"
 
 func (op *operation) openDatabases(ctx context.Context) error {
@@ -164,9 +164,9 @@ func (op *operation) placeOf(name string) int {
 	return slices.IndexFunc(op.Addresses, func(a mesh.Address) bool { return a.Name == name })
 }
 
-// reopens reports whether a reserve is made writable once the successor has the writes. Programs on pgx write to
-// the first writable server of their list, so by default no server before the successor is.
-func (op *operation) reopens(name string) bool {
+// becomesWritable reports whether a reserve is made writable once the successor has the writes. Programs on pgx write to
+// the first writable server of their list, so by default the servers listed before the successor stay read-only.
+func (op *operation) becomesWritable(name string) bool {
 	isOvertaken := slices.ContainsFunc(op.databases, func(d *database) bool { return d.IsOvertaken(d.Named(name)) })
 	switch {
 	case name == op.to, isOvertaken:
@@ -178,18 +178,19 @@ func (op *operation) reopens(name string) bool {
 	}
 }
 
-// checkWritesWouldStay fails if the instances would undo the handover, and advance no sequence when they do.
+// checkWritesWouldStay fails if the instances would hand the writes back to an earlier server after the handover. They
+// would do so without advancing its sequences.
 func (op *operation) checkWritesWouldStay() error {
 	for _, s := range op.members() {
-		if op.OrdersAsListed && op.reopens(s.Name) && op.precedesSuccessor(s.Name) {
+		if op.OrdersAsListed && op.becomesWritable(s.Name) && op.precedesSuccessor(s.Name) {
 			return fmt.Errorf("with writer_order=listed, the writes would return to %s as soon as it is writable; leave out --keep-writable", s.Name)
 		}
 	}
 	return nil
 }
 
-// closeReserves makes all members but the old writer read-only, and returns when all instances know that.
-func (op *operation) closeReserves(ctx context.Context) error {
+// makeReservesReadOnly makes all members but the old writer read-only, and returns when all instances know that.
+func (op *operation) makeReservesReadOnly(ctx context.Context) error {
 	for _, s := range op.members() {
 		if s.Name == op.from {
 			continue
@@ -205,8 +206,8 @@ func (op *operation) closeReserves(ctx context.Context) error {
 	return op.inEachDatabase(func(d *database) error { return d.checkWriterHasStayed(ctx) })
 }
 
-// openSuccessor is the step after the successor is recorded.
-func (op *operation) openSuccessor(ctx context.Context) error {
+// makeSuccessorWritable must run only after the successor is recorded.
+func (op *operation) makeSuccessorWritable(ctx context.Context) error {
 	err := setReadOnly(ctx, op.server(op.to), false)
 	if err == nil {
 		op.Progress("%s is writable", op.to)
@@ -214,10 +215,11 @@ func (op *operation) openSuccessor(ctx context.Context) error {
 	return err
 }
 
-// finish proves that the successor takes writes, and reopens the reserves.
+// finish proves that the successor takes writes, makes the reserves writable again if becomesWritable holds, and clears
+// the notes.
 func (op *operation) finish(ctx context.Context) error {
 	noticedAt := time.Now().Add(noticeTime)
-	if err := op.inEachDatabase(func(d *database) error { return op.confirm(ctx, d) }); err != nil {
+	if err := op.inEachDatabase(func(d *database) error { return op.confirmWriter(ctx, d) }); err != nil {
 		return err
 	}
 	hasWritableReserve := false
@@ -229,7 +231,7 @@ func (op *operation) finish(ctx context.Context) error {
 		case s.Name == op.to:
 		case !isClosed:
 			hasWritableReserve = true
-		case op.reopens(s.Name):
+		case op.becomesWritable(s.Name):
 			// An instance that still takes the successor for read-only would elect this server.
 			_ = mesh.Pause(context.WithoutCancel(ctx), time.Until(noticedAt))
 			if err := setReadOnly(ctx, s, false); err != nil {
@@ -247,8 +249,9 @@ func (op *operation) finish(ctx context.Context) error {
 	return op.clearNotes(ctx)
 }
 
-// confirm also lets the driver bring the reserves' records up to date, if no program runs.
-func (op *operation) confirm(ctx context.Context, d *database) error {
+// confirmWriter sends an empty write through the driver, and checks that the successor is still the writer. The write also
+// lets the driver update the reserves' records if no program runs.
+func (op *operation) confirmWriter(ctx context.Context, d *database) error {
 	var addresses []mesh.Address
 	for _, s := range d.members {
 		addresses = append(addresses, s.Address)
@@ -264,13 +267,14 @@ func (op *operation) confirm(ctx context.Context, d *database) error {
 	return nil
 }
 
-// describeResult ends a dry run. closesReserves is set if a real run would make the reserves read-only.
+// describeResult prints the role that each server would have, at the end of a dry run. closesReserves is set if a real run
+// would make the reserves read-only.
 func (op *operation) describeResult(closesReserves bool) {
 	for _, s := range op.members() {
 		switch {
 		case s.Name == op.to:
 			op.Progress("%s would be the writer", s.Name)
-		case op.reopens(s.Name), !closesReserves && op.wasWritable[s.Name]:
+		case op.becomesWritable(s.Name), !closesReserves && op.wasWritable[s.Name]:
 			op.Progress("%s would be a writable reserve", s.Name)
 		default:
 			op.Progress("%s would be a read-only reserve", s.Name)
@@ -279,8 +283,8 @@ func (op *operation) describeResult(closesReserves bool) {
 	op.Progress("Nothing was changed.")
 }
 
-// restore makes the members writable that were so, the writer first. It goes on after an error, because
-// any of them may be down.
+// restore makes the members writable that were writable before the handover, the writer first. It goes on after a
+// reserve's error, because any reserve may be down.
 func (op *operation) restore(ctx context.Context) error {
 	var errs []error
 	writer := op.databases[0].LastWriter()

@@ -46,7 +46,7 @@ func (r *replacement) run(ctx context.Context) error {
 	steps := []func(context.Context) error{writeNotes, r.stopSubscriptions, r.readApplied, r.prepareSuccessor}
 	if r.isWriterLost() {
 		// An instance with failover_delay would elect any writable reserve meanwhile.
-		steps = []func(context.Context) error{writeNotes, r.closeReserves, r.stopSubscriptions, r.readApplied, r.chooseSuccessor, r.prepareSuccessor}
+		steps = []func(context.Context) error{writeNotes, r.makeReservesReadOnly, r.stopSubscriptions, r.readApplied, r.chooseSuccessor, r.prepareSuccessor}
 	}
 	switch err := firstError(ctx, append(steps, context.Context.Err)...); {
 	case err != nil && !r.isWriterLost():
@@ -55,14 +55,14 @@ func (r *replacement) run(ctx context.Context) error {
 		return r.undo(ctx, err, r.restartSubscriptions)
 	}
 	// The writes wait for the next steps, so an interrupt is ignored.
-	err := firstError(context.WithoutCancel(ctx), r.record, r.openSuccessor)
+	err := firstError(context.WithoutCancel(ctx), r.record, r.makeSuccessorWritable)
 	if err == nil {
 		err = firstError(ctx, r.dropRemains, r.finish)
 	}
 	if err != nil {
 		return r.unfinished(err)
 	}
-	r.describeRest()
+	r.printWarnings()
 	r.Progress("%s is the writer. Take %s off your programs' lists.", r.to, r.Lost)
 	r.Progress("%s must be rebuilt before it joins again, because its rows may differ from those of the others.", r.Lost)
 	return nil
@@ -136,8 +136,8 @@ func (r *replacement) readApplied(ctx context.Context) error {
 	return err
 }
 
-// survivingWriter returns the survivor that has the writes, or nil. One that has stepped down may have had
-// the lost server as its successor.
+// survivingWriter returns the survivor that has the writes, or nil. A survivor that has stepped down doesn't count,
+// because the lost server may have succeeded it.
 func (d *database) survivingWriter() *mesh.Server {
 	if d.writer == nil || d.writer.Report.Record.State == meshrecord.SteppedDown {
 		return nil
@@ -173,7 +173,9 @@ func (r *replacement) chooseSuccessor(context.Context) error {
 	return cmp.Or(r.databases[0].checkSpock(r.server(r.to)), r.checkWritesWouldStay())
 }
 
-// mostCurrent compares the survivors in the database of the data source name first. An overtaken one must be named by --to.
+// mostCurrent returns the survivor that has applied the most commits of the lost server, or the one that --to names if
+// that is as current. The database of the data source name decides first. An overtaken survivor is chosen only if all are
+// overtaken and --to names it.
 func (r *replacement) mostCurrent() (string, error) {
 	byApplied := func(a, b *mesh.Server) (order int) {
 		for _, d := range r.databases {
@@ -224,9 +226,10 @@ func (r *replacement) compareApplied(a, b *mesh.Server) int {
 	return cmp.Or(cmp.Compare(r.applied[a], r.applied[b]), cmp.Compare(tables(a), tables(b)))
 }
 
-// lagging returns the survivors that have applied fewer or more commits of the lost server than the successor. It returns
-// nil if the lost server was a reserve, or if an earlier run has compared the survivors and may have dropped a subscription.
-func (r *replacement) lagging(d *database) []*mesh.Server {
+// divergent returns the survivors that have applied fewer or more commits of the lost server than the successor. It
+// returns nil if the lost server was a reserve, or if an earlier run has compared the survivors and may have dropped a
+// subscription.
+func (r *replacement) divergent(d *database) []*mesh.Server {
 	successor := d.Named(r.to)
 	hasFailedOver := d.LatestMove().To == d.Term() && d.notes[r.to].Lost == ""
 	if r.elections[d] == nil && !hasFailedOver {
@@ -238,7 +241,7 @@ func (r *replacement) lagging(d *database) []*mesh.Server {
 	})
 }
 
-// describe is the dry run.
+// describe prints what a real run would do, for --dry-run.
 func (r *replacement) describe(ctx context.Context) error {
 	err := r.inEachDatabase(func(d *database) error {
 		plan, err := r.planSequences(ctx, d)
@@ -249,7 +252,7 @@ func (r *replacement) describe(ctx context.Context) error {
 		for _, s := range d.members {
 			r.Progress("would drop on %s the subscriptions %q and the slots %q", s.Name, r.remains[s].Subscriptions, r.remains[s].Slots)
 		}
-		for _, s := range r.lagging(d) {
+		for _, s := range r.divergent(d) {
 			r.wasWritable[s.Name] = false
 			r.Progress("%s would count as overtaken", s.Name)
 		}
@@ -258,7 +261,7 @@ func (r *replacement) describe(ctx context.Context) error {
 	if err != nil {
 		return unchanged(err)
 	}
-	r.describeRest()
+	r.printWarnings()
 	r.describeResult(r.isWriterLost())
 	return nil
 }
@@ -304,7 +307,7 @@ func (r *replacement) stopSubscription(ctx context.Context, s *mesh.Server, sub 
 	})
 }
 
-// restartSubscriptions undoes the steps before record.
+// restartSubscriptions enables the subscriptions that stopSubscriptions has disabled, when the handover is undone.
 func (r *replacement) restartSubscriptions(ctx context.Context, d *database) error {
 	errs := []error{}
 	for _, s := range d.members {
@@ -315,7 +318,8 @@ func (r *replacement) restartSubscriptions(ctx context.Context, d *database) err
 	return errors.Join(errs...)
 }
 
-// planSequences leaves a surviving writer's sequences alone, unless failover_delay has given it the writes.
+// planSequences plans to advance the successor's sequences past its rows. It plans nothing for a survivor that was the
+// writer already, unless it got the writes by failover_delay.
 func (r *replacement) planSequences(ctx context.Context, d *database) (advances, error) {
 	if r.elections[d] == nil && d.LatestMove().To != d.Term() {
 		return nil, nil
@@ -333,10 +337,10 @@ func (r *replacement) prepareSuccessor(ctx context.Context) error {
 	})
 }
 
-// record marks the overtaken survivors and the successor. The marks can't be undone.
+// record marks the divergent survivors as overtaken, and records the successor as the writer. That can't be undone.
 func (r *replacement) record(ctx context.Context) error {
 	return r.inEachDatabase(func(d *database) error {
-		for _, s := range r.lagging(d) {
+		for _, s := range r.divergent(d) {
 			r.Progress("%s may not have the same commits of %s as %s", s.Name, r.Lost, r.to)
 			if err := s.UpdateRecord(ctx, func(record *meshrecord.Record) error { record.Overtaken = true; return nil }); err != nil {
 				return err
@@ -354,7 +358,8 @@ func (r *replacement) record(ctx context.Context) error {
 	})
 }
 
-// dropRemains comes last, because a drop erases the position that a subscription has applied.
+// dropRemains drops the survivors' subscriptions to the lost server, and their slots for it. It runs after the successor
+// is recorded, because a drop erases the position that a subscription has applied.
 func (r *replacement) dropRemains(ctx context.Context) error {
 	return r.inEachSurvivor(func(_ *database, s *mesh.Server) error {
 		for _, sub := range r.remains[s].subscriptionsOn(s) {
@@ -369,16 +374,17 @@ func (r *replacement) dropRemains(ctx context.Context) error {
 			}
 			r.Progress("%s has dropped the slot %s", s.Name, name)
 		}
-		// With its former links, the record would look like a copy after the next restart.
+		// Update the record's hash of the links, or the record would look like a copy from another server after the next
+		// restart.
 		return s.UpdateRecord(ctx, func(record *meshrecord.Record) error { record.Links = s.Report.Links; return nil })
 	})
 }
 
-// describeRest names what the operator must still look at.
-func (r *replacement) describeRest() {
+// printWarnings names the sequences, slots and overtaken servers that the operator must still deal with.
+func (r *replacement) printWarnings() {
 	for _, d := range r.databases {
 		own := d.sequences[r.to]
-		unjudged := slices.DeleteFunc(own.Names(), func(name string) bool { return isJudgedByRows(own[name]) || own[name].IsSnowflake })
+		unjudged := slices.DeleteFunc(own.Names(), func(name string) bool { return rowsShowLastValue(own[name]) || own[name].IsSnowflake })
 		if hasMoved := r.elections[d] != nil || d.LatestMove().To == d.Term(); hasMoved && len(unjudged) > 0 {
 			r.Progress("Warning: no column shows how far %s had got with these sequences, so advance them on %s with setval: %s", r.Lost, r.to, strings.Join(unjudged, ", "))
 		}

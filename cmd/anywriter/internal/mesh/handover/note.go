@@ -24,8 +24,8 @@ type note struct {
 	IsSuccessor bool `json:"successor,omitempty"`
 	// WasWritable is set if the server was writable before the handover.
 	WasWritable bool `json:"was_writable,omitempty"`
-	// Lost is Config.Lost, and Remains has the server's links with that server. Once one of them is dropped,
-	// nothing else would tell the others from those of an outsider.
+	// Lost is Config.Lost, and Remains has the server's subscriptions and slots for the lost server. After a killed run
+	// has dropped some of them, a second run couldn't otherwise tell the rest from those of an outside server.
 	Lost    string  `json:"lost,omitempty"`
 	Remains remains `json:"remains,omitzero"`
 }
@@ -50,8 +50,8 @@ func (d *database) readNotes(ctx context.Context) error {
 	return nil
 }
 
-// noted returns the name of a member whose note matches, or "".
-func (op *operation) noted(match func(note) bool) string {
+// memberWithNote returns the name of a member whose note matches, or "".
+func (op *operation) memberWithNote(match func(note) bool) string {
 	for _, d := range op.databases {
 		for _, s := range d.members {
 			if match(d.notes[s.Name]) {
@@ -62,7 +62,7 @@ func (op *operation) noted(match func(note) bool) string {
 	return ""
 }
 
-// writeNotes is the first change of a handover. remainsOf may be nil.
+// writeNotes stores a note on each member, as the first change of a handover. remainsOf may be nil.
 func (op *operation) writeNotes(ctx context.Context, remainsOf map[*mesh.Server]remains) error {
 	return op.inEachDatabase(func(d *database) error {
 		for _, s := range d.members {
@@ -78,7 +78,8 @@ func (op *operation) writeNotes(ctx context.Context, remainsOf map[*mesh.Server]
 	})
 }
 
-// clearNotes is the last change of a handover. The successor's note goes last, or a second run would begin a new handover.
+// clearNotes removes the notes, as the last change of a handover. The successor's note goes last. Otherwise a second run
+// after a kill would begin a new handover.
 func (op *operation) clearNotes(ctx context.Context) error {
 	var servers, successors []*mesh.Server
 	for _, d := range op.databases {

@@ -52,7 +52,8 @@ func (d *database) schemaFaults(successor *mesh.Server) (faults []string) {
 	return faults
 }
 
-// linkFaults returns the changes that a successor may lack, and those of its own that a member would miss.
+// linkFaults describes the missing subscriptions and tables because of which a successor may lack changes, or a member
+// would miss the successor's changes.
 func (d *database) linkFaults(successor *mesh.Server) (faults []string) {
 	tables := d.Replicated()
 	check := func(reader, provider *mesh.Server) {

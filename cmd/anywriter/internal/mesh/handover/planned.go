@@ -34,7 +34,7 @@ func (p *planned) run(ctx context.Context) error {
 	}
 	if len(p.elections) > 0 {
 		writeNotes := func(ctx context.Context) error { return p.writeNotes(ctx, nil) }
-		switch err := firstError(ctx, writeNotes, p.closeReserves, p.closeWriter, p.prepareSuccessor, context.Context.Err); {
+		switch err := firstError(ctx, writeNotes, p.makeReservesReadOnly, p.stopWriter, p.prepareSuccessor, context.Context.Err); {
 		case err != nil && p.isResumed:
 			return p.unfinished(err)
 		case err != nil:
@@ -42,7 +42,7 @@ func (p *planned) run(ctx context.Context) error {
 		}
 	}
 	// The writes wait for the next steps, so an interrupt is ignored.
-	if err := firstError(context.WithoutCancel(ctx), p.record, p.openSuccessor, p.finish); err != nil {
+	if err := firstError(context.WithoutCancel(ctx), p.record, p.makeSuccessorWritable, p.finish); err != nil {
 		return p.unfinished(err)
 	}
 	if p.from == "" {
@@ -63,18 +63,18 @@ func (p *planned) inEachElection(step func(*election) error) error {
 	})
 }
 
-// findWriter sets from, and also to if the writes are there already.
+// findWriter sets from and elections. It also sets to if --to or an unfinished handover names the successor.
 func (p *planned) findWriter(context.Context) error {
-	if name := p.noted(func(n note) bool { return n.Lost != "" }); name != "" {
+	if name := p.memberWithNote(func(n note) bool { return n.Lost != "" }); name != "" {
 		return fmt.Errorf("%s has an unfinished handover from a lost server; run the command again with its --lost", name)
 	}
-	successor := p.noted(func(n note) bool { return n.IsSuccessor })
+	successor := p.memberWithNote(func(n note) bool { return n.IsSuccessor })
 	p.isResumed = slices.ContainsFunc(p.databases, func(d *database) bool { return d.writer != nil && d.writer.Name == successor })
 	switch writer := p.databases[0].writer; {
 	case p.isResumed && cmp.Or(p.To, successor) != successor:
 		return fmt.Errorf("an earlier handover to %s isn't finished; first run the command without --to", successor)
 	case p.isResumed:
-		p.from, p.to = p.noted(func(n note) bool { return n.IsOldWriter }), successor
+		p.from, p.to = p.memberWithNote(func(n note) bool { return n.IsOldWriter }), successor
 		p.Progress("finishing an earlier handover to %s", successor)
 	case writer != nil && writer.Name == p.To:
 		p.to = p.To
@@ -140,12 +140,12 @@ func (p *planned) awaitReserves(ctx context.Context) error {
 				return err
 			}
 		}
-		_, err := e.followWriter(ctx, e.successor) // a sequence may have too narrow bounds
+		_, err := e.followWriter(ctx, e.successor) // fail now if a sequence's bounds are too narrow
 		return err
 	})
 }
 
-// describe is the dry run.
+// describe prints what a real run would do, for --dry-run.
 func (p *planned) describe(ctx context.Context) error {
 	err := p.inEachElection(func(e *election) error {
 		plan, err := e.followWriter(ctx, e.successor)
@@ -162,12 +162,12 @@ func (p *planned) describe(ctx context.Context) error {
 	return nil
 }
 
-// lastBeginTime is how long after the writer has stepped down an instance's last transaction begins there, on
-// a usual network. A later one finds the server read-only.
+// lastBeginTime is how long after the writer has stepped down an instance may still begin a transaction there, on a usual
+// network. A later transaction finds the server read-only.
 const lastBeginTime = meshrecord.Validity + 100*time.Millisecond
 
-// closeWriter returns when the writer has made its last commit.
-func (p *planned) closeWriter(ctx context.Context) error {
+// stopWriter makes the writer step down and become read-only, and returns when it has made its last commit.
+func (p *planned) stopWriter(ctx context.Context) error {
 	steppedDownAt := map[*election]time.Time{}
 	err := p.inEachElection(func(e *election) error {
 		defer func() { steppedDownAt[e] = time.Now() }()
@@ -200,8 +200,9 @@ func (p *planned) closeWriter(ctx context.Context) error {
 	})
 }
 
-// awaitQuiet returns when no instance can begin a write on the writer, not even one that says READ WRITE. An instance
-// of an earlier release cancels the stepping down while the server is writable, and the time then begins again.
+// awaitQuiet returns when no instance can begin a write on the writer, not even one that says READ WRITE. An instance of
+// an earlier release cancels the stepping down while the server is writable. The writer then steps down again, and the
+// wait restarts.
 func (p *planned) awaitQuiet(ctx context.Context, writer *mesh.Server, since time.Time) error {
 	canceled := writer.Report.Record.CanceledHandovers
 	return mesh.Await(ctx, max(p.Timeout, 5*noticeTime), func(string, ...any) {}, func() (waitsFor string, err error) {

@@ -14,8 +14,8 @@ const altersSystem mesh.Privilege = `select case when current_setting('server_ve
 	where case when current_setting('is_superuser')::bool then false when current_setting('server_version_num')::int < 150000 then true
 	else query_to_xml('select from (select) s where has_parameter_privilege(''default_transaction_read_only'', ''alter system'')', false, true, '')::text = '' end`
 
-// isReadOnly returns the server's own default_transaction_read_only. A value of the command's role hides that
-// from the session, as on Spock, so it then reads the server's files.
+// isReadOnly returns the server's own default_transaction_read_only. If the command's role overrides that setting, as is
+// usual on Spock, it reads the server's configuration files instead.
 func isReadOnly(ctx context.Context, s *mesh.Server) (bool, error) {
 	setting, err := mesh.Value[struct {
 		IsOn   bool
@@ -42,7 +42,7 @@ func isReadOnly(ctx context.Context, s *mesh.Server) (bool, error) {
 func setReadOnly(ctx context.Context, s *mesh.Server, readOnly bool) error {
 	ctx = context.WithoutCancel(ctx)
 	changes := []string{"set default_transaction_read_only = on"}
-	if !readOnly { // the second is for a server whose postgresql.conf has the setting too
+	if !readOnly { // the second change is needed if postgresql.conf turns the setting on
 		changes = []string{"reset default_transaction_read_only", "set default_transaction_read_only = off"}
 	}
 	for _, change := range changes {
@@ -76,9 +76,9 @@ func alterSystem(ctx context.Context, s *mesh.Server, change string) error {
 	})
 }
 
-// overridesSQL returns the statements that remove each value which keeps sessions from following the server's
-// default_transaction_read_only. A role's value counts only while a program is connected with that role, because
-// Spock's workers need the exemption of theirs.
+// overridesSQL returns the statements that reset each database's or role's default_transaction_read_only, which would
+// override the server's. A role's setting counts only while a program is connected with that role, because Spock's workers
+// need the override on their role.
 const overridesSQL = `select coalesce(string_agg(concat('ALTER ', case when setrole <> 0 then 'ROLE ' || setrole::regrole when setdatabase = 0 then 'ROLE ALL' end,
 		case when setdatabase <> 0 then concat(case when setrole <> 0 then ' IN ' end, 'DATABASE ', quote_ident(datname)) end, ' RESET default_transaction_read_only'), '; '), '')
 	from pg_db_role_setting, unnest(setconfig) setting, pg_database d

@@ -19,7 +19,7 @@ import (
 // remains names a survivor's links with a lost server. No catalog says which server is at the other end
 // of a link, and a survivor may have links with others, such as a slot for change data capture.
 type remains struct {
-	// Subscriptions has those to the lost server, and Slots those that it has read.
+	// Subscriptions has the subscriptions to the lost server, and Slots the slots that the lost server has read.
 	Subscriptions []string `json:"subscriptions,omitempty"`
 	Slots         []string `json:"slots,omitempty"`
 	// DoubtfulSlots has the slots without a live reader, if the lost server's can't be told from the others.
@@ -32,7 +32,8 @@ func (r remains) subscriptionsOn(s *mesh.Server) []mesh.Subscription {
 	return slices.DeleteFunc(slices.Clone(s.Links.Subscriptions), func(sub mesh.Subscription) bool { return !slices.Contains(r.Subscriptions, sub.Name) })
 }
 
-// findRemains fails if the lost server still replicates with the survivor, or its subscription can't be told from another.
+// findRemains finds a survivor's subscriptions and slots for the lost server. It fails if the lost server still replicates
+// with the survivor, or if the subscription to it can't be identified.
 func (d *database) findRemains(ctx context.Context, s *mesh.Server, lost string) (r remains, err error) {
 	subscriptions, err := d.subscriptionsToLost(ctx, s, lost)
 	if err != nil {
@@ -93,8 +94,9 @@ func (d *database) checkSurvivorsListed(ctx context.Context, remainsOf map[*mesh
 	return fmt.Errorf("the mesh has a running server that isn't listed, which reads the slot %s; list all servers of the mesh", slot)
 }
 
-// subscriptionsToLost goes by the address in a subscription. If none has the lost server's, as when the servers
-// know each other by other names, it takes the only subscription that leads to no survivor and isn't connected.
+// subscriptionsToLost returns a survivor's subscriptions whose connection string has the lost server's address. If there
+// is none, as when the servers know each other by other names, it takes the only subscription that leads to no survivor
+// and isn't connected.
 func (d *database) subscriptionsToLost(ctx context.Context, s *mesh.Server, lost string) ([]mesh.Subscription, error) {
 	strayFeeds := d.StrayFeeds(s)
 	var matching, strays []mesh.Subscription
@@ -211,7 +213,8 @@ func dropsLinks() mesh.Privilege {
 	where datname = current_database() and not pg_has_role(subowner, 'usage')`)
 }
 
-// dropSlot ends the slot's process first, which keeps a silent reader's slot active for wal_sender_timeout.
+// dropSlot drops a slot. It first ends the slot's process, which would keep a silent reader's slot active until
+// wal_sender_timeout.
 func dropSlot(ctx context.Context, s *mesh.Server, name string, timeout time.Duration, progress mesh.Progress) error {
 	const slot = " from pg_replication_slots where slot_name = $1"
 	return mesh.Await(ctx, timeout, progress, func() (string, error) {

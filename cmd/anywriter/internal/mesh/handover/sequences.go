@@ -93,7 +93,7 @@ func follow(ctx context.Context, successor *mesh.Server, own, writers sequence.S
 	return own.Pass(writers.Last)
 }
 
-// passColumns returns the state with which a sequence goes on after the values of its columns.
+// passColumns returns the state with which a sequence continues after the values that its columns already have.
 func passColumns(ctx context.Context, server *mesh.Server, s sequence.Sequence, others []sequence.Sequence) (sequence.State, error) {
 	last, err := s.LastTaken(ctx, server.Query, others)
 	if last == nil {
@@ -102,8 +102,8 @@ func passColumns(ctx context.Context, server *mesh.Server, s sequence.Sequence, 
 	return s.Pass(*last)
 }
 
-// isJudgedByRows reports whether the rows show how far a lost writer's sequence has got.
-func isJudgedByRows(s sequence.Sequence) bool { return len(s.Columns) > 0 && !s.Cycles }
+// rowsShowLastValue reports whether the rows show how far a lost writer's sequence has got.
+func rowsShowLastValue(s sequence.Sequence) bool { return len(s.Columns) > 0 && !s.Cycles }
 
 // followRows plans to advance a successor's sequences past its rows, because the writer's values are lost.
 func (d *database) followRows(ctx context.Context, successor *mesh.Server) (plan advances, err error) {
@@ -114,7 +114,7 @@ func (d *database) followRows(ctx context.Context, successor *mesh.Server) (plan
 	}
 	own := d.sequences[successor.Name]
 	for _, name := range own.Names() {
-		if !isJudgedByRows(own[name]) {
+		if !rowsShowLastValue(own[name]) {
 			continue
 		}
 		var others []sequence.Sequence

@@ -24,9 +24,11 @@ type Object struct {
 	Kind Kind
 	// Of is the table or the type, with its schema.
 	Of string
-	// Name is "" for a table. Constraints and indexes go by their definitions, because their names may differ.
+	// Name is "" for a table. For a constraint or an index it is the definition, because the names may differ between
+	// servers.
 	Name string
-	// Type is a column's. Details has the rest of its definition, or a partition's bounds.
+	// Type is a column's type. Details has the rest of a column's definition, or a table's partition bounds and whether it
+	// is unlogged.
 	Type, Details string
 }
 

@@ -13,9 +13,9 @@ type Follower struct {
 	queryOwn, queryWriter Query
 }
 
-// NewFollower returns a Follower if another server has been the writer, and otherwise nil. The evidence is a row
-// with an ID that the other server's sequence has passed, and that the successor's would give out again. A sequence
-// that is merely ahead is no evidence, because setval may have given it a range of its own.
+// NewFollower returns a Follower if the other server has been the writer, and otherwise nil. The evidence is that a
+// sequence of the successor is behind the other server's, and would give out an ID that a row already has. A sequence that
+// is merely ahead on the other server is no evidence, because setval may have given it a range of its own.
 //
 // It needs no privileges unless one of the successor's sequences is behind.
 func NewFollower(ctx context.Context, successor, other Query) (*Follower, error) {

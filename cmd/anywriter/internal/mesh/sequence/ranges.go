@@ -19,12 +19,12 @@ func Collide(copies []Sequence) bool {
 	return false
 }
 
-// SeparateSQL returns a statement for each of the servers' copies of a sequence, the writer's first. They split the values
-// that no server has used into a range for each. The writer goes on where it is, unless another server is ahead. The
-// result is nil if the values are used up.
+// SeparateSQL returns an ALTER SEQUENCE for each server's copy of a sequence. copies has the writer's first. The
+// statements split the unused values into one range for each server. The writer's copy keeps its present value, unless
+// another server's is ahead. The result is nil if the values are used up.
 func SeparateSQL(copies []Sequence) []string {
 	writer := copies[0]
-	// All numbers count in the sequence's direction.
+	// A descending sequence's numbers are negated, so that the code below handles only ascending ones.
 	direction := big.NewInt(1)
 	if writer.Increment < 0 {
 		direction.Neg(direction)
@@ -63,8 +63,8 @@ func SeparateSQL(copies []Sequence) []string {
 	return statements
 }
 
-// UsedAheadSQL returns a query for each column of an ascending sequence. Its result is the column's largest value if the
-// column has one of the values that the sequence gives out soon. Otherwise it has no row.
+// UsedAheadSQL returns a query for each column that an ascending sequence fills. If the column already has a value that
+// the sequence will soon give out, the query returns the column's largest value. Otherwise it returns no row.
 func (s Sequence) UsedAheadSQL() (queries []string) {
 	if s.Increment < 0 {
 		return nil

@@ -91,8 +91,8 @@ func (set Set) EstimateStates(ctx context.Context, query Query) error {
 	return err
 }
 
-// probedValues is how many of a sequence's next values FirstTaken looks for. A few IDs far ahead, as for
-// special rows, are no fault.
+// probedValues is how many of a sequence's next values FirstTaken looks for. It ignores IDs further ahead, which programs
+// often give to special rows.
 const probedValues = 1000
 
 // FirstTaken returns the first of the sequence's next values that one of its columns has already, or nil.
@@ -112,8 +112,8 @@ func (s Sequence) FirstTaken(ctx context.Context, query Query) (value *int64, er
 	return value, err
 }
 
-// LastTaken returns the value of the sequence's columns that it must pass, or nil if they have none within its
-// bounds. others has the same sequence on other servers, whose ranges don't count.
+// LastTaken returns the furthest value in the sequence's columns that lies within its bounds, or nil. others has the same
+// sequence on other servers. Values in their ranges are ignored.
 func (s Sequence) LastTaken(ctx context.Context, query Query, others []Sequence) (value *int64, err error) {
 	low, high, last := s.Min, s.Max, "max"
 	if s.Increment < 0 {

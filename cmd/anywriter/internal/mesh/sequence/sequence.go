@@ -81,8 +81,8 @@ func HaveSeparateOffsets(a, b Sequence) bool {
 // AreSeparate reports whether two servers' sequences give out different values from now on.
 func AreSeparate(a, b Sequence) bool { return HaveSeparateRanges(a, b) || HaveSeparateOffsets(a, b) }
 
-// Follow returns the state with which a sequence goes on where another server's has stopped. That is its own
-// state if it is ahead already, or if the two are separate.
+// Follow returns the state with which a sequence continues where another server's copy has stopped. It returns the
+// sequence's own state if that is ahead already, or if the two copies are separate.
 func (s Sequence) Follow(other Sequence) (State, error) {
 	switch isBehind := s.stepsTo(other.next()).Sign() > 0 || s.stepsTo(big.NewInt(other.Last)).Sign() >= 0 && other.IsCalled; {
 	case AreSeparate(s, other), !isBehind && !s.Cycles:
@@ -94,7 +94,7 @@ func (s Sequence) Follow(other Sequence) (State, error) {
 	}
 }
 
-// Pass returns the state with which a sequence goes on after a value, and keeps its offset.
+// Pass returns the state with which a sequence continues after a value. The sequence keeps its offset.
 func (s Sequence) Pass(value int64) (State, error) {
 	steps := s.stepsTo(big.NewInt(value))
 	if steps.Sign() < 0 {
