@@ -9,13 +9,13 @@ import (
 // for a node. It keeps no text, only a hash of 128 bits. It is safe for concurrent use, and a nil Cache remembers nothing.
 type Cache struct {
 	seeds [2]maphash.Seed
-	// sets has a set for each remainder of a hash. Frequent texts seldom displace each other in four slots.
+	// sets is indexed by a text's hash. Each set has four slots, so that frequent texts seldom displace each other.
 	sets [1024][4]atomic.Pointer[cached]
 	// misses chooses the slot that a new text gets in a full set.
 	misses atomic.Uint32
 }
 
-// cached is immutable.
+// cached is the classification of one text. It is immutable.
 type cached struct {
 	hash     [2]uint64
 	info     Info
@@ -35,7 +35,8 @@ func (c *Cache) Classify(v Version, sql string) Info {
 	return c.lookUp(v, sql).info
 }
 
-// OnlySets reports whether a text leaves nothing but settings, and the function [OnlySets] is true for it.
+// OnlySets reports whether settings are the only session state that a text changes, and the function [OnlySets] is true
+// for it.
 func (c *Cache) OnlySets(v Version, sql string) bool {
 	if c == nil {
 		return v.Classify(sql).Dirt == DirtSetting && OnlySets(sql)

@@ -10,8 +10,8 @@ import (
 var (
 	// roleCommand matches the commands with a PASSWORD clause, in which the user may have mistyped that word.
 	roleCommand = regexp.MustCompile(`(?i)\b(?:create|alter)\s+(?:role|user|group)\b`)
-	// passwordCarrier matches the other carriers of a password that IsName doesn't know: the functions of
-	// pgcrypto, and a URL, which may break off before its @.
+	// passwordCarrier matches other places for a password, which IsName doesn't know: a call of a pgcrypto function, and a
+	// URL, which may be cut off before its @.
 	passwordCarrier = regexp.MustCompile(`(?i)crypt(?:_\w+)?"?\s*\(|\bhmac"?\s*\(|\bpostgres(?:ql)?://`)
 	// quotation matches from the first quote of a message to its last, or to the place where it was shortened.
 	quotation = regexp.MustCompile(`(?s)"(.*)["…]`)
@@ -19,8 +19,8 @@ var (
 
 // HideInSQL replaces the passwords and other secrets in a text of SQL, which may be wrong or may break off.
 //
-// If the text names a secret anywhere, all its strings are replaced. Their places would not tell which one is the
-// secret: it may be an argument of format, a value of an INSERT, or a part of a function's body.
+// If the text names a secret anywhere, all its strings are replaced. A string's position doesn't show whether it is the
+// secret, which may be an argument of format, a value of an INSERT, or a part of a function's body.
 func HideInSQL(sql string) string {
 	isRoleCommand := roleCommand.MatchString(sql)
 	if !isRoleCommand && !IsName(sql) && !passwordCarrier.MatchString(sql) {
@@ -43,12 +43,12 @@ func HideInSQL(sql string) string {
 	return hideSpans(sql, spans)
 }
 
-// mayHoldSecret accepts a string, and a comment that quotes or assigns something.
+// mayHoldSecret reports whether a token is a string, or a comment that contains ', = or @.
 func mayHoldSecret(kind stmtclass.Lexeme, token string) bool {
 	return kind == stmtclass.Literal && strings.ContainsAny(token, `'"$`) || kind == stmtclass.Blank && strings.ContainsAny(token, "'=@")
 }
 
-// HideInError replaces what the message of an error quotes, if that may be a secret of its statement.
+// HideInError replaces the quoted part of an error's message, if that part may be a secret from the statement sql.
 func HideInError(message, sql string) string {
 	shown := HideInSQL(sql)
 	if quoted := quotation.FindStringSubmatchIndex(message); shown != sql && quoted != nil {
