@@ -6,8 +6,9 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 )
 
-// prefetch brings the newest versions of a scan's batch into the processor's cache. Three pointers lead from
-// an entry to its row. The scan would wait for each in turn, but the loads of each of these loops overlap.
+// prefetch brings the newest versions of a scan's batch into the processor's cache. Three pointers lead from an entry to
+// its row, and the scan would wait for each load in turn. Each loop here follows one more pointer for all entries, so the
+// processor overlaps those loads.
 func prefetch(batch []item[txlog.Key, *rowEntry]) {
 	if len(batch) <= firstBatch { // the scan may stop early
 		return

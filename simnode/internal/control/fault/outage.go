@@ -8,8 +8,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 )
 
-// An outage is read off the states of the processes and the links, not off what the nodes have heard.
-// So it begins and ends with its fault, without the delay of a heartbeat.
+// An outage is derived from the actual states of the processes and the links, not from the nodes' heartbeats. So it begins
+// and ends with its fault, without delay.
 
 // writeQuorum is the number of storage nodes that a commit needs.
 const writeQuorum = 4

@@ -6,8 +6,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 )
 
-// OpClasses lists PostgreSQL's operator classes and those of the database's extensions, in some schemas or for
-// nil in all.
+// OpClasses lists PostgreSQL's operator classes and those of the database's extensions in the given schemas. nil means all
+// schemas.
 func OpClasses(r Reader, schemas []string) (all []*pgdata.OpClass) {
 	isSearched := func(schema string) bool { return schemas == nil || slices.Contains(schemas, schema) }
 	if isSearched(SchemaCatalog) {

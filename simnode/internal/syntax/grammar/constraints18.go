@@ -10,8 +10,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 )
 
-// Like virtual.go, this file writes two constraints of PostgreSQL 18 in words that the grammar has, and then
-// corrects the tree:
+// The grammar lacks two constraints of PostgreSQL 18. Like virtual.go, this file rewrites them in syntax that the grammar
+// accepts, and then corrects the tree:
 //
 //	PRIMARY KEY (a, b WITHOUT OVERLAPS)    PRIMARY KEY (a, b)
 //	ADD NOT NULL a                         ADD CHECK(a)
@@ -23,7 +23,7 @@ const WithoutOverlaps = "without overlaps"
 type respelledConstraint struct {
 	// start is the location of the constraint, which may have a name.
 	start int
-	// from and to delimit the words that give way to spelling.
+	// from and to delimit the words that spelling replaces.
 	from, to int
 	// spelling is "" for a key.
 	spelling string
@@ -44,7 +44,8 @@ func constraintStart(tokens []Token, keyword int) int {
 	return keyword
 }
 
-// constraintsOf18 finds the constraints of a text. The grammar has yet to tell whether each is in its place.
+// constraintsOf18 finds these constraints in a text by their tokens. markConstraints later checks that each really is a
+// constraint.
 func constraintsOf18(text string) (out []respelledConstraint) {
 	tokens, _ := Tokens(text)
 	lastKey := -1 // the start of a key whose list of columns hasn't ended
@@ -84,7 +85,7 @@ func parseAs18(text string, v pgdata.Version, refusal error) (*pgquery.ParseResu
 	return tree, err
 }
 
-// markConstraints corrects the tree, and reports whether each of the constraints was in its place.
+// markConstraints corrects the tree, and reports whether each respelled constraint was parsed as a constraint of its kind.
 func markConstraints(tree *pgquery.ParseResult, constraints []respelledConstraint) bool {
 	byStart := map[int]*pgquery.Constraint{}
 	Walk(tree.ProtoReflect(), func(m proto.Message) {

@@ -107,13 +107,13 @@ func looksAhead(t *pgquery.ScanToken, text string) bool {
 	return hasUnicodeEscapes || slices.Contains(lookaheadWords, strings.ToLower(text[t.Start:t.End]))
 }
 
-// parseUnpatched is parse as PostgreSQL's own grammar does it.
+// parseUnpatched is parse without the library's patches: it accepts the same texts as PostgreSQL.
 func parseUnpatched(text string) (*pgquery.ParseResult, error) {
 	tree, err := parse(text)
 	if err != nil {
 		if blanked := withoutSeparatingComments(text); blanked != text {
 			tree, err = parse(blanked)
-			if e, isRefused := errors.AsType[*grammarError](err); isRefused && e.position > 0 { // a comment may have had long characters
+			if e, isRefused := errors.AsType[*grammarError](err); isRefused && e.position > 0 { // a blanked comment may have had multibyte characters
 				e.position = utf8.RuneCountInString(text[:offsetOf(blanked, e.position)]) + 1
 			}
 		}

@@ -10,8 +10,8 @@ import (
 // most significant byte first.
 var integerWidths = map[OID]int{Int2: 2, Int4: 4, Int8: 8}
 
-// CastSince returns the version of PostgreSQL after 15 that has added an explicit cast between two types, or between
-// their arrays. It returns 0 for all other pairs.
+// CastSince returns the version of PostgreSQL that has added the explicit cast between two types, or between their arrays,
+// if that is later than 15. It returns 0 for all other pairs.
 func CastSince(from, to OID) pgdata.Version {
 	if f, t := (Env{}).Elem(from), (Env{}).Elem(to); f != 0 && t != 0 {
 		from, to = f, t

@@ -2,8 +2,8 @@ package clock
 
 import "time"
 
-// Alarm is a timer for a loop that wakes far more often for messages than for the time. A select on a
-// time.Timer's channel puts the timer into the runtime's heap and takes it out again each time it waits.
+// Alarm is a timer for a loop that wakes far more often for messages than for its deadline. It is cheaper than a
+// time.Timer, which each select puts into the runtime's heap and takes out again.
 //
 // C may still have a signal from before Reset, so the loop must look at the clock. Make it with NewAlarm.
 type Alarm struct {

@@ -20,7 +20,7 @@ import (
 // maxReadAhead is the size of a scan's largest batch. The first has one row, for a scan that stops early.
 const maxReadAhead = 32
 
-// walk offers the rows of a search in the order of its index.
+// walk passes the rows of a search to offerAll in batches, in the order of the search's index.
 func (s *scan) walk(f *Frame, search mvcc.Search, yield func() (bool, error)) (more bool, err error) {
 	f.Tx.NoteRead(s.table, search)
 	var batch [maxReadAhead]keyedRow
@@ -49,8 +49,8 @@ type usedColumns []columnSet
 // columnSet has the columns of a relation that a statement's expressions read. It is only a hint for prefetch.
 type columnSet struct{ attrs []int }
 
-// usedOf returns the columnSet of a relation of the query that is some levels out, or nil if that isn't open.
-// The set is complete when that query has been compiled.
+// usedOf returns the columnSet of relation rel in the query that is up levels outside the present one, or nil if that
+// query isn't being compiled. The set is complete when that query has been compiled.
 func (c *Compiler) usedOf(up, rel int) *columnSet {
 	if level := len(c.used) - 1 - up; level >= 0 && rel < len(c.used[level]) {
 		return &c.used[level][rel]

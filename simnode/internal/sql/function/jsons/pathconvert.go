@@ -22,7 +22,7 @@ var (
 	}
 )
 
-// convert returns the item that a conversion method makes of another.
+// convert applies the conversion method n to the item v.
 func (r *pathRun) convert(n *jsonpath.Node, v *jsonb.Value) (*jsonb.Value, error) {
 	switch {
 	case n.Str == "string":
