@@ -47,7 +47,7 @@ const (
 	sleepingRead  = "select 1 from pg_sleep($1)"
 )
 
-// BenchmarkDeadlines prints the figures of "Tight deadlines" in figures.md. It begins calls at a fixed
+// BenchmarkDeadlines is the benchmark of "Tight deadlines" in figures.md. It begins calls at a fixed
 // rate, whether or not earlier ones have ended. Their statements sleep for a log-normal time, the same for each
 // client. A call is possible if its statement is shorter than the deadline. Its lateness counts from the deadline.
 //

@@ -22,8 +22,8 @@ import (
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
-// BenchmarkAtADistance compares the driver with pgx's stdlib on nodes that are milliseconds away, and
-// prints the figures of "At a distance" in figures.md. It takes about six minutes:
+// BenchmarkAtADistance compares the driver with pgx's stdlib on nodes that are milliseconds away.
+// "At a distance" in figures.md has the method. It takes about six minutes:
 //
 //	go test ./driver -run '^$' -bench AtADistance -benchtime 1x -v
 //

@@ -65,8 +65,8 @@ func measureOccupancy(t testing.TB, s fleetServers, f *fleet) (o occupancy) {
 	return o
 }
 
-// BenchmarkFleet compares many instances of a program on the driver and on pgx's stdlib, and prints the
-// figures of "A fleet" in figures.md. It takes about four minutes:
+// BenchmarkFleet compares many instances of a program on the driver and on pgx's stdlib.
+// "A fleet" in figures.md has the method. It takes about four minutes:
 //
 //	go test ./driver -run '^$' -bench Fleet -benchtime 1x -v
 //
