@@ -110,6 +110,7 @@ func containsLines(sources []string, part string) bool {
 
 var (
 	linkTarget = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	fencedCode = regexp.MustCompile("(?s)```.*?```") // a generic call looks like a link
 	heading    = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	unlinked   = regexp.MustCompile(`[^\p{L}\p{N}_\- ]`) // what GitHub leaves out of an anchor
 )
@@ -118,7 +119,7 @@ var (
 // name one, to a heading.
 func TestPageLinks(t *testing.T) {
 	for _, page := range allPages(t) {
-		for _, link := range linkTarget.FindAllStringSubmatch(readPage(t, page), -1) {
+		for _, link := range linkTarget.FindAllStringSubmatch(fencedCode.ReplaceAllString(readPage(t, page), ""), -1) {
 			if strings.Contains(link[1], "://") {
 				continue
 			}
