@@ -207,10 +207,12 @@ func TestFreshConnectionGivesWay(t *testing.T) {
 func TestIdleSessionTimeout(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	t.Parallel()
-	server := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"idle_session_timeout": "100ms"}})
+	// A login fails if this process stalls for the whole timeout, so that is long. It stays below the second
+	// after which the driver tests an idle connection.
+	server := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"idle_session_timeout": "800ms"}})
 	var mu sync.Mutex
 	var states []string
-	db := drivertest.OpenWith(t, server.DSN()+"&min_idle=0", func(c *driver.Config) {
+	db := drivertest.OpenWith(t, server.DSN()+"&min_idle=0&probe_interval=1200ms", func(c *driver.Config) {
 		c.Events.StateChanged = func(_ string, to health.State, why health.Reason) {
 			if to != health.Up && why != health.ReasonLate && why != health.ReasonBusy { // a busy machine causes both
 				mu.Lock()
@@ -222,9 +224,11 @@ func TestIdleSessionTimeout(t *testing.T) {
 	watch, err := sql.Open("pgx", server.DSN())
 	require.NoError(t, err)
 	defer watch.Close()
-	for range 3 {
+	for _, needsReset := range []bool{false, true, false} {
 		before := drivertest.BackendPID(t, db)
-		require.NoError(t, execOnConn(t, db, "create temp table if not exists idle (v int)"))
+		if needsReset {
+			require.NoError(t, execOnConn(t, db, "create temp table if not exists idle (v int)"))
+		}
 		require.Eventually(t, func() bool {
 			var n int
 			err := watch.QueryRow("select count(*) from pg_stat_activity where pid = $1", before).Scan(&n)
