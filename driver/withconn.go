@@ -87,7 +87,7 @@ func WithPgx(ctx context.Context, on *sql.Conn, f func(*pgx.Conn) error) error {
 			failed = f(pc)
 		}
 	})
-	if errors.As(noConn, new(badConnError)) {
+	if _, ok := errors.AsType[badConnError](noConn); ok {
 		_ = on.Raw(func(any) error { return noConn }) // database/sql closes the handle
 	}
 	return cmp.Or(err, noConn, failed)

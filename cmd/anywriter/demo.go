@@ -219,7 +219,7 @@ func (d *demo) faults() (all []simnode.Fault) {
 func (d *demo) runTx(ctx context.Context, db *sql.DB, opts *sql.TxOptions, fn func(ctx context.Context, tx *sql.Tx) error) error {
 	for first := true; ; first = false {
 		err := verify.RunTx(ctx, db, opts, fn)
-		if server := new(pgconn.PgError); !errors.As(err, &server) || server.Code != noQuorum || driver.OutcomeOf(err) != driver.DefinitelyAborted {
+		if server, ok := errors.AsType[*pgconn.PgError](err); !ok || server.Code != noQuorum || driver.OutcomeOf(err) != driver.DefinitelyAborted {
 			return err
 		}
 		if first {

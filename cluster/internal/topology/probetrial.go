@@ -223,7 +223,7 @@ func (tr *trialRunner) probeOnPool(ctx context.Context, r connRequest) (connecte
 		}
 		c := conn.Value
 		err = tr.probeAndRelease(ctx, conn)
-		if !errors.As(err, new(brokenConnError)) {
+		if _, ok := errors.AsType[brokenConnError](err); !ok {
 			return n.topology.clock.Time(c.openedAt), err
 		}
 		if isDenial(err) { // a pooler may refuse a client at its first query

@@ -53,8 +53,8 @@ func IsFlat(t reflect.Type) bool {
 		if t == reflect.TypeFor[netip.Addr]() {
 			return true
 		}
-		for field := range t.Fields() {
-			if !IsFlat(field.Type) {
+		for i := range t.NumField() {
+			if !IsFlat(t.Field(i).Type) {
 				return false
 			}
 		}

@@ -68,7 +68,7 @@ func (p *Preparer) queryOwner(ctx context.Context) error {
 // ends the transaction that Pgpool-II may report afterwards.
 func (p *Preparer) queryOwnerBehindPgpool(ctx context.Context) error {
 	if err := p.queryOwner(ctx); err != nil {
-		if p.conn.IsClosed() || !errors.As(err, new(*pgconn.PgError)) {
+		if _, ok := errors.AsType[*pgconn.PgError](err); p.conn.IsClosed() || !ok {
 			return err
 		}
 		p.setOwner(&pgconn.Result{Err: err})
@@ -100,7 +100,7 @@ var errOwnerTxAborted = errors.New("prepare: the query for the process ID has ab
 func (p *Preparer) readOwner(pipe *pgconn.Pipeline) error {
 	for {
 		res, err := pipe.GetResults()
-		if errors.As(err, new(*pgconn.PgError)) {
+		if _, ok := errors.AsType[*pgconn.PgError](err); ok {
 			p.setOwner(&pgconn.Result{Err: err})
 		} else if err != nil {
 			return err

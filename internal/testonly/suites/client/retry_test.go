@@ -322,8 +322,8 @@ func (c crashBarrier) Read(p []byte) (int, error) {
 func (c crashBarrier) awaitPostmaster() {
 	for c.ctx.Err() == nil {
 		killed, err := drivertest.TryControl(c.server, "select count(*) from pg_stat_activity where query = '"+crashingRead+"'")
-		var refusal *pgconn.PgError
-		if killed == "0" || errors.As(err, &refusal) && refusal.Code == sqlstate.CannotConnectNow {
+		refusal, ok := errors.AsType[*pgconn.PgError](err)
+		if killed == "0" || ok && refusal.Code == sqlstate.CannotConnectNow {
 			return
 		}
 	}

@@ -144,8 +144,8 @@ func acceptsWrites(s *pgtest.Server) (time.Time, error) {
 	defer tick.Stop()
 	for ; ; <-tick.C {
 		_, err = conn.Exec(ctx, "insert into ledger values (-1)")
-		var refused *pgconn.PgError
-		if err == nil || !errors.As(err, &refused) || refused.Code != "25006" {
+		refused, ok := errors.AsType[*pgconn.PgError](err)
+		if err == nil || !ok || refused.Code != "25006" {
 			return time.Now(), err
 		}
 	}

@@ -481,7 +481,7 @@ func TestServiceDamagedByAFault(t *testing.T) {
 					return err
 				}
 				_, err := s.pool.Exec(ctx, serviceDebit)
-				if !errors.As(err, new(*pgconn.PgError)) {
+				if _, ok := errors.AsType[*pgconn.PgError](err); !ok {
 					s.lastErr = err
 				}
 				return err

@@ -51,8 +51,8 @@ func (q *requests) start(e *execution, c *copyState) {
 	env.ServiceURL = q.process.url
 	e.launch(c, func(ctx context.Context, env Env) (string, error) {
 		result, err := q.send(ctx, e, env)
-		var abort *Abort
-		if !q.retry || err == nil || ctx.Err() != nil || errors.As(err, &abort) {
+		_, isAborted := errors.AsType[*Abort](err)
+		if !q.retry || err == nil || ctx.Err() != nil || isAborted {
 			return result, err
 		}
 		e.mu.Lock()

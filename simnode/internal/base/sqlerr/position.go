@@ -14,8 +14,8 @@ func Placed(err error, position int32) error {
 
 // Unplaced takes the position from an error, where PostgreSQL gives none.
 func Unplaced(err error) error {
-	e := (*Error)(nil)
-	if !errors.As(err, &e) || e.Position == 0 {
+	e, ok := errors.AsType[*Error](err)
+	if !ok || e.Position == 0 {
 		return err
 	}
 	copied := *e

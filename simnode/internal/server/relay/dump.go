@@ -51,8 +51,8 @@ var errReshaped = errors.New("a table has changed its columns")
 
 // overtaken reports whether another session's lock or schema change may have caused an error.
 func overtaken(err error) bool {
-	var pg *pgconn.PgError
-	return errors.Is(err, errReshaped) || errors.As(err, &pg) && slices.Contains([]string{"55P03", "42P01", "3F000", "XX000"}, pg.Code)
+	pg, ok := errors.AsType[*pgconn.PgError](err)
+	return errors.Is(err, errReshaped) || ok && slices.Contains([]string{"55P03", "42P01", "3F000", "XX000"}, pg.Code)
 }
 
 func (o *observer) dump(ctx context.Context, conn *pgconn.PgConn, database string) (hook.Dump, error) {

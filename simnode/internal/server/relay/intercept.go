@@ -68,8 +68,8 @@ func (r *relayed) before(call *seam.Call) error {
 
 // endsSession reports whether an error ends the session, and not only a statement.
 func (r *relayed) endsSession(err error) bool {
-	var refusal *sqlerr.Error
-	return err != nil && (r.ctx.Err() != nil || !errors.As(err, &refusal) || refusal.Severity == "FATAL")
+	refusal, ok := errors.AsType[*sqlerr.Error](err)
+	return err != nil && (r.ctx.Err() != nil || !ok || refusal.Severity == "FATAL")
 }
 
 // drain waits until the server has answered all earlier messages, and their hooks have run.

@@ -303,8 +303,8 @@ func (m *txManager) recordConflict(err error) {
 		m.cfg.Locks.Win(h.text, h.rows)
 		return
 	}
-	lost := (*sqlerr.Error)(nil)
-	if !errors.As(err, &lost) || lost.Rival == 0 {
+	lost, ok := errors.AsType[*sqlerr.Error](err)
+	if !ok || lost.Rival == 0 {
 		return // a fault, and not another transaction
 	}
 	// A dead node's reservation fails every attempt for a while, and no lock helps against it.

@@ -38,8 +38,8 @@ func checkText(text string) error {
 }
 
 func textError(err error) *sqlerr.Error {
-	e := (*grammarError)(nil)
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*grammarError](err)
+	if !ok {
 		// The tree did not survive its transport: too deeply nested for it.
 		return sqlerr.New("54001", "stack depth limit exceeded")
 	}

@@ -376,8 +376,8 @@ func Check(body string, exprs []*Expr, parseSQL func(string) error) error {
 		if err == nil {
 			continue
 		}
-		found := (*sqlerr.Error)(nil)
-		if !errors.As(err, &found) || found.Position == 0 {
+		found, ok := errors.AsType[*sqlerr.Error](err)
+		if !ok || found.Position == 0 {
 			return err
 		}
 		copied := *found

@@ -307,8 +307,8 @@ func (c *command) do(language string, n *ast.Do) error {
 // inBody makes the place of an error in a body one in the query string, where the body
 // begins at a place; 0 if that isn't known.
 func inBody(err error, place int32) error {
-	e := (*sqlerr.Error)(nil)
-	if !errors.As(err, &e) || e.Position == 0 || place == 0 {
+	e, ok := errors.AsType[*sqlerr.Error](err)
+	if !ok || e.Position == 0 || place == 0 {
 		return err
 	}
 	copied := *e

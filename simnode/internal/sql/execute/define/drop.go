@@ -18,7 +18,7 @@ func (c *command) drop(n *ast.Drop) error {
 	var targets []object
 	for i := range n.Objects {
 		o, err := c.target(&n.Objects[i], n.Cascade)
-		if e := (*sqlerr.Error)(nil); n.IfExists && n.Kind == ast.ObjectPolicy && errors.As(err, &e) {
+		if e, ok := errors.AsType[*sqlerr.Error](err); n.IfExists && n.Kind == ast.ObjectPolicy && ok {
 			e.Message = strings.Replace(e.Message, `" for table "`, `" for relation "`, 1)
 		}
 		if n.IfExists && c.Skips(err) {

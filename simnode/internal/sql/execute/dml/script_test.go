@@ -150,8 +150,8 @@ func onPostgreSQL(ctx context.Context, conn *pgconn.PgConn, sql string, params [
 type text string
 
 func postgresError(err error) error {
-	e := (*pgconn.PgError)(nil)
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok {
 		return err
 	}
 	return &sqlerr.Error{
@@ -240,8 +240,8 @@ func report(b *strings.Builder, res result, err error) {
 }
 
 func errorText(err error) string {
-	e := (*sqlerr.Error)(nil)
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*sqlerr.Error](err)
+	if !ok {
 		return fmt.Sprintf("ERROR: %v\n", err)
 	}
 	s := fmt.Sprintf("ERROR %s: %s", e.Code, e.Message)

@@ -298,8 +298,8 @@ func commandName(s ast.Statement) string {
 // inside says of an error in which statement it arose: a place in it is one in the inner
 // query, and otherwise the statement is part of the context.
 func (s *statement) inside(err error) error {
-	e := (*sqlerr.Error)(nil)
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*sqlerr.Error](err)
+	if !ok {
 		return err
 	}
 	copied := *e

@@ -1,8 +1,10 @@
 package analyze
 
-import "slices"
+import (
+	"slices"
 
-import "github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+)
 
 // anonymous is what PostgreSQL calls a column for which no better name is found.
 const anonymous = "?column?"

@@ -85,8 +85,8 @@ func (c *Command) OwnerName(r ast.Role) (string, error) {
 // Skips reports whether an error says that something does not exist, and tells the client
 // that it is skipped.
 func (c *Command) Skips(err error) bool {
-	e := (*sqlerr.Error)(nil)
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*sqlerr.Error](err)
+	if !ok {
 		return false
 	}
 	switch e.Code {
