@@ -41,9 +41,9 @@ type cursor[K cmp.Ordered, V any] struct {
 	done  bool
 }
 
-// next gives the next entry, nil at the end.
+// next gives the next entry, nil at the end. A nil cursor has no entries.
 func (c *cursor[K, V]) next() *item[K, V] {
-	if c.fill == nil {
+	if c == nil || c.fill == nil {
 		return nil
 	}
 	if c.pos < len(c.batch) {
@@ -125,13 +125,12 @@ func rowCursor(td *tableData, s span[txlog.Key]) *cursor[txlog.Key, *rowEntry] {
 }
 
 func ownRowCursor(own *ownTable, s span[txlog.Key]) *cursor[txlog.Key, *ownRow] {
-	c := &cursor[txlog.Key, *ownRow]{}
-	if own != nil {
-		c.fill = func(dst []item[txlog.Key, *ownRow], last *txlog.Key) []item[txlog.Key, *ownRow] {
-			return collectSpan(&own.rows, s, last, dst)
-		}
+	if own == nil {
+		return nil
 	}
-	return c
+	return &cursor[txlog.Key, *ownRow]{fill: func(dst []item[txlog.Key, *ownRow], last *txlog.Key) []item[txlog.Key, *ownRow] {
+		return collectSpan(&own.rows, s, last, dst)
+	}}
 }
 
 func entryCursor(ix *storedIndex, s span[string]) *cursor[string, indexEntry] {
@@ -151,13 +150,12 @@ func entryCursor(ix *storedIndex, s span[string]) *cursor[string, indexEntry] {
 }
 
 func ownEntryCursor(own *ownTable, position int, s span[string]) *cursor[string, ownIndexEntry] {
-	c := &cursor[string, ownIndexEntry]{}
-	if own != nil {
-		c.fill = func(dst []item[string, ownIndexEntry], last *string) []item[string, ownIndexEntry] {
-			return collectSpan(own.indexes[position], s, last, dst)
-		}
+	if own == nil {
+		return nil
 	}
-	return c
+	return &cursor[string, ownIndexEntry]{fill: func(dst []item[string, ownIndexEntry], last *string) []item[string, ownIndexEntry] {
+		return collectSpan(own.indexes[position], s, last, dst)
+	}}
 }
 
 // merge joins two cursors over the same keys: each key comes once, with what either

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"hash/fnv"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -31,7 +32,7 @@ func (s *Sample) Equal(column int) float64 {
 	if share, ok := s.equal[column]; ok {
 		return share
 	}
-	seen, pairs := make(map[uint64]int, len(s.rows)), 0
+	hashes := make([]uint64, 0, sampleSize)
 	var key []byte
 	for _, row := range s.rows {
 		if row[column] == nil {
@@ -40,8 +41,15 @@ func (s *Sample) Equal(column int) float64 {
 		key = index.AppendDatum(key[:0], s.table.Columns[column].Type, row[column])
 		h := fnv.New64a()
 		_, _ = h.Write(key)
-		pairs += seen[h.Sum64()]
-		seen[h.Sum64()]++
+		hashes = append(hashes, h.Sum64())
+	}
+	slices.Sort(hashes)
+	pairs, first := 0, 0 // first is where the run of equal hashes begins
+	for i, h := range hashes {
+		if h != hashes[first] {
+			first = i
+		}
+		pairs += i - first
 	}
 	n := float64(len(s.rows))
 	s.equal[column] = min(float64(pairs)/(n*(n-1)/2)+1/s.size, 1)
