@@ -173,6 +173,33 @@ func TestServiceThatDiesAfterTheRun(t *testing.T) {
 	require.Equal(t, report.Crash, r.Finding.Kind, r)
 }
 
+// Another program may take the service's port between two of its starts.
+func TestServiceLosesItsPort(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	var starts, strayRequests atomic.Int32
+	cfg := serviceConfig(1, &starts, func(ctx context.Context, s *testService) (string, error) {
+		_, err := s.Exec(ctx, "create table if not exists restarts ()") // only a restart undoes this
+		return "", err
+	})
+	other := http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { strayRequests.Add(1) })}
+	defer other.Close()
+	serve := cfg.Service
+	cfg.Service = func(ctx context.Context, c explore.Copy) error {
+		ended := serve(ctx, c)
+		if listener, err := net.Listen("tcp", strings.TrimPrefix(c.ServiceURL, "http://")); err == nil {
+			go other.Serve(listener) //nolint:errcheck // ends with other.Close
+		}
+		return ended
+	}
+	cfg.Budget.Runs = 30
+	r, err := explore.Run(t.Context(), cfg)
+	require.NoError(t, err)
+	require.Nil(t, r.Finding, r)
+	require.Greater(t, starts.Load(), int32(2))
+	require.Zero(t, strayRequests.Load())
+}
+
 // The late call must come before Explore stops waiting for it, so no other test runs beside this one.
 func TestCallAfterTheResponse(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)

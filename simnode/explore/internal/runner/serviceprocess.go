@@ -111,6 +111,9 @@ func startService(ctx context.Context, r *Runner, s *supervisor, source Source) 
 		closePort()
 	}
 
+	if err := s.ensurePort(); err != nil { // as late as possible, because nothing holds the port for the service
+		return nil, err
+	}
 	env := r.env(p.sim, p.port, 0)
 	env.ServiceURL = loopbackURL(s.httpPort)
 	if env.PublicURL, err = r.Front.url(env.ServiceURL); err != nil {

@@ -21,8 +21,20 @@ type supervisor struct {
 	program Program
 	profile *profile.Profile
 
-	httpPort string          // stays the same after a restart
+	httpPort string          // see ensurePort
 	process  *serviceProcess // nil if the next run has to start one
+}
+
+// ensurePort gives the service a free port. That stays the same after a restart, unless another program has
+// taken it in between.
+func (s *supervisor) ensurePort() (err error) {
+	if s.httpPort != "" && IsUsablePort(s.httpPort) {
+		return nil
+	}
+	if s.httpPort, err = ChooseServicePort(); err != nil {
+		return fmt.Errorf("a port for the service: %w", err)
+	}
+	return nil
 }
 
 // prepare starts the service if need be, and resets its database.
@@ -34,11 +46,6 @@ func (s *supervisor) prepare(ctx context.Context, r *Runner, source ServiceSourc
 	}
 	if err := s.close(); err != nil {
 		return err
-	}
-	if s.httpPort == "" {
-		if s.httpPort, err = ChooseServicePort(); err != nil {
-			return fmt.Errorf("a port for the service: %w", err)
-		}
 	}
 	p, err := startService(ctx, r, s, source)
 	if err != nil {
