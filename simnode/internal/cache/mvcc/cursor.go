@@ -32,7 +32,7 @@ type item[K cmp.Ordered, V any] struct {
 // cursor reads a tree in batches, in the span's direction. It stays valid while the
 // tree changes: each batch starts behind the last key of the one before.
 type cursor[K cmp.Ordered, V any] struct {
-	fill  func(dst []item[K, V], last *K) []item[K, V] // nil: an empty tree
+	fill  func(dst []item[K, V], last *K) []item[K, V]
 	batch []item[K, V]
 	pos   int
 	size  int
@@ -43,7 +43,7 @@ type cursor[K cmp.Ordered, V any] struct {
 
 // next gives the next entry, nil at the end. A nil cursor has no entries.
 func (c *cursor[K, V]) next() *item[K, V] {
-	if c == nil || c.fill == nil {
+	if c == nil {
 		return nil
 	}
 	if c.pos < len(c.batch) {
@@ -115,13 +115,12 @@ func collectDown[K cmp.Ordered, V any](tree *btree.Map[K, V], s span[K], last *K
 }
 
 func rowCursor(td *tableData, s span[txlog.Key]) *cursor[txlog.Key, *rowEntry] {
-	c := &cursor[txlog.Key, *rowEntry]{}
-	if td != nil {
-		c.fill = func(dst []item[txlog.Key, *rowEntry], last *txlog.Key) []item[txlog.Key, *rowEntry] {
-			return td.collect(s, last, dst)
-		}
+	if td == nil {
+		return nil
 	}
-	return c
+	return &cursor[txlog.Key, *rowEntry]{fill: func(dst []item[txlog.Key, *rowEntry], last *txlog.Key) []item[txlog.Key, *rowEntry] {
+		return td.collect(s, last, dst)
+	}}
 }
 
 func ownRowCursor(own *ownTable, s span[txlog.Key]) *cursor[txlog.Key, *ownRow] {
@@ -134,19 +133,18 @@ func ownRowCursor(own *ownTable, s span[txlog.Key]) *cursor[txlog.Key, *ownRow] 
 }
 
 func entryCursor(ix *storedIndex, s span[string]) *cursor[string, indexEntry] {
-	c := &cursor[string, indexEntry]{}
-	if ix != nil {
-		c.fill = func(dst []item[string, indexEntry], last *string) []item[string, indexEntry] {
-			ix.table.mu.RLock()
-			defer ix.table.mu.RUnlock()
-			dst = collectSpan(&ix.tree, s, last, dst)
-			for i := 0; ix.table.successors != nil && i < len(dst); i++ {
-				dst[i].value.row = ix.table.successor(dst[i].value.row)
-			}
-			return dst
-		}
+	if ix == nil {
+		return nil
 	}
-	return c
+	return &cursor[string, indexEntry]{fill: func(dst []item[string, indexEntry], last *string) []item[string, indexEntry] {
+		ix.table.mu.RLock()
+		defer ix.table.mu.RUnlock()
+		dst = collectSpan(&ix.tree, s, last, dst)
+		for i := 0; ix.table.successors != nil && i < len(dst); i++ {
+			dst[i].value.row = ix.table.successor(dst[i].value.row)
+		}
+		return dst
+	}}
 }
 
 func ownEntryCursor(own *ownTable, position int, s span[string]) *cursor[string, ownIndexEntry] {
