@@ -58,7 +58,7 @@ func (c Config) imageWithDatabase(ctx context.Context) (_ *Image, err error) {
 	defer admin.Close()
 	const duplicateDatabase = "42P04"
 	err = admin.Query(ctx, "create database "+catalog.QuoteIdentifier(c.Database), noClient{})
-	if refusal, ok := errors.AsType[*sqlerr.Error](err); err == nil || ok && refusal.Code == duplicateDatabase {
+	if err == nil || sqlerr.HasCode(err, duplicateDatabase) {
 		return s.Image(ctx)
 	}
 	return nil, err

@@ -118,8 +118,7 @@ func (r *reader) message() (byte, []byte, error) {
 
 // oversized reports whether an error of message is about one that was skipped for its length.
 func oversized(err error) bool {
-	e, ok := errors.AsType[*sqlerr.Error](err)
-	return ok && e.Code == "54000"
+	return sqlerr.HasCode(err, "54000")
 }
 
 // skip reads n bytes and keeps none of them.

@@ -1,7 +1,6 @@
 package copydata
 
 import (
-	"errors"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
@@ -150,7 +149,7 @@ func (o *Options) takeEncoding(option ast.Option) (err error) {
 		return err
 	}
 	o.Encoding, err = charset.Named(option.Value, "encoding")
-	if e, ok := errors.AsType[*sqlerr.Error](err); ok && e.Code == "22023" {
+	if sqlerr.HasCode(err, "22023") {
 		return sqlerr.New("22023", "argument to option \"encoding\" must be a valid encoding name").At(option.Position())
 	}
 	return err

@@ -2,7 +2,6 @@ package define
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
@@ -18,7 +17,7 @@ import (
 func (c *command) alterComposite(n *ast.AlterComposite) error {
 	t, err := c.findType(n.Type)
 	if err != nil {
-		if e, ok := errors.AsType[*sqlerr.Error](err); ok && e.Code == "42704" {
+		if sqlerr.HasCode(err, "42704") {
 			return sqlerr.New("42P01", "relation \"%s\" does not exist", n.Type.Name)
 		}
 		return err

@@ -2,7 +2,6 @@ package define
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
@@ -48,7 +47,7 @@ func detachedCaller(r catalog.Reader, path catalog.Path) (dml.Caller, error) {
 		defer mu.Unlock()
 		defer env.Enter(ctx, tx)()
 		d, err := env.Call(f, args, call)
-		if e, ok := errors.AsType[*sqlerr.Error](err); ok && e.Code == "42P01" {
+		if sqlerr.HasCode(err, "42P01") {
 			return nil, sqlerr.Unsupported("an index whose function reads a table")
 		}
 		return d, err
