@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"runtime"
 	"strconv"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
@@ -281,6 +283,50 @@ func TestTheCostOfAnImageIgnoresItsRows(t *testing.T) {
 	small, large := cost(1_000), cost(50_000)
 	t.Logf("%d bytes with 1,000 rows, %d with 50,000", small, large)
 	require.Less(t, large, small+256<<10, "5 bytes for each row")
+}
+
+func TestANodeForksOnlyTheTablesThatItUses(t *testing.T) {
+	allocations := func(tables int) (n uint64) {
+		image := imageOf(t, nil, fmt.Sprintf(`do $$ begin for i in 1..%d loop
+			execute format('create table t%%s(id int primary key, n int unique check (n > 0))', i); end loop; end $$`, tables))
+		for range 2 { // the first run fills the process's caches
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			onImage(t, simnode.Config{Image: image}, func(t *testing.T, _ *simnode.Sim, conn *pgx.Conn) {
+				simbed.Exec(t, conn, "insert into t1 values (1, 1)")
+			})
+			runtime.ReadMemStats(&after)
+			n = after.Mallocs - before.Mallocs
+		}
+		return n
+	}
+	const tables, nodes = 300, 3
+	few, many := allocations(1), allocations(tables)
+	require.Less(t, many, few+tables*nodes, "less than one allocation for each table and node")
+}
+
+// The sessions and the log of a node may be the first to use a table at the same time.
+func TestConcurrentFirstUsesOfAnImagesTables(t *testing.T) {
+	const tables, writers = 20, 6
+	image := imageOf(t, nil, fmt.Sprintf(`do $$ begin for i in 1..%d loop
+		execute format('create table t%%s(id int primary key check (id >= 0))', i); end loop; end $$`, tables))
+	onImage(t, simnode.Config{Image: image}, func(t *testing.T, sim *simnode.Sim, conn *pgx.Conn) {
+		var all sync.WaitGroup
+		for writer := range writers {
+			own := simbed.Connect(t, sim, writer%3+1)
+			all.Go(func() { // ends with the last table
+				for i := 1; i <= tables; i++ {
+					_, err := own.Exec(t.Context(), fmt.Sprintf("insert into t%d values (%d)", i, writer))
+					assert.NoError(t, err)
+				}
+			})
+		}
+		all.Wait()
+		for i := 1; i <= tables; i++ {
+			require.Equal(t, writers, simbed.Ask(t, conn, fmt.Sprint("select count(*) from t", i)))
+		}
+		simbed.EqualCaches(t, sim)
+	})
 }
 
 func BenchmarkStartAndClose(b *testing.B) {

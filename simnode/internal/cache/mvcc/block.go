@@ -140,6 +140,9 @@ func (td *tableData) collect(s span[txlog.Key], last *txlog.Key, dst []item[txlo
 		b := td.within(passed)
 		td.mu.RUnlock()
 		if b == nil {
+			for i := 0; td.forks != nil && i < len(batch); i++ {
+				batch[i].value = td.forks.successor(batch[i].value)
+			}
 			prefetch(batch)
 			return batch
 		}

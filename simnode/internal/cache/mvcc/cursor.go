@@ -140,8 +140,8 @@ func entryCursor(ix *storedIndex, s span[string]) *cursor[string, indexEntry] {
 		ix.table.mu.RLock()
 		defer ix.table.mu.RUnlock()
 		dst = collectSpan(&ix.tree, s, last, dst)
-		for i := 0; ix.table.successors != nil && i < len(dst); i++ {
-			dst[i].value.row = ix.table.successor(dst[i].value.row)
+		for i := 0; ix.table.forks != nil && i < len(dst); i++ {
+			dst[i].value.row = ix.table.forks.successor(dst[i].value.row)
 		}
 		return dst
 	}}

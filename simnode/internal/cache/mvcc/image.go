@@ -1,10 +1,10 @@
 package mvcc
 
 import (
-	"cmp"
 	"encoding/binary"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tidwall/btree"
 
@@ -20,6 +20,24 @@ import (
 type Image struct {
 	store      *Store // each row has one version, no block is packed, and no index waits for its build
 	checkpoint *checkpoint.Checkpoint
+
+	// tables has all storages but the system table. The maps have their positions: by Table.Place, by tableID,
+	// and by the entry of the descriptor.
+	tables        []*tableData
+	byPlace, byID map[uint64]int
+	byDescriptor  map[*rowEntry]int
+}
+
+// newImage returns the image of a store that nothing will change any more.
+func newImage(s *Store, c *checkpoint.Checkpoint) *Image {
+	im := &Image{store: s, checkpoint: c, byPlace: map[uint64]int{}, byID: map[uint64]int{}, byDescriptor: map[*rowEntry]int{}}
+	im.tables = slices.DeleteFunc(s.tables.all(), func(td *tableData) bool { return td.descriptor.Load() == nil })
+	for position, td := range im.tables {
+		im.byPlace[uint64(td.table().Place())] = position
+		im.byID[tableID(td.database, td.table().OID)] = position
+		im.byDescriptor[td.descriptor.Load()] = position
+	}
+	return im
 }
 
 var emptyImage = sync.OnceValue(func() *Image {
@@ -37,7 +55,7 @@ var emptyImage = sync.OnceValue(func() *Image {
 		system.push(relationKey(rel.Database, rel.OID), &version{encoded: appendRow(nil, system.table(), row, 0), rel: rel, indexed: system.table(), tuples: tuples})
 	}
 	s.setTable(catalog.RelationsOID, system)
-	return &Image{store: s}
+	return newImage(s, nil)
 })
 
 // NewImage loads a checkpoint.Checkpoint.Base, and leaves its temporary relations out. Errors are
@@ -65,7 +83,7 @@ func NewImage(c *checkpoint.Checkpoint, compile Compile) (*Image, error) {
 			s.order.advance(ordinalOf(entry.newest.Load().encoded))
 		}
 	}
-	return &Image{store: s, checkpoint: c}, nil
+	return newImage(s, c), nil
 }
 
 // ImageOf returns the image of an empty cluster after one commit. Errors are those of Load.
@@ -109,8 +127,8 @@ func (im *Image) Checkpoint() *checkpoint.Checkpoint {
 	return im.checkpoint
 }
 
-// NewStore makes a store that has applied the image's checkpoint. Its cost follows the number of
-// descriptors, and not that of the rows.
+// NewStore makes a store that has applied the image's checkpoint. Its cost doesn't follow the number of
+// rows, and is one pointer for each table.
 func (im *Image) NewStore() *Store {
 	if im == nil {
 		im = emptyImage()
@@ -120,27 +138,51 @@ func (im *Image) NewStore() *Store {
 	s.applied.Store(from.applied.Load())
 	s.rowIDs.Store(from.rowIDs.Load())
 	s.order.last.Store(from.order.last.Load())
+	forks := &tableForks{image: im, made: make([]atomic.Pointer[tableData], len(im.tables))}
+	s.tables.inherited = inheritance[tableData]{im.byPlace, forks.table}
+	s.descriptors.inherited = inheritance[rowEntry]{im.byID, forks.descriptor}
 	system := from.table(catalog.RelationsOID).fork()
+	system.forks = forks
 	s.setTable(catalog.RelationsOID, system)
-	tables := from.tables.all()
-	system.successors = make(map[*rowEntry]*rowEntry, len(tables))
-	for _, original := range tables {
-		descriptor := original.descriptor.Load()
-		if descriptor == nil {
-			continue // the system table
-		}
-		// The store keeps the entry of a table's descriptor, so that must be its own at once.
-		td, entry := original.fork(), system.replace(descriptor)
-		system.successors[descriptor] = entry
-		if td.table().HasRules() || td.table().Computed() != nil {
-			entry.newest.Store(resealed(entry.newest.Load()))
-			td.layout.Store(entry.newest.Load().rel.Table)
-		}
-		td.descriptor.Store(entry)
-		s.setDescriptor(td.database, td.table().OID, entry)
-		s.setTable(td.table().Place(), td)
-	}
 	return s
+}
+
+// tableForks has a store's own data and descriptor entry for each table of its image. A test uses few of a
+// schema's tables, so each fork is made at its first use. It is safe for concurrent use, and takes no lock.
+type tableForks struct {
+	image *Image
+	made  []atomic.Pointer[tableData] // in the order of image.tables
+}
+
+// table returns the fork of a table by its position in the image.
+func (f *tableForks) table(position int) *tableData {
+	if td := f.made[position].Load(); td != nil {
+		return td
+	}
+	original := f.image.tables[position]
+	td, entry := original.fork(), original.descriptor.Load().clone()
+	if td.table().HasRules() || td.table().Computed() != nil {
+		entry.newest.Store(resealed(entry.newest.Load()))
+		td.layout.Store(entry.newest.Load().rel.Table)
+	}
+	td.descriptor.Store(entry)
+	f.made[position].CompareAndSwap(nil, td) // of several callers at once, all get the first one's fork
+	return f.made[position].Load()
+}
+
+func (f *tableForks) descriptor(position int) *rowEntry { return f.table(position).descriptor.Load() }
+
+// successor returns the store's own entry for the image's entry of a table's descriptor, and any other entry
+// as it is. The system table's trees lead to the image's entries: to adopt a descriptor would copy much of
+// their indexes. f may be nil.
+func (f *tableForks) successor(entry *rowEntry) *rowEntry {
+	if f == nil {
+		return entry
+	}
+	if position, ok := f.image.byDescriptor[entry]; ok {
+		return f.descriptor(position)
+	}
+	return entry
 }
 
 // resealed copies the version of a table's descriptor, so that what one cluster compiles for the
@@ -175,22 +217,23 @@ func forkTree[K ~string, V any](tree *btree.Map[K, V]) *btree.Map[K, V] {
 	return header.Copy()
 }
 
-// replace puts an entry of the table's own in the place of a shared one among the rows, and returns it.
-func (td *tableData) replace(shared *rowEntry) *rowEntry {
-	entry := &rowEntry{key: shared.key}
-	entry.newest.Store(shared.newest.Load())
-	td.rows.Set(entry.key, entry)
+// clone returns a new entry with the versions of an image's entry.
+func (e *rowEntry) clone() *rowEntry {
+	entry := &rowEntry{key: e.key}
+	entry.newest.Store(e.newest.Load())
 	return entry
 }
 
-// successor returns the row's present entry for one that was found in an index, which may still be the image's.
-func (td *tableData) successor(entry *rowEntry) *rowEntry { return cmp.Or(td.successors[entry], entry) }
-
-// adopt is replace in all trees. A reader that
-// still has the shared entry misses only versions that were not applied when it looked the row up.
+// adopt puts an entry of the table's own in the place of a shared one, before a write, and returns it. A reader
+// that still has the shared entry misses only versions that were not applied when it looked the row up.
 // The caller holds the mutex.
 func (td *tableData) adopt(shared *rowEntry) *rowEntry {
-	entry, v := td.replace(shared), shared.newest.Load()
+	if entry := td.forks.successor(shared); entry != shared {
+		td.rows.Set(entry.key, entry)
+		return entry
+	}
+	entry, v := shared.clone(), shared.newest.Load()
+	td.rows.Set(entry.key, entry)
 	for i, ix := range td.indexes {
 		for part := range entriesOf(td.table(), i, ix.tupleLocked(v)) {
 			ix.tree.Set(part+string(entry.key), indexEntry{entry, len(part)})

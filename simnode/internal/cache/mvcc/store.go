@@ -6,7 +6,6 @@ import (
 	"hash/fnv"
 	"maps"
 	"math/bits"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -149,16 +148,37 @@ func (s *Store) setTable(place uint32, td *tableData) { s.tables.set(uint64(plac
 // directory is a map that is read without a lock, and written by one goroutine at a time. A change
 // copies one shard, so that a new table stays cheap among those of a thousand databases. The zero
 // value is empty.
-type directory[V any] [256]atomic.Pointer[map[uint64]*V]
+type directory[V any] struct {
+	// shards have what was set. A nil value stands for an inherited key that was removed.
+	shards    [256]atomic.Pointer[map[uint64]*V]
+	inherited inheritance[V]
+}
+
+// inheritance is what a directory begins with.
+type inheritance[V any] struct {
+	positions map[uint64]int // by key; it never changes
+	value     func(position int) *V
+}
 
 func (d *directory[V]) shard(key uint64) *atomic.Pointer[map[uint64]*V] {
-	return &d[uint8(key+key>>32)]
+	return &d.shards[uint8(key+key>>32)]
+}
+
+// own returns what was set for a key.
+func (d *directory[V]) own(key uint64) (v *V, ok bool) {
+	if m := d.shard(key).Load(); m != nil {
+		v, ok = (*m)[key]
+	}
+	return v, ok
 }
 
 // get gives nil for a missing key.
 func (d *directory[V]) get(key uint64) *V {
-	if m := d.shard(key).Load(); m != nil {
-		return (*m)[key]
+	if v, ok := d.own(key); ok {
+		return v
+	}
+	if position, ok := d.inherited.positions[key]; ok {
+		return d.inherited.value(position)
 	}
 	return nil
 }
@@ -169,7 +189,8 @@ func (d *directory[V]) set(key uint64, v *V) {
 	if m := d.shard(key).Load(); m != nil {
 		maps.Copy(next, *m) // a clone would keep the room of deleted keys
 	}
-	if next[key] = v; v == nil {
+	next[key] = v
+	if _, isInherited := d.inherited.positions[key]; v == nil && !isInherited {
 		delete(next, key)
 	}
 	d.shard(key).Store(&next)
@@ -177,9 +198,18 @@ func (d *directory[V]) set(key uint64, v *V) {
 
 // all gives the values in any order.
 func (d *directory[V]) all() (out []*V) {
-	for i := range d {
-		if m := d[i].Load(); m != nil {
-			out = slices.AppendSeq(out, maps.Values(*m))
+	for i := range d.shards {
+		if m := d.shards[i].Load(); m != nil {
+			for key, v := range *m {
+				if _, isInherited := d.inherited.positions[key]; !isInherited {
+					out = append(out, v)
+				}
+			}
+		}
+	}
+	for key := range d.inherited.positions {
+		if v := d.get(key); v != nil {
+			out = append(out, v)
 		}
 	}
 	return out

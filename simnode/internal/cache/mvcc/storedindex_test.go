@@ -18,7 +18,7 @@ func TestBuildBesideApply(t *testing.T) {
 			f := newFixture(t)
 			f.remote(types.Row{int32(1), nil, "a"}, types.Row{int32(2), nil, "b"}, types.Row{int32(3), nil, "c"}, types.Row{int32(4), nil, "d"})
 			if shared {
-				f.store = (&Image{store: f.store}).NewStore()
+				f.store = newImage(f.store, nil).NewStore()
 			}
 			table := testTable()
 			table.Indexes[2].OID, table.Indexes[2].Name = 16404, "added"

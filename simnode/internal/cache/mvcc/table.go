@@ -35,9 +35,8 @@ type tableData struct {
 
 	// shared has the entries that the table has begun with. They are an Image's, and never change.
 	shared *btree.Map[txlog.Key, *rowEntry]
-	// successors has the table's own entries for shared ones that its indexes still lead to. Only the system
-	// table has any: adopting each table's descriptor would copy most of its indexes. The map never changes.
-	successors map[*rowEntry]*rowEntry
+	// forks is nil except in the system table. Each entry that is read from that table's trees passes its successor.
+	forks *tableForks
 
 	mu   sync.RWMutex
 	rows btree.Map[txlog.Key, *rowEntry]
@@ -148,7 +147,7 @@ func (td *tableData) find(key txlog.Key) *rowEntry {
 		b.unpack()
 		return td.find(key)
 	}
-	return entry
+	return td.forks.successor(entry)
 }
 
 // push adds a version on top of a row's chain and its index entries.
@@ -244,7 +243,7 @@ func (td *tableData) unindex(entry *rowEntry, dropped *version) {
 			}
 			// The row may be gone by now, and a new one have the same key and tuple.
 			key := part + string(entry.key)
-			if e, ok := ix.tree.Delete(key); ok && td.successor(e.row) != entry {
+			if e, ok := ix.tree.Delete(key); ok && td.forks.successor(e.row) != entry {
 				ix.tree.Set(key, e)
 			}
 		}
