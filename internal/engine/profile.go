@@ -2,6 +2,7 @@ package engine
 
 import (
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -287,12 +288,17 @@ var constructors = []func() Profile{
 	postgres, aurora, simnode, cockroachdb, yugabyte, dsql, citus, multimaster, pgd, spock, pglogical, pgactive, synchronous,
 }
 
-// ByName returns the profile with a name, and whether there is one.
-func ByName(name string) (Profile, bool) {
-	for _, construct := range constructors { // the usual ones come first, and the others cost more
-		if p := construct(); p.Name == name {
-			return p, true
-		}
+// byName has the profiles of All. To build their queries takes 60 KB, and each new cluster looks for "auto".
+var byName = sync.OnceValue(func() map[string]Profile {
+	profiles := map[string]Profile{}
+	for _, p := range All() {
+		profiles[p.Name] = p
 	}
-	return Profile{}, false
+	return profiles
+})
+
+// ByName returns the profile with a name, and whether there is one. The caller must not change the profile's slices.
+func ByName(name string) (Profile, bool) {
+	p, ok := byName()[name]
+	return p, ok
 }
