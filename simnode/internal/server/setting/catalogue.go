@@ -1,7 +1,7 @@
 package setting
 
 import (
-	"maps"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,8 +18,34 @@ type Definition struct {
 	Description string
 }
 
-// Catalogue holds the definitions by lower-case name. It never changes.
-type Catalogue map[string]*Definition
+// Catalogue holds the definitions by lower-case name. It never changes once a session uses it.
+type Catalogue struct {
+	// shared has the definitions that all nodes of a version have in common. It belongs to the process.
+	shared *sharedDefinitions
+	// own has the node's definitions, which take precedence.
+	own definitions
+}
+
+// definitions are by lower-case name.
+type definitions map[string]*Definition
+
+func (defs definitions) add(d Definition) { defs[strings.ToLower(d.Name)] = &d }
+
+// sharedDefinitions never change.
+type sharedDefinitions struct {
+	all      definitions
+	reported definitions // those of all that ParameterStatus tells
+}
+
+func share(all definitions) *sharedDefinitions {
+	shared := &sharedDefinitions{all: all, reported: definitions{}}
+	for key, d := range all {
+		if d.report {
+			shared.reported[key] = d
+		}
+	}
+	return shared
+}
 
 // Names of settings that the session itself looks at, as keys of the catalogue.
 const (
@@ -63,32 +89,58 @@ const (
 
 // NewCatalogue builds the definitions; identity is that of the node.
 func NewCatalogue(clusterID, nodeID, version string) Catalogue {
-	c := maps.Clone(common())
-	for _, d := range fixed(clusterID, nodeID, version) {
-		c.add(d)
-	}
+	c := Catalogue{shared: common(), own: definitions{}}
+	c.add(Definition{"simnode.cluster_id", clusterID, true, nil, "Shows the simulated cluster that this node belongs to."})
+	c.add(Definition{"simnode.node_id", nodeID, true, nil, "Shows the number of this node."})
+	c.add(Definition{"simnode.version", version, true, nil, "Shows the simulator's version."})
 	return c
 }
 
-// common has the definitions that all nodes share. Building them would be half of a node's start.
-var common = sync.OnceValue(func() Catalogue {
-	c := Catalogue{}
-	for _, d := range slices.Concat(effective(), ineffective(), standard(standardSettings)) {
-		c.add(d)
+// common has the definitions of PostgreSQL 15. Building them would be half of a node's start.
+var common = sync.OnceValue(func() *sharedDefinitions {
+	all := definitions{}
+	for _, d := range slices.Concat(effective(), ineffective(), standard(standardSettings), fixed()) {
+		all.add(d)
 	}
-	return c
+	return share(all)
 })
+
+func (c Catalogue) add(d Definition) { c.own.add(d) }
+
+// listed returns the definition of a key that SHOW ALL has, or nil.
+func (c Catalogue) listed(key string) *Definition {
+	if d := c.own[key]; d != nil {
+		return d
+	}
+	return c.shared.all[key]
+}
+
+// over yields the node's own definitions, and those of shared that they don't replace.
+func (c Catalogue) over(shared definitions) iter.Seq2[string, *Definition] {
+	return func(yield func(string, *Definition) bool) {
+		for key, d := range c.own {
+			if !yield(key, d) {
+				return
+			}
+		}
+		for key, d := range shared {
+			if c.own[key] == nil && !yield(key, d) {
+				return
+			}
+		}
+	}
+}
 
 // WithNodes adds simnode.nodes to c and returns c.
 func (c Catalogue) WithNodes() Catalogue {
-	c[KeyNodes] = &Definition{KeyNodes, "", false, nil, "Shows the addresses of all nodes of the simulated cluster."}
+	c.add(Definition{KeyNodes, "", false, nil, "Shows the addresses of all nodes of the simulated cluster."})
 	return c
 }
 
 // Sorted gives the definitions in SHOW ALL's order.
 func (c Catalogue) Sorted() []*Definition {
-	out := make([]*Definition, 0, len(c))
-	for _, d := range c {
+	out := make([]*Definition, 0, len(c.shared.all)+len(c.own))
+	for _, d := range c.over(c.shared.all) {
 		out = append(out, d)
 	}
 	slices.SortFunc(out, func(a, b *Definition) int {
@@ -126,7 +178,7 @@ func effective() []Definition {
 }
 
 // fixed lists the settings that no client can change.
-func fixed(clusterID, nodeID, version string) []Definition {
+func fixed() []Definition {
 	return []Definition{
 		{"block_size", "8192", false, nil, constant},
 		{"in_hot_standby", "off", true, nil, "Whether this node is a replica."},
@@ -143,12 +195,9 @@ func fixed(clusterID, nodeID, version string) []Definition {
 		{KeyCurrentRole, "none", false, func(_, name string) (string, error) { return name, nil }, "The role of SET ROLE."},
 		{"default_with_oids", "off", false, checkBool, constant},
 		{KeyAuthorized, "", true, func(_, name string) (string, error) { return name, nil }, "The role of SET SESSION AUTHORIZATION."},
-		{"simnode.cluster_id", clusterID, true, nil, "Shows the simulated cluster that this node belongs to."},
-		{"simnode.node_id", nodeID, true, nil, "Shows the number of this node."},
 		{KeyPosition, "", false, nil, "Shows the LSN that this node has applied, and the durable end of the log."},
 		{KeyReady, "", false, nil, "Shows whether this node can serve now; an error says why not."},
 		{KeyRole, "", false, nil, "Shows what this node takes now; an error says why it takes nothing."},
-		{"simnode.version", version, true, nil, "Shows the simulator's version."},
 		{"wal_level", "replica", false, nil, constant},
 	}
 }
@@ -191,7 +240,7 @@ func (c Catalogue) WithMaxConnections(limit int) Catalogue {
 
 // setBoot changes the value with which sessions begin.
 func (c Catalogue) setBoot(key, value string) {
-	d := *c[key] // other catalogues may share the definition
+	d := *c.listed(key) // other catalogues may share the definition
 	d.boot = value
 	c.add(d)
 }

@@ -7,9 +7,9 @@ import (
 
 // pgvector has the settings of the extension vector. Every session can set and show them. SHOW ALL
 // and pg_settings omit them, as PostgreSQL does in a session that has not loaded the extension.
-var pgvector = sync.OnceValue(func() Catalogue {
+var pgvector = sync.OnceValue(func() definitions {
 	const exact = "Has no effect: a node's vector searches are exact."
-	c := Catalogue{}
+	c := definitions{}
 	for _, d := range []Definition{
 		{"hnsw.ef_search", "40", false, checkInt(1, 1000, unitNone), exact},
 		{"hnsw.iterative_scan", "off", false, checkEnum("off", "relaxed_order", "strict_order"), exact},
@@ -26,7 +26,7 @@ var pgvector = sync.OnceValue(func() Catalogue {
 
 // find returns the definition of a key, which may be that of a setting that isn't listed, or nil.
 func (c Catalogue) find(key string) *Definition {
-	if d := c[key]; d != nil {
+	if d := c.listed(key); d != nil {
 		return d
 	}
 	if key == transactionTimeout.Name {

@@ -274,7 +274,7 @@ func (s *Values) Changed() []Parameter {
 	}
 	s.dirty = false
 	var out []Parameter
-	for key, d := range s.Defs {
+	for key, d := range s.Defs.over(s.Defs.shared.reported) {
 		if !d.report {
 			continue
 		}

@@ -1,7 +1,5 @@
 package setting
 
-import "strings"
-
 // KeyReplicaLag is a setting of the nodes of a cluster with a single writer.
 const KeyReplicaLag = "simnode.replica_lag_ms"
 
@@ -10,7 +8,7 @@ func (c Catalogue) WithSingleWriter(endpoint string, standby bool) Catalogue {
 	c.add(Definition{"simnode.cluster_endpoint", endpoint, true, nil, "Shows the address that leads to the writer."})
 	c.add(Definition{KeyReplicaLag, "0", false, nil, "Shows the age of the oldest commit that this node lacks."})
 	if standby {
-		c["in_hot_standby"].boot = "on"
+		c.setBoot("in_hot_standby", "on")
 	}
 	return c
 }
@@ -27,8 +25,6 @@ func (c Catalogue) WithAurora() Catalogue {
 // hideIdentity keeps the node from announcing at the login that it is simulated.
 func (c Catalogue) hideIdentity() {
 	for _, key := range []string{"simnode.cluster_id", "simnode.node_id", "simnode.version"} {
-		c[key].report = false
+		c.own[key].report = false
 	}
 }
-
-func (c Catalogue) add(d Definition) { c[strings.ToLower(d.Name)] = &d }

@@ -3,6 +3,7 @@ package setting
 import (
 	_ "embed" // for the settings
 	"fmt"
+	"maps"
 	"strings"
 	"sync"
 
@@ -23,27 +24,38 @@ var (
 type difference struct {
 	version  pgdata.Version
 	table    string
-	added    func() []Definition // reads table once for the process
 	removed  []string
 	reported []string // newly, by ParameterStatus
 }
 
-func newDifference(version pgdata.Version, table string, removed, reported []string) difference {
-	return difference{version, table, sync.OnceValue(func() []Definition { return standard(table) }), removed, reported}
-}
-
 var differences = []difference{
-	newDifference(pgdata.V16, settingsOf16, []string{"force_parallel_mode", "lc_collate", "lc_ctype", "promote_trigger_file", "vacuum_defer_cleanup_age"}, nil),
-	newDifference(pgdata.V17, settingsOf17, []string{"db_user_namespace", "old_snapshot_threshold", "trace_recovery_messages"}, nil),
-	newDifference(pgdata.V18, settingsOf18, []string{"ssl_ecdh_curve"}, []string{KeySearchPath}),
+	{pgdata.V16, settingsOf16, []string{"force_parallel_mode", "lc_collate", "lc_ctype", "promote_trigger_file", "vacuum_defer_cleanup_age"}, nil},
+	{pgdata.V17, settingsOf17, []string{"db_user_namespace", "old_snapshot_threshold", "trace_recovery_messages"}, nil},
+	{pgdata.V18, settingsOf18, []string{"ssl_ecdh_curve"}, []string{KeySearchPath}},
 }
 
-// WithServerVersion gives c the settings of a version of PostgreSQL and returns c.
+// WithServerVersion returns c with the settings of a version of PostgreSQL.
 func (c Catalogue) WithServerVersion(v pgdata.Version) Catalogue {
-	if v < pgdata.V16 {
-		return c
+	if shared := sharedByVersion[v]; shared != nil {
+		c.shared = shared()
 	}
-	c["server_version"].boot, c["server_version_num"].boot = v.Release()+" (anywriter simnode)", fmt.Sprintf("%d%04d", v, v.Minor())
+	return c
+}
+
+// sharedByVersion builds the definitions of each version after 15, once for the process.
+var sharedByVersion = func() map[pgdata.Version]func() *sharedDefinitions {
+	byVersion := map[pgdata.Version]func() *sharedDefinitions{}
+	for _, d := range differences {
+		byVersion[d.version] = sync.OnceValue(func() *sharedDefinitions { return share(definitionsOf(d.version)) })
+	}
+	return byVersion
+}()
+
+// definitionsOf returns the definitions of a version after 15.
+func definitionsOf(v pgdata.Version) definitions {
+	c := maps.Clone(common().all)
+	c.add(Definition{"server_version", v.Release() + " (anywriter simnode)", true, nil, constant})
+	c.add(Definition{"server_version_num", fmt.Sprintf("%d%04d", v, v.Minor()), false, nil, constant})
 	for _, d := range differences {
 		if d.version <= v {
 			d.applyTo(c)
@@ -55,8 +67,8 @@ func (c Catalogue) WithServerVersion(v pgdata.Version) Catalogue {
 	return c
 }
 
-func (d difference) applyTo(c Catalogue) {
-	for _, def := range d.added() {
+func (d difference) applyTo(c definitions) {
+	for _, def := range standard(d.table) {
 		if def.Name == "event_triggers" {
 			def.Description = "If off, no event trigger fires."
 		}
