@@ -107,7 +107,7 @@ func (b *block) unpackLocked() {
 		entry, v := &entries[i], &versions[i]
 		entry.key, v.part, v.encoded = lasting(w.Key, w.Row), b.part, w.Row
 		entry.newest.Store(v)
-		b.table.rows.Load(entry.key, entry)
+		b.table.putEntry(entry)
 		if undecided {
 			b.rows = append(b.rows, placed{b.table, entry, v})
 		}

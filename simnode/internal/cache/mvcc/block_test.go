@@ -102,7 +102,7 @@ func TestSampleOfPackedRows(t *testing.T) {
 	defer tx.Finish()
 	tx.Get(table, f.key(500))
 	var perBlock [4]int
-	for _, row := range tx.Sample(table, 200) {
+	for _, row := range tx.Sample(table, 200).Rows {
 		perBlock[row[0].(int32)/500]++
 	}
 	require.InDeltaSlice(t, []int{50, 50, 0, 50}, perBlock[:], 20)

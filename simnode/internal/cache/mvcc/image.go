@@ -229,11 +229,11 @@ func (e *rowEntry) clone() *rowEntry {
 // The caller holds the mutex.
 func (td *tableData) adopt(shared *rowEntry) *rowEntry {
 	if entry := td.forks.successor(shared); entry != shared {
-		td.rows.Set(entry.key, entry)
+		td.putEntry(entry)
 		return entry
 	}
 	entry, v := shared.clone(), shared.newest.Load()
-	td.rows.Set(entry.key, entry)
+	td.putEntry(entry)
 	for i, ix := range td.indexes {
 		for part := range entriesOf(td.table(), i, ix.tupleLocked(v)) {
 			ix.tree.Set(part+string(entry.key), indexEntry{entry, len(part)})

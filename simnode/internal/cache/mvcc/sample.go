@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/rowsample"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -26,29 +28,68 @@ func (t *Txn) Rows(table *catalog.Table) int {
 }
 
 // Sample gives up to n different rows from all over a table, for estimates. The same table
-// gives the same rows. They must not be changed.
-func (t *Txn) Sample(table *catalog.Table, n int) []types.Row {
-	rows := make([]types.Row, 0, n)
+// gives the same rows.
+func (t *Txn) Sample(table *catalog.Table, n int) *rowsample.Sample {
 	if own := t.writes.inLayout(table); own != nil && own.len() > t.Size(table) {
+		rows := make([]types.Row, 0, n)
 		for _, i := range positions(own.len(), n) {
 			if row := own.nth(i); row != nil {
 				rows = append(rows, row)
 			}
 		}
-		return rows
+		return &rowsample.Sample{Table: table, Rows: rows}
 	}
 	td := t.store.table(table.Place())
 	if td == nil {
-		return nil
+		return &rowsample.Sample{Table: table}
 	}
+	return td.sampleAt(t.Visibility.snapshot, table, n)
+}
+
+// drawnSample is a sample with what it was drawn from. It never changes. A statement with a new text is planned
+// each time, and usually finds the same versions at the same positions as the statement before it.
+type drawnSample struct {
+	drawing
+	entries  []*rowEntry
+	versions []*version // of each entry; nil where the snapshot has no row
+	sample   *rowsample.Sample
+}
+
+// drawing says which entries a sample of a table without packed rows has. While no entry is added to the
+// tree, the same size means that none was removed either.
+type drawing struct {
+	wanted, size int
+	added        uint64 // tableData.entriesAdded
+}
+
+// sampleAt returns the table's last sample if a new one would have the same rows, and otherwise draws one.
+func (td *tableData) sampleAt(snapshot txlog.LSN, table *catalog.Table, n int) *rowsample.Sample {
 	td.mu.RLock()
 	defer td.mu.RUnlock()
-	for _, i := range positions(td.rows.Len()+td.packed, n) {
-		if v := td.nth(i).at(t.Visibility.snapshot); v != nil {
-			rows = append(rows, v.row(table))
+	next := drawnSample{drawing: drawing{wanted: n, size: td.rows.Len() + td.packed, added: td.entriesAdded}}
+	if last := td.lastSample.Load(); last != nil && last.drawing == next.drawing && td.packed == 0 {
+		isVisible := func(entry *rowEntry, v *version) bool { return entry.at(snapshot) == v }
+		if last.sample.Table == table && slices.EqualFunc(last.entries, last.versions, isVisible) {
+			return last.sample
+		}
+		next.entries = last.entries
+	} else {
+		next.entries = make([]*rowEntry, 0, min(n, next.size))
+		for _, i := range positions(next.size, n) {
+			next.entries = append(next.entries, td.nth(i))
 		}
 	}
-	return rows
+	next.versions = make([]*version, len(next.entries))
+	next.sample = &rowsample.Sample{Table: table, Rows: make([]types.Row, 0, len(next.entries))}
+	for i, entry := range next.entries {
+		if next.versions[i] = entry.at(snapshot); next.versions[i] != nil {
+			next.sample.Rows = append(next.sample.Rows, next.versions[i].row(table))
+		}
+	}
+	if td.packed == 0 { // a packed row has no entry that follows its changes
+		td.lastSample.Store(new(next))
+	}
+	return next.sample
 }
 
 // nth gives a row by its number, the buffered ones last; nil if it is deleted.

@@ -37,9 +37,13 @@ type tableData struct {
 	shared *btree.Map[txlog.Key, *rowEntry]
 	// forks is nil except in the system table. Each entry that is read from that table's trees passes its successor.
 	forks *tableForks
+	// lastSample is the planner's last one, or nil.
+	lastSample atomic.Pointer[drawnSample]
 
 	mu   sync.RWMutex
 	rows btree.Map[txlog.Key, *rowEntry]
+	// entriesAdded counts the calls of putEntry.
+	entriesAdded uint64
 	// blocks are those that are packed, by key. No key of rows lies within one.
 	blocks []*block
 	packed int // rows in them
@@ -150,6 +154,12 @@ func (td *tableData) find(key txlog.Key) *rowEntry {
 	return td.forks.successor(entry)
 }
 
+// putEntry adds an entry to the rows, or replaces the one with its key. The caller holds the mutex.
+func (td *tableData) putEntry(entry *rowEntry) {
+	td.rows.Load(entry.key, entry)
+	td.entriesAdded++
+}
+
 // push adds a version on top of a row's chain and its index entries.
 func (td *tableData) push(key txlog.Key, v *version) *rowEntry { return td.pushWith(key, v, nil) }
 
@@ -164,7 +174,7 @@ func (td *tableData) pushWith(key txlog.Key, v *version, in *intake) *rowEntry {
 	if entry == nil {
 		entry = in.newEntry()
 		entry.key = lasting(key, v.encoded)
-		td.rows.Load(entry.key, entry)
+		td.putEntry(entry)
 	} else if td.shared != nil && lookUp(td.shared, key) == entry {
 		entry = td.adopt(entry)
 	}

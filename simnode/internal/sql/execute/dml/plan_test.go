@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/simnode/internal/cache/rowsample"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
@@ -39,7 +40,7 @@ func (r reader) Relations() []*catalog.Relation {
 
 func (reader) Rows(*catalog.Table) int { return 0 }
 
-func (reader) Sample(*catalog.Table, int) []types.Row { return nil }
+func (reader) Sample(*catalog.Table, int) *rowsample.Sample { return &rowsample.Sample{} }
 
 func column(name string, t types.OID, notNull bool) catalog.Column {
 	return catalog.Column{Name: name, Type: t, TypMod: types.NoTypmod, NotNull: notNull}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/cache/rowsample"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -14,7 +15,7 @@ type Database interface {
 	// Rows estimates how many rows a table has.
 	Rows(t *catalog.Table) int
 	// Sample gives up to n of them, drawn at random.
-	Sample(t *catalog.Table, n int) []types.Row
+	Sample(t *catalog.Table, n int) *rowsample.Sample
 	RelationByOID(oid uint32) (*catalog.Relation, bool)
 }
 
@@ -87,8 +88,8 @@ func (pl *Planner) rows(t *catalog.Table) int {
 func (pl *Planner) sample(t *catalog.Table) *Sample {
 	s, ok := pl.samples[t]
 	if !ok {
-		if rows := pl.DB.Sample(t, sampleSize); len(rows) > 1 {
-			s = newSample(t, max(pl.rows(t), len(rows)), rows)
+		if drawn := pl.DB.Sample(t, sampleSize); len(drawn.Rows) > 1 {
+			s = &Sample{drawn: drawn, size: float64(max(pl.rows(t), len(drawn.Rows)))}
 		}
 		put(&pl.samples, t, s)
 	}
