@@ -13,7 +13,7 @@ func (t *translator) carry(m proto.Message, fields ...string) {
 	all := r.Descriptor().Fields()
 	for i := range all.Len() {
 		fd := all.Get(i)
-		if name := string(fd.Name()); r.Has(fd) && !slices.Contains(fields, name) {
+		if name := string(fd.Name()); !slices.Contains(fields, name) && r.Has(fd) {
 			t.unsupported(fieldFeature(string(r.Descriptor().Name()), name))
 			return
 		}

@@ -89,6 +89,7 @@ func (s *scope) addAs(r *tree.Rel, named *catalog.Table) *item {
 		}
 	}
 	it.scalar = len(r.Calls) == 1 && !r.Calls[0].Spread && !r.Ordinality
+	it.columns = slices.Grow(it.columns, len(r.Columns))
 	for i, c := range r.Columns {
 		value := &tree.Column{T: c.Type, TypMod: c.TypMod, Rel: it.rel, Attr: i, Collation: r.Collation(i), Virtual: it.virtual[i]}
 		if r.Table == nil && !value.Collation.IsICU() && s.byteOrder(c.Type) { // a table's column has it stored

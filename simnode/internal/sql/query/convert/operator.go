@@ -36,11 +36,12 @@ func (v *Converter) Operator(schema, name string, inputs []types.OID, position i
 	}
 	var candidates []Candidate
 	for _, o := range all {
-		if (o.Left == 0) == (len(inputs) == 1) {
+		operands := []types.OID{o.Left, o.Right}
+		if (o.Left == 0) == (len(inputs) == 1) && v.accepts(operands[len(operands)-len(inputs):], inputs) {
 			candidates = append(candidates, v.operatorCandidate(o, len(inputs)))
 		}
 	}
-	switch fits := v.choose(candidates, inputs); len(fits) {
+	switch fits := v.prefer(candidates, inputs); len(fits) {
 	case 1:
 		return fits[0], nil
 	case 0:

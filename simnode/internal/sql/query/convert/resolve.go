@@ -27,15 +27,22 @@ type Candidate struct {
 // 10.3 step 4. It returns those that are left: one, none (nothing fits) or several
 // (ambiguous).
 func (v *Converter) choose(candidates []Candidate, inputs []types.OID) []Candidate {
-	left := keep(candidates, func(c Candidate) bool {
-		for i, t := range c.Args {
-			if !v.CanCoerce(inputs[i], t, types.Implicit) {
-				return false
-			}
+	return v.prefer(keep(candidates, func(c Candidate) bool { return v.accepts(c.Args, inputs) }), inputs)
+}
+
+// accepts reports whether the inputs convert implicitly to some declared types.
+func (v *Converter) accepts(declared, inputs []types.OID) bool {
+	for i, t := range declared {
+		if !v.CanCoerce(inputs[i], t, types.Implicit) {
+			return false
 		}
-		_, _, ok := v.Elements(c.Args, inputs)
-		return ok
-	})
+	}
+	_, _, ok := v.Elements(declared, inputs)
+	return ok
+}
+
+// prefer is choose for candidates that all accept the inputs.
+func (v *Converter) prefer(left []Candidate, inputs []types.OID) []Candidate {
 	if len(left) <= 1 {
 		return left
 	}

@@ -5,18 +5,18 @@ package tree
 func Refs(q *Query, f func(*Column)) { (&refWalker{f: f}).query(q, 1) }
 
 // ExprRefs calls f with every column that an expression reads, in its queries too. Up is
-// as e itself sees it; columns of the queries inside are left out.
+// as e itself sees it; columns of the queries inside are left out. f must not change them.
 func ExprRefs(e Expr, f func(*Column)) { (&refWalker{f: f}).expr(e, 0) }
 
 // Walk calls visit with every part of e, those in its queries too; depth counts the queries
 // around the part. enter, if not nil, gets each of the queries. Walk doesn't follow a relation
 // to its CTE.
 func Walk(e Expr, visit func(e Expr, depth int), enter func(*Query)) {
-	(&refWalker{f: func(*Column) {}, visit: visit, enter: enter}).expr(e, 0)
+	(&refWalker{visit: visit, enter: enter}).expr(e, 0)
 }
 
 type refWalker struct {
-	f     func(*Column)
+	f     func(*Column) // may be nil
 	visit func(Expr, int)
 	enter func(*Query)
 }
@@ -35,13 +35,9 @@ func (w *refWalker) expr(e Expr, depth int) {
 	case nil:
 		return
 	case *Column:
-		if e.Up >= depth {
-			c := *e
-			c.Up -= depth
-			w.f(&c)
-		}
+		w.column(e, depth)
 	case *WholeRow:
-		if e.Up >= depth {
+		if w.f != nil && e.Up >= depth {
 			for i, field := range e.Fields {
 				w.f(&Column{T: field.Type, Rel: e.Rel, Attr: i, Up: e.Up - depth, At: e.At})
 			}
@@ -50,6 +46,18 @@ func (w *refWalker) expr(e Expr, depth int) {
 		w.query(e.Query, depth+1)
 	}
 	w.exprs(Children(e), depth)
+}
+
+func (w *refWalker) column(c *Column, depth int) {
+	switch {
+	case w.f == nil || c.Up < depth:
+	case depth == 0:
+		w.f(c)
+	default:
+		outside := *c
+		outside.Up -= depth
+		w.f(&outside)
+	}
 }
 
 func (w *refWalker) query(q *Query, depth int) {
