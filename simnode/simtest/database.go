@@ -216,13 +216,13 @@ func (db *DB) end() {
 		t.Error(err)
 	}
 	faults := db.faults()
-	statements := db.journal.String()
+	statements := db.journal.clone()
 	// The cluster goes first: a client would wait for a node that is frozen or cut off.
 	if err := errors.Join(db.Sim.Close(), db.closeClients()); err != nil {
 		t.Errorf("simtest: %v", err)
 	}
 	if t.Failed() {
-		t.Log("simtest: " + statements + faults)
+		t.Log("simtest: " + statements.String() + faults)
 	}
 }
 

@@ -60,6 +60,13 @@ func isProbe(sql string) bool {
 	return probe == stmtclass.NodeProbe || probe == stmtclass.SessionProbe || stmtclass.Classify(sql).Class == stmtclass.Empty
 }
 
+// clone returns the statements so far. A test's log must not show those that the end of its cluster cuts off.
+func (j *journal) clone() *journal {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return &journal{began: j.began, count: j.count, ring: j.ring}
+}
+
 // String lists the statements in the order of their ends.
 func (j *journal) String() string {
 	j.mu.Lock()
