@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -217,6 +218,61 @@ func TestClustersOfAnImageHaveTheirOwnFunctions(t *testing.T) {
 		simbed.Fails(t, conn, "23505", "insert into whole values (11)")
 		simbed.Fails(t, conn, "23514", "insert into part values (15)")
 	})
+}
+
+// The clusters of an image share compiled checks. A cluster must answer as if it were the image's first.
+func TestSharedChecksKeepNothingOfAnotherCluster(t *testing.T) {
+	const (
+		ownLength = "create function length(varchar) returns int language sql immutable as 'select 0';"
+		tooLong   = "insert into t(s) values ('long')"
+		newYear   = "insert into t(at) values ('2020-01-01 00:00Z')"
+	)
+	for name, c := range map[string]struct{ check, earlier, later string }{
+		"a later function":    {"length(s) < 3", tooLong, ownLength + tooLong},
+		"an earlier function": {"length(s) < 3", ownLength + tooLong, tooLong},
+		// The stored text of a check has the zone of a literal, unless BETWEEN reads it as two types.
+		"the time zone": {"'2020-01-01' between date '2000-01-01' and at", "set timezone = 'Asia/Tokyo';" + newYear, "set timezone = 'America/Lima';" + newYear},
+	} {
+		t.Run(name, func(t *testing.T) {
+			outcome := func(image *simnode.Image, sql string) (code string) {
+				onImage(t, simnode.Config{Image: image}, func(t *testing.T, _ *simnode.Sim, conn *pgx.Conn) {
+					_, err := conn.Exec(t.Context(), sql)
+					code = simbed.CodeOf(err)
+				})
+				return code
+			}
+			schema := "create table t(s varchar, at timestamptz, check (" + c.check + "))"
+			used := imageOf(t, nil, schema)
+			outcome(used, c.earlier)
+			require.Equal(t, outcome(imageOf(t, nil, schema), c.later), outcome(used, c.later))
+		})
+	}
+}
+
+func TestClustersOfAnImageCompileACheckOnce(t *testing.T) {
+	const checks, allocationsPerCheck = 200, 10 // the analysis of a check takes far more
+	allocations := func(image *simnode.Image) int {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		onImage(t, simnode.Config{Image: image}, func(t *testing.T, _ *simnode.Sim, conn *pgx.Conn) {
+			simbed.Exec(t, conn, "insert into t values (1)")
+		})
+		runtime.ReadMemStats(&after)
+		return int(after.Mallocs - before.Mallocs)
+	}
+	plain := imageOf(t, nil, "create table t(n int)")
+	checked := imageOf(t, nil, "create table t(n int"+strings.Repeat(", check (n > 0)", checks)+")")
+	allocations(checked)
+	require.Less(t, allocations(checked), allocations(plain)+checks*allocationsPerCheck)
+
+	for i := range 4 { // for the race detector
+		t.Run(strconv.Itoa(i), func(t *testing.T) {
+			t.Parallel()
+			onImage(t, simnode.Config{Image: checked}, func(t *testing.T, _ *simnode.Sim, conn *pgx.Conn) {
+				simbed.Fails(t, conn, "23514", "insert into t values (1), (0)")
+			})
+		})
+	}
 }
 
 func TestAStartWaitsForNoTimer(t *testing.T) {

@@ -185,6 +185,20 @@ func (f *tableForks) successor(entry *rowEntry) *rowEntry {
 	return entry
 }
 
+// ImageTable returns the image's descriptor of which table is this node's copy. All clusters of the image share
+// it. It returns nil once any descriptor has changed, because a name may mean something else from then on.
+func (t *Txn) ImageTable(table *catalog.Table) *catalog.Table {
+	if t.store.catalogChanged.Load() != 0 || t.writes.table(catalog.RelationsOID) != nil {
+		return nil
+	}
+	forks := t.store.table(catalog.RelationsOID).forks
+	position, ok := forks.image.byID[tableID(t.Visibility.database, table.OID)]
+	if !ok || forks.table(position).table() != table {
+		return nil
+	}
+	return forks.image.tables[position].descriptor.Load().newest.Load().rel.Table
+}
+
 // resealed copies the version of a table's descriptor, so that what one cluster compiles for the
 // table stays with that cluster.
 func resealed(v *version) *version {
