@@ -2,7 +2,6 @@ package engine
 
 import (
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -278,27 +277,38 @@ func Unknown() Profile {
 // documentation.
 func All() []Profile {
 	all := make([]Profile, len(constructors))
-	for i, construct := range constructors {
-		all[i] = construct()
+	for i, c := range constructors {
+		all[i] = c.construct()
 	}
 	return all
 }
 
-var constructors = []func() Profile{
-	postgres, aurora, simnode, cockroachdb, yugabyte, dsql, citus, multimaster, pgd, spock, pglogical, pgactive, synchronous,
+// constructors repeats the names, so that ByName builds one profile at most. All of them take 60 KB.
+var constructors = []struct {
+	name      string
+	construct func() Profile
+}{
+	{"postgres", postgres},
+	{"aurora", aurora},
+	{"simnode", simnode},
+	{"cockroachdb", cockroachdb},
+	{"yugabyte", yugabyte},
+	{"dsql", dsql},
+	{"citus", citus},
+	{"multimaster", multimaster},
+	{"pgd", pgd},
+	{"spock", spock},
+	{"pglogical", pglogical},
+	{"pgactive", pgactive},
+	{"synchronous", synchronous},
 }
 
-// byName has the profiles of All. To build their queries takes 60 KB, and each new cluster looks for "auto".
-var byName = sync.OnceValue(func() map[string]Profile {
-	profiles := map[string]Profile{}
-	for _, p := range All() {
-		profiles[p.Name] = p
-	}
-	return profiles
-})
-
-// ByName returns the profile with a name, and whether there is one. The caller must not change the profile's slices.
+// ByName returns the profile with a name, and whether there is one.
 func ByName(name string) (Profile, bool) {
-	p, ok := byName()[name]
-	return p, ok
+	for _, c := range constructors {
+		if c.name == name {
+			return c.construct(), true
+		}
+	}
+	return Profile{}, false
 }
