@@ -1,7 +1,9 @@
 package decimal
 
 import (
+	"cmp"
 	"math"
+	"math/bits"
 	"strconv"
 	"strings"
 
@@ -44,7 +46,7 @@ func Normalize(d *apd.Decimal) (*apd.Decimal, error) {
 	if d.Exponent < -MaxScale {
 		d = Round(d, MaxScale)
 	}
-	if d.NumDigits()+int64(d.Exponent) > MaxWeight {
+	if !d.Coeff.IsUint64() && d.NumDigits()+int64(d.Exponent) > MaxWeight {
 		return nil, overflow()
 	}
 	return d, nil
@@ -116,7 +118,25 @@ func Compare(a, b *apd.Decimal) int {
 	if ra != rb || ra != 0 {
 		return ra - rb
 	}
-	return a.Cmp(b)
+	sign := a.Sign()
+	if other := b.Sign(); sign != other {
+		return cmp.Compare(sign, other)
+	}
+	return sign * compareMagnitudes(a, b)
+}
+
+// compareMagnitudes compares the absolute values of two finite numbers with the same sign. apd's own comparison
+// counts the digits of both first, which takes most of a scan's time.
+func compareMagnitudes(a, b *apd.Decimal) int {
+	if a.Exponent < b.Exponent {
+		return -compareMagnitudes(b, a)
+	}
+	shift := a.Exponent - b.Exponent
+	if int(shift) < len(smallPowers) && a.Coeff.IsUint64() && b.Coeff.IsUint64() {
+		high, low := bits.Mul64(a.Coeff.Uint64(), smallPowers[shift].Uint64())
+		return cmp.Or(cmp.Compare(high, 0), cmp.Compare(low, b.Coeff.Uint64()))
+	}
+	return a.Sign() * a.Cmp(b)
 }
 
 func rank(d *apd.Decimal) int {
