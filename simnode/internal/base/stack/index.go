@@ -1,20 +1,27 @@
 package stack
 
-import "hash/maphash"
+import (
+	"bytes"
+	"hash/maphash"
+)
 
 // Index finds the entries of a stack by their keys. Unlike a map it has no pointers for the
 // garbage collector to follow, and grows in one pass without reading a key. The zero value is empty.
 type Index struct {
-	seed maphash.Seed
 	// slots each have a hash in the upper half and the position plus one in the lower; 0 is free.
 	// Collisions go to the next free slot.
 	slots []uint64
 	used  int
 }
 
-const positionMask = 1<<32 - 1
+const (
+	positionMask = 1<<32 - 1
+	minSlots     = 16
+)
 
-func (x *Index) hash(key string) uint64 { return maphash.String(x.seed, key) &^ positionMask }
+var seed = maphash.MakeSeed()
+
+func hashOf(key string) uint64 { return maphash.String(seed, key) &^ positionMask }
 
 // home is where the search for a slot begins. It rises with the hash.
 func (x *Index) home(slot uint64) int { return int(slot >> 32 * uint64(len(x.slots)) >> 32) }
@@ -26,9 +33,20 @@ func (x *Index) Find(key string, keyAt func(position int) string) (int, bool) {
 	if x.used == 0 {
 		return 0, false
 	}
-	hash := x.hash(key)
+	return x.find(hashOf(key), func(position int) bool { return keyAt(position) == key })
+}
+
+// FindBytes is Find for a key in bytes.
+func (x *Index) FindBytes(key []byte, keyAt func(position int) []byte) (int, bool) {
+	if x.used == 0 {
+		return 0, false
+	}
+	return x.find(maphash.Bytes(seed, key)&^positionMask, func(position int) bool { return bytes.Equal(keyAt(position), key) })
+}
+
+func (x *Index) find(hash uint64, hasKey func(position int) bool) (int, bool) {
 	for i := x.home(hash); x.slots[i] != 0; i = x.wrap(i + 1) {
-		if position := int(x.slots[i]&positionMask) - 1; x.slots[i]&^positionMask == hash && keyAt(position) == key {
+		if position := int(x.slots[i]&positionMask) - 1; x.slots[i]&^positionMask == hash && hasKey(position) {
 			return position, true
 		}
 	}
@@ -36,20 +54,24 @@ func (x *Index) Find(key string, keyAt func(position int) string) (int, bool) {
 }
 
 // Add enters a key.
-func (x *Index) Add(key string, position int) {
-	if x.slots == nil {
-		x.seed = maphash.MakeSeed()
-	}
+func (x *Index) Add(key string, position int) { x.add(hashOf(key), position) }
+
+// AddBytes is Add for a key in bytes.
+func (x *Index) AddBytes(key []byte, position int) {
+	x.add(maphash.Bytes(seed, key)&^positionMask, position)
+}
+
+func (x *Index) add(hash uint64, position int) {
 	if x.used++; 2*x.used > len(x.slots) {
 		old := x.slots
-		x.slots = make([]uint64, max(2*len(old), 16))
+		x.slots = make([]uint64, max(2*len(old), minSlots))
 		for _, slot := range old {
 			if slot != 0 {
 				x.put(slot)
 			}
 		}
 	}
-	x.put(x.hash(key) | uint64(position+1))
+	x.put(hash | uint64(position+1))
 }
 
 func (x *Index) put(slot uint64) {
@@ -65,7 +87,7 @@ func (x *Index) Remove(key string, position int) {
 	if x.used == 0 {
 		return
 	}
-	slot := x.hash(key) | uint64(position+1)
+	slot := hashOf(key) | uint64(position+1)
 	i := x.home(slot)
 	for ; x.slots[i] != slot; i = x.wrap(i + 1) {
 		if x.slots[i] == 0 {
@@ -77,4 +99,10 @@ func (x *Index) Remove(key string, position int) {
 		slot, x.slots[i] = x.slots[i], 0
 		x.put(slot)
 	}
+}
+
+// Reset removes all keys, in a time that doesn't depend on their number.
+func (x *Index) Reset() {
+	x.slots, x.used = x.slots[:min(len(x.slots), minSlots)], 0
+	clear(x.slots)
 }

@@ -34,6 +34,12 @@ func (s *Of[T]) Push(v T) {
 	s.top = append(s.top, v)
 }
 
+// Reset removes all entries, and keeps the room for up to one chunk.
+func (s *Of[T]) Reset() {
+	clear(s.top)
+	s.full, s.top = nil, s.top[:0]
+}
+
 // Pop removes the newest entry and gives it. There must be one.
 func (s *Of[T]) Pop() (v T) {
 	if len(s.top) == 0 {

@@ -132,15 +132,15 @@ func (td *tableData) collect(s span[txlog.Key], last *txlog.Key, dst []item[txlo
 			begin, end = end, begin
 		}
 		if last != nil {
-			*begin = *last
+			*begin, passed.open = *last, s.open && !s.reverse
 		}
 		if len(batch) == cap(batch) {
-			*end = batch[len(batch)-1].key
+			*end, passed.open = batch[len(batch)-1].key, passed.open && s.reverse
 		}
 		b := td.within(passed)
 		td.mu.RUnlock()
 		if b == nil {
-			prefetch(batch)
+			prefetch(batch, func(e *rowEntry) *rowEntry { return e }, false)
 			return batch
 		}
 		b.unpack()

@@ -3,6 +3,8 @@ package mvcc
 import (
 	"cmp"
 	"iter"
+	"slices"
+	"sync"
 
 	"github.com/tidwall/btree"
 
@@ -29,48 +31,66 @@ type item[K cmp.Ordered, V any] struct {
 	value V
 }
 
-// cursor reads a tree in batches, in the span's direction. It stays valid while the
-// tree changes: each batch starts behind the last key of the one before.
-type cursor[K cmp.Ordered, V any] struct {
-	fill  func(dst []item[K, V], last *K) []item[K, V]
-	batch []item[K, V]
-	pos   int
-	size  int
-	last  K
-	begun bool
-	done  bool
+// collector is a tree that a cursor can read.
+type collector[K cmp.Ordered, V any] interface {
+	// collect appends the entries of a span that follow last until dst is full. last is nil for the first batch.
+	collect(s span[K], last *K, dst []item[K, V]) []item[K, V]
 }
 
-// next gives the next entry, nil at the end. A nil cursor has no entries.
+// cursor reads a tree in batches, in the span's direction. It stays valid while the
+// tree changes: each batch starts behind the last key of the one before. The zero value has no entries.
+type cursor[K cmp.Ordered, V any] struct {
+	tree collector[K, V] // tree is nil once the last batch is read.
+	span span[K]
+	// rest is the unread part of the batch. Each batch takes the place of the one before it, in buffer.
+	rest, buffer []item[K, V]
+	last         K
+	begun        bool
+}
+
+// open begins a read. The cursor must be new or closed.
+func (c *cursor[K, V]) open(tree collector[K, V], s span[K]) *cursor[K, V] {
+	c.tree, c.span = tree, s
+	return c
+}
+
+// close drops the cursor's references to its tree, and keeps the buffer for the next read.
+func (c *cursor[K, V]) close() {
+	clear(c.buffer)
+	*c = cursor[K, V]{buffer: c.buffer[:0]}
+}
+
+// next returns the next entry, or nil at the end. The entry is valid until the next call. A nil cursor has no entries.
 func (c *cursor[K, V]) next() *item[K, V] {
-	if c == nil {
+	if c == nil || len(c.rest) == 0 && !c.fetch() {
 		return nil
 	}
-	if c.pos < len(c.batch) {
-		c.pos++
-		return &c.batch[c.pos-1]
+	entry := &c.rest[0]
+	c.rest = c.rest[1:]
+	return entry
+}
+
+// fetch reads the next batch, and reports whether it has any entry.
+func (c *cursor[K, V]) fetch() bool {
+	if c.tree == nil {
+		return false
 	}
-	if c.done {
-		return nil
-	}
-	c.size = min(max(c.size*4, firstBatch), maxBatch)
+	size := min(max(4*len(c.buffer), firstBatch), maxBatch)
+	c.buffer = slices.Grow(c.buffer[:0], size)[:size]
 	var last *K
 	if c.begun {
 		last = &c.last
 	}
-	// A new slice each time: entries of the old one may still be in use.
-	c.batch = c.fill(make([]item[K, V], 0, c.size), last)
-	c.begun, c.pos = true, 0
-	c.done = len(c.batch) < c.size
-	if len(c.batch) == 0 {
-		return nil
+	c.rest = c.tree.collect(c.span, last, c.buffer[:0:size])
+	if len(c.rest) < size {
+		c.tree = nil
+	} else {
+		c.last, c.begun = c.rest[size-1].key, true
 	}
-	c.last = c.batch[len(c.batch)-1].key
-	c.pos = 1
-	return &c.batch[0]
+	return len(c.rest) > 0
 }
 
-// collectSpan appends entries of the span behind last until dst is full.
+// collectSpan appends entries of the span behind last to dst, which is empty, until that is full.
 func collectSpan[K cmp.Ordered, V any](tree *btree.Map[K, V], s span[K], last *K, dst []item[K, V]) []item[K, V] {
 	if s.reverse {
 		return collectDown(tree, s, last, dst)
@@ -80,7 +100,7 @@ func collectSpan[K cmp.Ordered, V any](tree *btree.Map[K, V], s span[K], last *K
 		start = *last
 	}
 	tree.Ascend(start, func(key K, value V) bool {
-		if last != nil && key == *last {
+		if len(dst) == 0 && last != nil && key == *last {
 			return true
 		}
 		if !s.open && key >= s.to {
@@ -94,7 +114,7 @@ func collectSpan[K cmp.Ordered, V any](tree *btree.Map[K, V], s span[K], last *K
 
 func collectDown[K cmp.Ordered, V any](tree *btree.Map[K, V], s span[K], last *K, dst []item[K, V]) []item[K, V] {
 	visit := func(key K, value V) bool {
-		if last != nil && key >= *last || !s.open && key >= s.to {
+		if len(dst) == 0 && (last != nil && key >= *last || !s.open && key >= s.to) {
 			return true
 		}
 		if key < s.from {
@@ -114,46 +134,65 @@ func collectDown[K cmp.Ordered, V any](tree *btree.Map[K, V], s span[K], last *K
 	return dst
 }
 
-func rowCursor(td *tableData, s span[txlog.Key]) *cursor[txlog.Key, *rowEntry] {
+// ownTree is a tree of the transaction's own writes, which needs no lock.
+type ownTree[K cmp.Ordered, V any] btree.Map[K, V]
+
+func (t *ownTree[K, V]) collect(s span[K], last *K, dst []item[K, V]) []item[K, V] {
+	return collectSpan((*btree.Map[K, V])(t), s, last, dst)
+}
+
+// cursors has a cursor for each kind of tree. Their buffers serve one read after the other, because a
+// nested loop begins a read for each of its outer rows. Each method returns nil if its tree is missing.
+type cursors struct {
+	committedRows    cursor[txlog.Key, *rowEntry]
+	ownRows          cursor[txlog.Key, *ownRow]
+	committedEntries cursor[string, indexEntry]
+	ownEntries       cursor[string, ownIndexEntry]
+	// found is the buffer of Txn.PeekBatches.
+	found []Found
+}
+
+var spareCursors = sync.Pool{New: func() any { return new(cursors) }}
+
+// takeCursors returns cursors for one read, which ends with release.
+func takeCursors() *cursors { return spareCursors.Get().(*cursors) }
+
+func (cs *cursors) release() {
+	cs.committedRows.close()
+	cs.ownRows.close()
+	cs.committedEntries.close()
+	cs.ownEntries.close()
+	clear(cs.found)
+	cs.found = cs.found[:0]
+	spareCursors.Put(cs)
+}
+
+func (cs *cursors) rowsOf(td *tableData, s span[txlog.Key]) *cursor[txlog.Key, *rowEntry] {
 	if td == nil {
 		return nil
 	}
-	return &cursor[txlog.Key, *rowEntry]{fill: func(dst []item[txlog.Key, *rowEntry], last *txlog.Key) []item[txlog.Key, *rowEntry] {
-		return td.collect(s, last, dst)
-	}}
+	return cs.committedRows.open(td, s)
 }
 
-func ownRowCursor(own *ownTable, s span[txlog.Key]) *cursor[txlog.Key, *ownRow] {
+func (cs *cursors) ownRowsOf(own *ownTable, s span[txlog.Key]) *cursor[txlog.Key, *ownRow] {
 	if own == nil {
 		return nil
 	}
-	return &cursor[txlog.Key, *ownRow]{fill: func(dst []item[txlog.Key, *ownRow], last *txlog.Key) []item[txlog.Key, *ownRow] {
-		return collectSpan(&own.rows, s, last, dst)
-	}}
+	return cs.ownRows.open((*ownTree[txlog.Key, *ownRow])(&own.rows), s)
 }
 
-func entryCursor(ix *storedIndex, s span[string]) *cursor[string, indexEntry] {
+func (cs *cursors) entriesOf(ix *storedIndex, s span[string]) *cursor[string, indexEntry] {
 	if ix == nil {
 		return nil
 	}
-	return &cursor[string, indexEntry]{fill: func(dst []item[string, indexEntry], last *string) []item[string, indexEntry] {
-		ix.table.mu.RLock()
-		defer ix.table.mu.RUnlock()
-		dst = collectSpan(&ix.tree, s, last, dst)
-		for i := 0; ix.table.successors != nil && i < len(dst); i++ {
-			dst[i].value.row = ix.table.successor(dst[i].value.row)
-		}
-		return dst
-	}}
+	return cs.committedEntries.open(ix, s)
 }
 
-func ownEntryCursor(own *ownTable, position int, s span[string]) *cursor[string, ownIndexEntry] {
+func (cs *cursors) ownEntriesOf(own *ownTable, position int, s span[string]) *cursor[string, ownIndexEntry] {
 	if own == nil {
 		return nil
 	}
-	return &cursor[string, ownIndexEntry]{fill: func(dst []item[string, ownIndexEntry], last *string) []item[string, ownIndexEntry] {
-		return collectSpan(own.indexes[position], s, last, dst)
-	}}
+	return cs.ownEntries.open((*ownTree[string, ownIndexEntry])(own.indexes[position]), s)
 }
 
 // merge joins two cursors over the same keys: each key comes once, with what either
@@ -177,16 +216,18 @@ func merge[K cmp.Ordered, A, B any](a *cursor[K, A], b *cursor[K, B], reverse bo
 			left, right := x, y
 			if order > 0 {
 				left = nil
-			} else {
-				x = a.next()
 			}
 			if order < 0 {
 				right = nil
-			} else {
-				y = b.next()
 			}
 			if !yield(left, right) {
 				return
+			}
+			if left != nil {
+				x = a.next()
+			}
+			if right != nil {
+				y = b.next()
 			}
 		}
 	}

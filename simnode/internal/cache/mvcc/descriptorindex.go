@@ -95,8 +95,9 @@ func (rc *relationCache) withTerm(wanted descriptorTerm) []*catalog.Relation {
 	for _, database := range []uint32{catalog.Shared, rc.vis.database} {
 		term := wanted.in(database)
 		bounds := span[string]{from: term, to: string(index.Successor([]byte(term)))}
-		committed := entryCursor(rc.vis.store.table(catalog.RelationsOID).indexes[descriptorTermsPosition], bounds)
-		own := ownEntryCursor(rc.writes.table(catalog.RelationsOID), descriptorTermsPosition, bounds)
+		cs := takeCursors()
+		committed := cs.entriesOf(rc.vis.store.table(catalog.RelationsOID).indexes[descriptorTermsPosition], bounds)
+		own := cs.ownEntriesOf(rc.writes.table(catalog.RelationsOID), descriptorTermsPosition, bounds)
 		for c, o := range merge(committed, own, false) {
 			var key txlog.Key
 			if c != nil {
@@ -109,6 +110,7 @@ func (rc *relationCache) withTerm(wanted descriptorTerm) []*catalog.Relation {
 				found = append(found, rel)
 			}
 		}
+		cs.release()
 	}
 	slices.SortFunc(found, func(a, b *catalog.Relation) int { return cmp.Compare(a.OID, b.OID) })
 	return found

@@ -1,30 +1,40 @@
 package mvcc
 
 import (
+	"cmp"
 	"runtime"
-
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 )
 
 // prefetch brings the newest versions of a scan's batch into the processor's cache. Three pointers lead from an entry to
 // its row, and the scan would wait for each load in turn. Each loop here follows one more pointer for all entries, so the
-// processor overlaps those loads.
-func prefetch(batch []item[txlog.Key, *rowEntry]) {
-	if len(batch) <= firstBatch { // the scan may stop early
+// processor overlaps those loads. The scan of a secondary index also reads the versions' tuples.
+func prefetch[K cmp.Ordered, V any](batch []item[K, V], rowOf func(V) *rowEntry, withTuples bool) {
+	if len(batch) < 2 {
 		return
 	}
-	for i := range batch {
-		batch[i].value.newest.Load()
+	var buffer [maxBatch / 8]*version
+	for ; len(batch) > 0; batch = batch[min(len(buffer), len(batch)):] {
+		versions := buffer[:min(len(buffer), len(batch))]
+		for i := range versions {
+			versions[i] = rowOf(batch[i].value).newest.Load()
+		}
+		prefetchRows(versions, withTuples)
 	}
-	for i := range batch {
-		if v := batch[i].value.newest.Load(); v != nil {
+}
+
+func prefetchRows(versions []*version, withTuples bool) {
+	for _, v := range versions {
+		if v != nil {
 			v.decoded.Load()
 		}
 	}
-	for i := range batch {
-		if v := batch[i].value.newest.Load(); v != nil {
+	for _, v := range versions {
+		if v != nil {
 			if decoded := v.decoded.Load(); decoded != nil {
-				runtime.KeepAlive(*decoded)
+				runtime.KeepAlive(decoded.form)
+			}
+			if withTuples && len(v.tuples) > 0 {
+				runtime.KeepAlive(len(v.tuples[0]))
 			}
 		}
 	}

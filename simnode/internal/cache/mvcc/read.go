@@ -47,15 +47,31 @@ func (s Search) position(table *catalog.Table) int {
 // Peek yields the rows of a search in the order of its index, until yield returns false. They don't count
 // as read: call NoteRead before a result depends on them, or on their absence.
 func (t *Txn) Peek(table *catalog.Table, s Search, yield func(Found) bool) {
+	t.PeekBatches(table, s, func(rows []Found) bool {
+		for i := range rows {
+			if !yield(rows[i]) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// PeekBatches is Peek for several rows at a time. A batch is valid until yield returns.
+func (t *Txn) PeekBatches(table *catalog.Table, s Search, yield func([]Found) bool) {
+	cs := takeCursors()
+	defer cs.release()
+	out := batcher{buffer: &cs.found}
+	out.resize(1)
 	switch position := s.position(table); {
 	case s.Key != "":
-		if row := t.PeekRow(table, s.Key); row.Row != nil {
-			yield(row)
+		if out.rows[0] = t.PeekRow(table, s.Key); out.rows[0].Row != nil {
+			yield(out.rows)
 		}
 	case position == rowKeys:
-		t.scanRows(table, s.Range, yield)
+		t.scanRows(cs, table, s.Range, &out, yield)
 	default:
-		t.scanEntries(table, position, s.Range, yield)
+		t.scanEntries(cs, table, position, s.Range, &out, yield)
 	}
 }
 
@@ -157,38 +173,75 @@ func (t *Txn) ScanIndex(table *catalog.Table, ix *catalog.Index, r index.Range) 
 	}
 }
 
+// maxFound is the size of the largest batch of rows. The first has one row, for a reader that stops early.
+const maxFound = 32
+
+// batcher collects the rows that a scan finds.
+type batcher struct {
+	buffer *[]Found
+	rows   []Found // rows has room for the present batch, of which the first n are found.
+	n      int
+}
+
+func (b *batcher) resize(size int) {
+	*b.buffer = slices.Grow((*b.buffer)[:0], size)[:size]
+	b.rows, b.n = *b.buffer, 0
+}
+
+// flush yields the rows so far, if there are any, and reports whether the reader wants more.
+func (b *batcher) flush(yield func([]Found) bool) bool {
+	if b.n > 0 && !yield(b.rows[:b.n]) {
+		return false
+	}
+	if b.n == len(b.rows) {
+		b.resize(min(8*b.n, maxFound))
+	}
+	return true
+}
+
 // scanRows walks the rows' own tree, between the keys of a range of the primary key
 // or over everything.
-func (t *Txn) scanRows(table *catalog.Table, r index.Range, yield func(Found) bool) {
-	header := index.AppendHeader(nil, table.Place(), indexAt(table, rowKeys))
-	bounds := span[txlog.Key]{from: txlog.Key(header) + txlog.Key(r.From), reverse: r.Reverse}
-	if r.To != nil {
-		bounds.to = txlog.Key(header) + txlog.Key(r.To)
-	} else {
-		bounds.to = txlog.Key(index.Successor(header))
-	}
-	committed := rowCursor(t.store.table(table.Place()), bounds)
-	own := ownRowCursor(t.writes.tableOf(table), bounds)
+func (t *Txn) scanRows(cs *cursors, table *catalog.Table, r index.Range, out *batcher, yield func([]Found) bool) {
+	bounds := rowSpan(table, r)
+	committed := cs.rowsOf(t.store.table(table.Place()), bounds)
+	own := cs.ownRowsOf(t.writes.tableOf(table), bounds)
 	for c, o := range merge(committed, own, bounds.reverse) {
-		key, row, v, ordinal := t.Visibility.visibleRow(table, c, o)
-		if row != nil && !yield(Found{key, row, v, ordinal}) {
+		if !t.Visibility.visibleRow(&out.rows[out.n], table, c, o) {
+			continue
+		}
+		if out.n++; out.n == len(out.rows) && !out.flush(yield) {
 			return
 		}
 	}
+	out.flush(yield)
+}
+
+// rowSpan returns the row keys of a range of the primary key. All keys of a storage have the same header.
+func rowSpan(table *catalog.Table, r index.Range) span[txlog.Key] {
+	place, oid := table.Place(), indexAt(table, rowKeys)
+	both := append(index.AppendHeader(make([]byte, 0, 64), place, oid), r.From...)
+	middle := len(both)
+	keys := txlog.Key(append(index.AppendHeader(both, place, oid), r.To...))
+	return span[txlog.Key]{from: keys[:middle], to: keys[middle:], open: r.To == nil, reverse: r.Reverse}
 }
 
 // scanEntries walks a secondary index. An entry counts when the state of the row
 // that the command sees has the entry's tuple.
-func (t *Txn) scanEntries(table *catalog.Table, position int, r index.Range, yield func(Found) bool) {
-	bounds := span[string]{from: string(r.From), to: string(r.To), open: r.To == nil, reverse: r.Reverse}
+func (t *Txn) scanEntries(cs *cursors, table *catalog.Table, position int, r index.Range, out *batcher, yield func([]Found) bool) {
+	both := string(r.From) + string(r.To)
+	bounds := span[string]{from: both[:len(r.From)], to: both[len(r.From):], open: r.To == nil, reverse: r.Reverse}
 	ix := t.writes.committedIndex(table, position)
-	committed := entryCursor(ix, bounds)
-	own := ownEntryCursor(t.writes.tableOf(table), position, bounds)
+	committed := cs.entriesOf(ix, bounds)
+	own := cs.ownEntriesOf(t.writes.tableOf(table), position, bounds)
 	for c, o := range merge(committed, own, bounds.reverse) {
-		if row := t.writes.visibleEntry(table, position, ix, c, o); row.Row != nil && !yield(row) {
+		if out.rows[out.n] = t.writes.visibleEntry(table, position, ix, c, o); out.rows[out.n].Row == nil {
+			continue
+		}
+		if out.n++; out.n == len(out.rows) && !out.flush(yield) {
 			return
 		}
 	}
+	out.flush(yield)
 }
 
 // Follow returns the key under which the running command finds a row of a held view, or "" if

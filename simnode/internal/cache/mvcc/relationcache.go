@@ -95,13 +95,15 @@ func (rc *relationCache) byName(schema, name string) (*catalog.Relation, bool) {
 	tuple = index.AppendDatum(tuple, types.Text, name)
 	prefix := index.Prefix(tuple)
 	bounds := span[string]{from: string(prefix.From), to: string(prefix.To)}
-	own := ownEntryCursor(rc.writes.table(catalog.RelationsOID), 0, bounds)
+	cs := takeCursors()
+	defer cs.release()
+	own := cs.ownEntriesOf(rc.writes.table(catalog.RelationsOID), 0, bounds)
 	for o := own.next(); o != nil; o = own.next() {
 		if rel := o.value.row.latest().rel; rel.Is(schema, name) {
 			return rel, true
 		}
 	}
-	committed := entryCursor(rc.vis.store.table(catalog.RelationsOID).indexes[0], bounds)
+	committed := cs.entriesOf(rc.vis.store.table(catalog.RelationsOID).indexes[0], bounds)
 	for c := committed.next(); c != nil; c = committed.next() {
 		entry := c.value.row
 		if rc.writes.row(catalog.RelationsOID, entry.key) != nil {

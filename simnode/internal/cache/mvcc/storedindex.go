@@ -78,6 +78,18 @@ func (ix *storedIndex) complete() *storedIndex {
 	return ix
 }
 
+// collect is collectSpan for the entries of the index.
+func (ix *storedIndex) collect(s span[string], last *string, dst []item[string, indexEntry]) []item[string, indexEntry] {
+	ix.table.mu.RLock()
+	defer ix.table.mu.RUnlock()
+	dst = collectSpan(&ix.tree, s, last, dst)
+	for i := 0; ix.table.successors != nil && i < len(dst); i++ {
+		dst[i].value.row = ix.table.successor(dst[i].value.row)
+	}
+	prefetch(dst, func(e indexEntry) *rowEntry { return e.row }, true)
+	return dst
+}
+
 // pendingEntry is an entry that a build has computed.
 type pendingEntry struct {
 	// high and low are the first bytes of key. They decide most comparisons without a miss of the processor's cache.
@@ -122,7 +134,9 @@ func (ix *storedIndex) build() {
 func (ix *storedIndex) computeEntries() []pendingEntry {
 	pending := make([]pendingEntry, 0, ix.table.size())
 	in := newIntake(ix.source, maxBatch)
-	rows := rowCursor(ix.table, span[txlog.Key]{open: true})
+	cs := takeCursors()
+	defer cs.release()
+	rows := cs.rowsOf(ix.table, span[txlog.Key]{open: true})
 	for row := rows.next(); row != nil; row = rows.next() {
 		for v := row.value.newest.Load(); v != nil; v = v.older.Load() {
 			if _, has := v.tupleIn(ix.oid); has || v.deleted() {

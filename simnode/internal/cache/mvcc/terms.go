@@ -36,8 +36,10 @@ func (t *Txn) ScanTerms(table *catalog.Table, ix *catalog.Index, from, to string
 	position := secondaryPosition(table, ix.OID)
 	bounds := span[string]{from: from, to: to}
 	return func(yield func(txlog.Key) bool) {
-		committed := entryCursor(t.writes.committedIndex(table, position), bounds)
-		for c, o := range merge(committed, ownEntryCursor(t.writes.tableOf(table), position, bounds), false) {
+		cs := takeCursors()
+		defer cs.release()
+		committed := cs.entriesOf(t.writes.committedIndex(table, position), bounds)
+		for c, o := range merge(committed, cs.ownEntriesOf(t.writes.tableOf(table), position, bounds), false) {
 			if c != nil && !yield(c.value.row.key) || c == nil && !yield(o.value.row.key) {
 				return
 			}

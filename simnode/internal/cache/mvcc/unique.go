@@ -136,7 +136,9 @@ func (uc *uniqueChecker) holderOfEntry(w *watch, table *catalog.Table, u uniqueK
 	}
 	prefix := index.Prefix([]byte(u.tuple))
 	bounds := span[string]{from: string(prefix.From), to: string(prefix.To), open: prefix.To == nil}
-	own := ownEntryCursor(uc.writes.tableOf(table), position, bounds)
+	cs := takeCursors()
+	defer cs.release()
+	own := cs.ownEntriesOf(uc.writes.tableOf(table), position, bounds)
 	for o := own.next(); o != nil; o = own.next() {
 		state := o.value.row.latest()
 		if state.row != nil && state.tuples[position] == u.tuple && o.value.row.key != except {
@@ -144,7 +146,7 @@ func (uc *uniqueChecker) holderOfEntry(w *watch, table *catalog.Table, u uniqueK
 		}
 	}
 	ix := uc.writes.committedIndex(table, position)
-	committed := entryCursor(ix, bounds)
+	committed := cs.entriesOf(ix, bounds)
 	for c := committed.next(); c != nil; c = committed.next() {
 		key := c.value.row.key
 		if key == except || uc.writes.rowOf(table, key) != nil {

@@ -5,7 +5,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/access"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // Isolation is the isolation level of a transaction.
@@ -229,22 +228,23 @@ func (v *Visibility) NoteHeld(log *access.Log) {
 	}
 }
 
-// visibleRow picks between the committed row and the transaction's own states of it;
-// either may be missing. It returns the fields of a Found: copies of that struct would slow every scan.
-func (v *Visibility) visibleRow(
-	table *catalog.Table, c *item[txlog.Key, *rowEntry], o *item[txlog.Key, *ownRow],
-) (txlog.Key, types.Row, *version, Ordinal) {
+// visibleRow picks between the committed row and the transaction's own states of it; either may be missing.
+// It reports whether the command sees a row, and then sets out to it: a copy of that struct would slow every scan.
+func (v *Visibility) visibleRow(out *Found, table *catalog.Table, c *item[txlog.Key, *rowEntry], o *item[txlog.Key, *ownRow]) bool {
 	if o != nil {
 		if state := o.value.before(v.command); state != nil {
-			return o.key, state.row, nil, state.ordinal
+			*out = state.found(o.key)
+			return state.row != nil
 		}
 	}
-	if c != nil {
-		if committed := c.value.at(v.snapshot); committed != nil {
-			return c.key, committed.row(table), committed, 0
-		}
+	if c == nil {
+		return false
 	}
-	return "", nil, nil, 0
+	committed := c.value.at(v.snapshot)
+	if committed != nil {
+		out.Key, out.Row, out.committed = c.key, committed.row(table), committed
+	}
+	return committed != nil
 }
 
 // ownRowState answers for a row that the transaction has written, and so has locked.

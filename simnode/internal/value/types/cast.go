@@ -84,17 +84,36 @@ func castTable(from, to OID) Coercion {
 // has checked that with CastKind. Errors are *sqlerr.Error, as from ParseText, and
 // 42846 for a cast that does not exist.
 func Cast(d Datum, from, to OID, typmod int32, ctx CastContext, env Env) (Datum, error) {
+	return Conversion{from: from, to: to, typmod: typmod, ctx: ctx}.Apply(d, env)
+}
+
+// Conversion is Cast for many values.
+type Conversion struct {
+	from, to OID
+	typmod   int32
+	ctx      CastContext
+	// exists is set if the cast is known to exist in every Env, which saves a lookup for each value.
+	exists bool
+}
+
+// NewConversion prepares the casts with these arguments of Cast.
+func NewConversion(from, to OID, typmod int32, ctx CastContext) Conversion {
+	return Conversion{from, to, typmod, ctx, !isUsers(from) && !isUsers(to) && CastKind(from, to) != None}
+}
+
+// Apply casts one value.
+func (c Conversion) Apply(d Datum, env Env) (Datum, error) {
 	if d == nil {
-		return nil, env.checkNull(to)
+		return nil, env.checkNull(c.to)
 	}
-	if env.CastKind(from, to) == None {
-		return nil, sqlerr.New("42846", "cannot cast type %s to %s", env.Format(from, NoTypmod), env.Format(to, NoTypmod))
+	if !c.exists && env.CastKind(c.from, c.to) == None {
+		return nil, sqlerr.New("42846", "cannot cast type %s to %s", env.Format(c.from, NoTypmod), env.Format(c.to, NoTypmod))
 	}
-	v, err := convert(d, from, to, env)
-	if err != nil || typmod < 0 {
+	v, err := convert(d, c.from, c.to, env)
+	if err != nil || c.typmod < 0 {
 		return v, err
 	}
-	return ApplyTypmod(v, to, typmod, ctx == Explicit)
+	return ApplyTypmod(v, c.to, c.typmod, c.ctx == Explicit)
 }
 
 func convert(d Datum, from, to OID, env Env) (Datum, error) {

@@ -2,6 +2,7 @@ package eval
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -171,16 +172,12 @@ func (c *Compiler) call(e *tree.Call) Eval {
 		return constant(nil)
 	}
 	return func(f *Frame) (types.Datum, error) {
-		values := make([]types.Datum, len(args))
-		missing := false
-		for i, arg := range args {
-			d, err := arg(f)
-			if err != nil {
-				return nil, err
-			}
-			values[i], missing = d, missing || d == nil
+		values, err := evalInto(f.takeArgs(len(args)), args, f)
+		if err != nil {
+			return nil, err
 		}
-		if strict && missing {
+		defer f.returnArgs(values)
+		if strict && slices.ContainsFunc(values, func(d types.Datum) bool { return d == nil }) {
 			return nil, nil
 		}
 		return fn(f.Session, values)
@@ -220,7 +217,7 @@ func (c *Compiler) cast(e *tree.Cast) Eval {
 			return constant(d)
 		}
 	}
-	arg := c.Expr(e.Arg)
+	arg, convert := c.Expr(e.Arg), converter(e)
 	return func(f *Frame) (types.Datum, error) {
 		d, err := arg(f)
 		if err != nil || d == nil && e.To < catalog.FirstUserOID {
@@ -229,7 +226,7 @@ func (c *Compiler) cast(e *tree.Cast) Eval {
 		if err := f.Session.CastFits(d, e.To); err != nil {
 			return nil, err
 		}
-		return CastValue(e, d, f.Values)
+		return convert(d, f.Values)
 	}
 }
 
@@ -243,17 +240,24 @@ func isNumber(t types.OID) bool {
 
 // CastValue converts one value as the cast says.
 func CastValue(e *tree.Cast, d types.Datum, env types.Env) (types.Datum, error) {
+	return converter(e)(d, env)
+}
+
+// converter returns the function that converts values as a cast says.
+func converter(e *tree.Cast) func(types.Datum, types.Env) (types.Datum, error) {
 	if from := e.Arg.Type(); from != e.To {
 		how := types.Assignment
 		if e.Explicit {
 			how = types.Explicit
 		}
-		return types.Cast(d, from, e.To, e.TypMod, how, env)
+		return types.NewConversion(from, e.To, e.TypMod, how).Apply
 	}
-	if d == nil {
-		return nil, nil
+	return func(d types.Datum, _ types.Env) (types.Datum, error) {
+		if d == nil {
+			return nil, nil
+		}
+		return types.ApplyTypmod(d, e.To, e.TypMod, e.Explicit)
 	}
-	return types.ApplyTypmod(d, e.To, e.TypMod, e.Explicit)
 }
 
 func nextval(e *tree.Nextval) Eval {

@@ -80,7 +80,7 @@ func (c *Compiler) anyAll(e *tree.AnyAll) Eval {
 			}
 			if d == nil {
 				unknown = true
-			} else if d != all {
+			} else if !is(d, all) {
 				return !all, nil
 			}
 		}

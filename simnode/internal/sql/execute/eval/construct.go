@@ -8,7 +8,7 @@ import (
 // logic is AND and OR: the deciding value ends the evaluation, NULL is
 // remembered.
 func (c *Compiler) logic(e *tree.Logic) Eval {
-	args, decides := c.Exprs(e.Args), types.Datum(e.Or)
+	args, decides := c.Exprs(e.Args), e.Or
 	otherwise := types.Datum(!e.Or)
 	return func(f *Frame) (types.Datum, error) {
 		result := otherwise
@@ -17,7 +17,7 @@ func (c *Compiler) logic(e *tree.Logic) Eval {
 			if err != nil {
 				return nil, err
 			}
-			if d == decides {
+			if is(d, decides) {
 				return d, nil
 			}
 			if d == nil {
@@ -76,7 +76,7 @@ func (c *Compiler) in(e *tree.In) Eval {
 			if err != nil {
 				return nil, err
 			}
-			if d == true {
+			if is(d, true) {
 				return !not, nil
 			}
 			unknown = unknown || d == nil

@@ -2,7 +2,6 @@ package eval
 
 import (
 	"github.com/anywriter/anywriter/simnode/internal/base/stack"
-	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 )
 
 // Found is the rows of FROM that meet WHERE, for a command that changes them afterwards.
@@ -17,9 +16,9 @@ func (q *Query) FindAll(f *Frame) (*Found, error) {
 	_, err := q.source.each(f, func() (bool, error) {
 		found.Count++
 		var bytes int64
-		for i, row := range f.Rows {
-			bytes += keyedBytes + memory.Row(row)
-			found.rows.Push(keyedRow{f.Keys[i], row})
+		for i := range f.Rows {
+			bytes += f.shown(i).bytes()
+			found.rows.Push(f.shown(i))
 		}
 		return true, f.keep(&f.held, bytes)
 	})

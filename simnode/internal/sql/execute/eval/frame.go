@@ -2,6 +2,7 @@ package eval
 
 import (
 	"context"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
@@ -16,7 +17,7 @@ import (
 )
 
 // checkEvery is how many rows a loop handles between looks at its context: a look
-// costs some 10 ns, a cancel may take the time of that many rows.
+// costs some 10 ns, a cancel may take the time of that many rows. It is a power of two.
 const checkEvery = 16
 
 // Run is one execution of a statement. It belongs to one goroutine, and must not be copied once it has a frame.
@@ -43,16 +44,30 @@ type Run struct {
 	first Frame // most statements need no other
 	// spare has the frames of queries that have ended, linked by outer. A subquery needs one for each row.
 	spare *Frame
+	// spareArgs has the lists of arguments of calls that have ended.
+	spareArgs [][]types.Datum
+	// spareGroups is the table of a grouping that has ended, or nil.
+	spareGroups *groupTable
 	// Owner is what the caller keeps of the run. A Command finds it there.
 	Owner any
 }
 
 // Alive looks at the context now and then.
 func (r *Run) Alive() error {
-	if r.seen++; r.seen%checkEvery == 0 && r.Ctx.Err() != nil {
-		return context.Cause(r.Ctx)
+	if r.seen++; r.seen&(checkEvery-1) != 0 {
+		return nil
 	}
-	return nil
+	return r.cancelled()
+}
+
+// cancelled returns the cause if the context has ended. It stands apart so that the compiler inlines Alive.
+//
+//go:noinline
+func (r *Run) cancelled() error {
+	if r.Ctx.Err() == nil {
+		return nil
+	}
+	return context.Cause(r.Ctx)
 }
 
 // Release tells the statement's budget that the run has ended.
@@ -99,6 +114,8 @@ type Frame struct {
 	// fewRows and fewKeys back Rows and Keys in a query of up to two relations.
 	fewRows [2]types.Row
 	fewKeys [2]txlog.Key
+	// fewArgs has the arguments of the aggregate that is being fed, if they fit.
+	fewArgs [2]types.Datum
 }
 
 // NewFrame makes the frame of a query with so many relations.
@@ -125,6 +142,23 @@ func (r *Run) NewFrame(outer *Frame, rels int) *Frame {
 func (r *Run) recycle(f *Frame) {
 	*f = Frame{Run: r, outer: r.spare}
 	r.spare = f
+}
+
+// takeArgs returns a list for the arguments of a call, which core.Code.Fn doesn't keep.
+func (r *Run) takeArgs(n int) []types.Datum {
+	last := len(r.spareArgs) - 1
+	if last < 0 {
+		return make([]types.Datum, n)
+	}
+	args := r.spareArgs[last]
+	r.spareArgs = r.spareArgs[:last]
+	return slices.Grow(args, n)[:n]
+}
+
+// returnArgs lets takeArgs use a list again.
+func (r *Run) returnArgs(args []types.Datum) {
+	clear(args)
+	r.spareArgs = append(r.spareArgs, args[:0])
 }
 
 // EvalOver evaluates an expression that was compiled apart from the statement, such as a constraint,
@@ -170,10 +204,28 @@ func (f *Frame) row(rel int, version tree.RowVersion) types.Row {
 	return f.Rows[rel]
 }
 
+// keyedRow is what a frame shows of one relation.
+type keyedRow struct {
+	key txlog.Key
+	row types.Row
+}
+
+// shown returns the current row of a relation.
+func (f *Frame) shown(rel int) keyedRow { return keyedRow{f.Keys[rel], f.Rows[rel]} }
+
+// bytes estimates what it costs to keep the row. The values of a stored row belong to its table, and
+// measuring them would take a scan longer than all its other work.
+func (r keyedRow) bytes() int64 {
+	const place = memory.SliceBytes + memory.DatumBytes
+	if r.key != "" {
+		return place + memory.DatumBytes*int64(len(r.row))
+	}
+	return place + memory.Row(r.row)
+}
+
 // State is what a frame shows at one moment, for steps that keep rows.
 type State struct {
-	rows         []types.Row
-	keys         []txlog.Key
+	rows         []keyedRow
 	aggs, groups []types.Datum
 	windows      []types.Datum
 	lacks        []bool
@@ -184,28 +236,27 @@ func (f *Frame) Save() State { return f.saveOver(State{}) }
 
 // saveOver is Save into the memory of a state that is no longer needed.
 func (f *Frame) saveOver(old State) State {
-	return State{
-		rows: append(old.rows[:0], f.Rows...), keys: append(old.keys[:0], f.Keys...),
-		aggs: f.aggs, groups: f.groups, windows: f.windows, lacks: f.lacks,
+	rows := slices.Grow(old.rows[:0], len(f.Rows))[:len(f.Rows)]
+	for i := range rows {
+		rows[i] = f.shown(i)
 	}
+	return State{rows: rows, aggs: f.aggs, groups: f.groups, windows: f.windows, lacks: f.lacks}
 }
 
 // bytes estimates the memory of a saved state.
 func (s *State) bytes() int64 {
 	n := 6*memory.SliceBytes + memory.Row(s.aggs) + memory.Row(s.groups)
-	for _, row := range s.rows {
-		n += keyedBytes + memory.Row(row)
+	for _, r := range s.rows {
+		n += r.bytes()
 	}
 	return n
 }
 
-// keyedBytes is the place of a row and its key.
-const keyedBytes = memory.SliceBytes + memory.DatumBytes
-
 // Restore shows a saved state again.
 func (f *Frame) Restore(s State) {
-	copy(f.Rows, s.rows)
-	copy(f.Keys, s.keys)
+	for i, r := range s.rows {
+		f.Rows[i], f.Keys[i] = r.row, r.key
+	}
 	f.aggs, f.groups, f.windows, f.lacks = s.aggs, s.groups, s.windows, s.lacks
 }
 
@@ -225,10 +276,13 @@ func Test(cond Eval, f *Frame) (bool, error) {
 		return true, nil
 	}
 	d, err := cond(f)
-	if err != nil {
-		return false, err
-	}
-	return d == true, nil
+	return err == nil && is(d, true), err
+}
+
+// is reports whether a value is a given boolean. Comparing two interfaces would take a call.
+func is(d types.Datum, want bool) bool {
+	b, ok := d.(bool)
+	return ok && b == want
 }
 
 // EvalRow evaluates several expressions to a row.

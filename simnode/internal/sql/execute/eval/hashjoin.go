@@ -25,25 +25,25 @@ func (c *Compiler) hashJoin(n *plan.HashJoin) source {
 	return out
 }
 
-// bucket has the rows of the inner side with one key.
-type bucket struct {
-	rows    []tuple
-	matched []bool // of a full join
+// joinTable has the rows of the inner side by their keys.
+type joinTable struct {
+	buckets
+	rows    tuples
+	matched []bool // matched marks the rows that have had a partner.
 }
 
 // each reads the inner side when the first outer row comes, and no further outer rows of an inner
 // join if that side is empty. As in PostgreSQL, the other side may then be endless or faulty.
 func (j *hashJoin) each(f *Frame, yield func() (bool, error)) (bool, error) {
-	var table map[string]*bucket
-	var order []*bucket
+	var table *joinTable
 	var held memory.Hold
 	defer f.release(&held)
 	var keys keyBuffer
 	empty := false
 	more, err := j.outer.each(f, func() (_ bool, err error) {
 		if table == nil {
-			table, order, err = j.build(f, &held)
-			if empty = len(table) == 0 && j.kind == ast.JoinInner; err != nil || empty {
+			table, err = j.build(f, &held)
+			if empty = table.rows.len == 0 && j.kind == ast.JoinInner; err != nil || empty {
 				return false, err
 			}
 		}
@@ -52,8 +52,8 @@ func (j *hashJoin) each(f *Frame, yield func() (bool, error)) (bool, error) {
 			return false, err
 		}
 		matched := false
-		if b := table[string(key)]; ok && b != nil {
-			more, err := j.partners(f, b, &matched, yield)
+		if ok {
+			more, err := j.partners(f, table, key, &matched, yield)
 			if err != nil || !more {
 				return false, err
 			}
@@ -68,20 +68,47 @@ func (j *hashJoin) each(f *Frame, yield func() (bool, error)) (bool, error) {
 		return err == nil && (more || empty), err
 	}
 	if table == nil {
-		if _, order, err = j.build(f, &held); err != nil {
+		if table, err = j.build(f, &held); err != nil {
 			return false, err
 		}
 	}
+	return j.unmatched(f, table, yield)
+}
+
+// partners yields the frame's outer row with each of its partners, and sets matched if it has any.
+func (j *hashJoin) partners(f *Frame, table *joinTable, key []byte, matched *bool, yield func() (bool, error)) (bool, error) {
+	for i := table.first(table.keys.find(key)); i >= 0; i = table.next(i) {
+		if err := f.Alive(); err != nil {
+			return false, err
+		}
+		table.rows.restore(f, i)
+		ok, err := Test(j.on, f)
+		if err != nil {
+			return false, err
+		}
+		if !ok {
+			continue
+		}
+		*matched, table.matched[i] = true, true
+		if more, err := pass(f, j.filter, yield); err != nil || !more {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// unmatched ends a full join with the inner rows that have had no partner.
+func (j *hashJoin) unmatched(f *Frame, table *joinTable, yield func() (bool, error)) (bool, error) {
 	j.outer.missing(f)
-	for _, b := range order {
-		for i, t := range b.rows {
+	for number := range table.keys.len() {
+		for i := table.first(number); i >= 0; i = table.next(i) {
 			if err := f.Alive(); err != nil {
 				return false, err
 			}
-			if b.matched[i] {
+			if table.matched[i] {
 				continue
 			}
-			j.inner.restore(f, t)
+			table.rows.restore(f, i)
 			if more, err := pass(f, j.filter, yield); err != nil || !more {
 				return false, err
 			}
@@ -90,30 +117,8 @@ func (j *hashJoin) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	return true, nil
 }
 
-func (j *hashJoin) partners(f *Frame, b *bucket, matched *bool, yield func() (bool, error)) (bool, error) {
-	for i, t := range b.rows {
-		if err := f.Alive(); err != nil {
-			return false, err
-		}
-		j.inner.restore(f, t)
-		ok, err := Test(j.on, f)
-		if err != nil {
-			return false, err
-		}
-		if !ok {
-			continue
-		}
-		*matched, b.matched[i] = true, true
-		if more, err := pass(f, j.filter, yield); err != nil || !more {
-			return false, err
-		}
-	}
-	return true, nil
-}
-
-func (j *hashJoin) build(f *Frame, held *memory.Hold) (map[string]*bucket, []*bucket, error) {
-	table := map[string]*bucket{}
-	var order []*bucket
+func (j *hashJoin) build(f *Frame, held *memory.Hold) (*joinTable, error) {
+	table := &joinTable{rows: tuples{rels: j.inner.rels}}
 	var keys keyBuffer
 	_, err := j.inner.each(f, func() (bool, error) {
 		key, ok, err := keys.hash(f, j.innerKeys, j.types)
@@ -129,14 +134,12 @@ func (j *hashJoin) build(f *Frame, held *memory.Hold) (map[string]*bucket, []*bu
 				key = []byte("null")
 			}
 		}
-		b, t := table[string(key)], j.inner.save(f)
-		bytes := t.bytes()
-		if b == nil {
-			b, bytes = &bucket{}, bytes+2*memory.EntryBytes+int64(len(key))
-			table[string(key)], order = b, append(order, b)
+		bytes := table.rows.save(f)
+		if table.add(key) {
+			bytes += 2*memory.EntryBytes + int64(len(key))
 		}
-		b.rows, b.matched = append(b.rows, t), append(b.matched, false)
 		return true, f.keep(held, bytes)
 	})
-	return table, order, err
+	table.matched = make([]bool, table.rows.len)
+	return table, err
 }

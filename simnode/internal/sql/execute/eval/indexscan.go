@@ -178,7 +178,7 @@ func (s *indexScan) prefixes(prefixes [][]byte, f *Frame) ([][]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if prefixes, err = combine(f, prefixes, slices.CompactFunc(keys, bytes.Equal)); err != nil {
+		if prefixes, err = combine(f, prefixes, keys); err != nil {
 			return nil, err
 		}
 		fields = fields[max(len(v.columns), 1):]
@@ -190,6 +190,7 @@ func combine(f *Frame, prefixes, keys [][]byte) (out [][]byte, err error) {
 	if err := f.Session.Fits(int64(len(prefixes)) * int64(len(keys)) * memory.EntryBytes); err != nil {
 		return nil, err
 	}
+	out = make([][]byte, 0, len(prefixes)*len(keys))
 	for _, p := range prefixes {
 		for _, k := range keys {
 			if err := f.Alive(); err != nil {
@@ -210,23 +211,24 @@ func appendValue(buf []byte, field index.Field, d types.Datum) (out []byte, ok b
 	return field.Append(buf, d), true
 }
 
+// encoded returns the distinct keys of the values, in no order.
 func (v values) encoded(f *Frame, fields []index.Field) (keys [][]byte, err error) {
+	distinct := seenKeys{run: f.Run}
+	defer distinct.release()
+	add := func(row types.Row, columns []int) (err error) {
+		key, ok := distinct.scratch[:0], true
+		for i := 0; ok && i < len(columns); i++ {
+			key, ok = appendValue(key, fields[i], row[columns[i]])
+		}
+		if ok {
+			_, err = distinct.add(key)
+		}
+		return err
+	}
 	var items []types.Datum
 	switch {
 	case v.query != nil:
-		var held memory.Hold
-		defer f.release(&held)
-		err := v.query.each(f, func(row types.Row) (ok bool, _ error) {
-			var key []byte
-			for i, column := range v.columns {
-				if key, ok = appendValue(key, fields[i], row[column]); !ok {
-					return true, nil
-				}
-			}
-			keys = appendDoubling(keys, key)
-			return true, f.keepKey(&held, len(key))
-		})
-		return keys, err
+		err = v.query.each(f, func(row types.Row) (bool, error) { return true, add(row, v.columns) })
 	case v.array != nil:
 		items, err = itemsOf(v.array, f)
 	case v.list != nil:
@@ -235,10 +237,11 @@ func (v values) encoded(f *Frame, fields []index.Field) (keys [][]byte, err erro
 		return [][]byte{fields[0].Append(nil, nil)}, nil
 	}
 	for i := 0; i < len(items) && err == nil; i++ {
-		if key, ok := appendValue(nil, fields[0], items[i]); ok {
-			keys = append(keys, key)
-		}
-		err = f.Alive()
+		err = cmp.Or(add(items, []int{i}), f.Alive())
+	}
+	keys = make([][]byte, distinct.keys.len())
+	for i := range keys {
+		keys[i] = distinct.keys.key(i)
 	}
 	return keys, err
 }

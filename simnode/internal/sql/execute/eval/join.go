@@ -3,12 +3,11 @@ package eval
 import (
 	"slices"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/base/stack"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/value/memory"
-	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // side is one side of a join: its source, and the relations that it sets.
@@ -42,32 +41,29 @@ func (s side) missing(f *Frame) {
 	}
 }
 
-// tuple is what a side sets the frame to.
-type tuple struct {
-	rows []types.Row
-	keys []txlog.Key
+// tuples is a list of what a side has set the frame to.
+type tuples struct {
+	rels []int
+	rows stack.Of[keyedRow] // rows has one entry for each relation of each tuple.
+	len  int
 }
 
-func (s side) save(f *Frame) tuple {
-	t := tuple{make([]types.Row, len(s.rels)), make([]txlog.Key, len(s.rels))}
-	for i, r := range s.rels {
-		t.rows[i], t.keys[i] = f.Rows[r], f.Keys[r]
+// save appends the tuple that the frame shows, and returns an estimate of its memory.
+func (t *tuples) save(f *Frame) (bytes int64) {
+	bytes = 3 * memory.SliceBytes
+	for _, r := range t.rels {
+		t.rows.Push(f.shown(r))
+		bytes += f.shown(r).bytes()
 	}
-	return t
+	t.len++
+	return bytes
 }
 
-// bytes estimates the memory of a tuple in a list.
-func (t tuple) bytes() int64 {
-	n := int64(3 * memory.SliceBytes)
-	for _, row := range t.rows {
-		n += keyedBytes + memory.Row(row)
-	}
-	return n
-}
-
-func (s side) restore(f *Frame, t tuple) {
-	for i, r := range s.rels {
-		f.Rows[r], f.Keys[r] = t.rows[i], t.keys[i]
+// restore makes the frame show tuple n.
+func (t *tuples) restore(f *Frame, n int) {
+	for i, r := range t.rels {
+		saved := t.rows.At(n*len(t.rels) + i)
+		f.Rows[r], f.Keys[r] = saved.row, saved.key
 	}
 }
 

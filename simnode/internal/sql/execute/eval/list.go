@@ -28,9 +28,10 @@ type list struct {
 	compare  Eval // gives the same without hashing
 }
 
-// keySet has the keys of values; keys is nil for a list that isn't hashed.
+// keySet has the keys of values; keys is empty for a list that isn't hashed.
 type keySet struct {
-	keys    map[string]bool
+	keys    keyTable
+	scratch []byte // scratch is the memory in which a key is built.
 	hasNull bool
 }
 
@@ -91,7 +92,7 @@ func (l *list) eval(f *Frame) (types.Datum, error) {
 	if err != nil {
 		return nil, err
 	}
-	if set.keys == nil {
+	if set.keys.len() == 0 {
 		return l.compare(f)
 	}
 	if f.Slots[l.slot], err = l.arg(f); err != nil {
@@ -101,7 +102,8 @@ func (l *list) eval(f *Frame) (types.Datum, error) {
 	if err != nil || d == nil {
 		return nil, err
 	}
-	found := set.keys[string(appendKey(nil, l.of, d))]
+	set.scratch = appendKey(set.scratch[:0], l.of, d)
+	found := set.keys.has(set.scratch)
 	if !found && set.hasNull {
 		return nil, nil
 	}
@@ -121,7 +123,6 @@ func (l *list) hashed(f *Frame) (*keySet, error) {
 	if err != nil || len(items) < longList {
 		return set, err
 	}
-	set.keys = make(map[string]bool, len(items))
 	for _, d := range items {
 		if l.sides[1] != nil {
 			f.Slots[l.itemSlot] = d
@@ -130,7 +131,9 @@ func (l *list) hashed(f *Frame) (*keySet, error) {
 		if err = cmp.Or(err, f.Alive()); err != nil {
 			return nil, err
 		}
-		set.keys[string(appendKey(nil, l.of, d))], set.hasNull = true, set.hasNull || d == nil
+		set.scratch = appendKey(set.scratch[:0], l.of, d)
+		set.keys.add(set.scratch)
+		set.hasNull = set.hasNull || d == nil
 	}
 	return set, nil
 }

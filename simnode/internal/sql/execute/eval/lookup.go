@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/stack"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
 	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -24,7 +25,13 @@ type lookup struct {
 type lookupTable struct {
 	spent int
 	keys  keyBuffer
-	rows  map[string][]keyedRow // nil until it is built
+	rows  *hashedRows // nil until it is built
+}
+
+// hashedRows is the input of a lookup by its keys.
+type hashedRows struct {
+	buckets
+	list stack.Of[keyedRow]
 }
 
 func (c *Compiler) lookup(n *plan.Lookup) source {
@@ -54,7 +61,7 @@ func (l *lookup) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	if t.rows != nil {
 		// An error is left to the filter, which raises it if a row gets that far.
 		if key, ok, err := t.keys.hash(f, l.values, l.types); ok {
-			return l.offerAll(f, t.rows[string(key)], yield)
+			return l.offerBucket(f, t.rows, key, yield)
 		} else if err == nil {
 			return true, nil
 		}
@@ -67,15 +74,27 @@ func (l *lookup) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	return l.input.each(f, func() (bool, error) { return pass(f, l.filter, yield) })
 }
 
+// offerBucket offers the rows with a key.
+func (l *lookup) offerBucket(f *Frame, rows *hashedRows, key []byte, yield func() (bool, error)) (bool, error) {
+	for i := rows.first(rows.keys.find(key)); i >= 0; i = rows.next(i) {
+		r := rows.list.At(i)
+		if more, err := l.offerNext(r.key, r.row, f, yield); !more {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
 // build hashes the input. It sees rows that a search might never reach, so a data exception in
 // one of them only means that the searches go on without a table.
 func (l *lookup) build(f *Frame, t *lookupTable) error {
-	rows := map[string][]keyedRow{}
+	rows := new(hashedRows)
 	_, err := l.input.each(f, func() (bool, error) {
 		key, ok, err := t.keys.hash(f, l.keys, l.types)
 		if ok {
-			rows[string(key)] = append(rows[string(key)], keyedRow{f.Keys[l.rel], f.Rows[l.rel]})
-			err = f.keep(&f.held, memory.EntryBytes+keyedBytes+int64(len(key))+memory.Row(f.Rows[l.rel]))
+			rows.add(key)
+			rows.list.Push(f.shown(l.rel))
+			err = f.keep(&f.held, memory.EntryBytes+int64(len(key))+f.shown(l.rel).bytes())
 		}
 		return true, err
 	})

@@ -71,27 +71,26 @@ func mostKept(n plan.Node) int {
 // remember gives a source that notes the rows of the side as it passes them on, and from then on
 // repeats them. A side with more than most rows is read again instead.
 func (s side) remember(most int, held *memory.Hold) func(f *Frame, yield func() (bool, error)) (bool, error) {
-	var rows []tuple
+	rows := tuples{rels: s.rels}
 	begun := false
 	return func(f *Frame, yield func() (bool, error)) (bool, error) {
-		if !begun || len(rows) > most {
+		if !begun || rows.len > most {
 			begun = true
 			return s.each(f, func() (bool, error) {
-				if len(rows) > most {
+				if rows.len > most {
 					return yield()
 				}
-				rows = append(rows, s.save(f))
-				if err := f.keep(held, rows[len(rows)-1].bytes()); err != nil {
+				if err := f.keep(held, rows.save(f)); err != nil {
 					return false, err
 				}
 				return yield()
 			})
 		}
-		for _, t := range rows {
+		for i := range rows.len {
 			if err := f.Alive(); err != nil {
 				return false, err
 			}
-			s.restore(f, t)
+			rows.restore(f, i)
 			if more, err := yield(); err != nil || !more {
 				return false, err
 			}

@@ -29,9 +29,9 @@ func (c *Compiler) mergeJoin(n *plan.MergeJoin) source {
 func (j *mergeJoin) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	in := &mergeCursor{mergeJoin: j, frame: f.NewFrame(f.outer, len(f.Rows))}
 	in.frame.ShareCTEs(f)
-	next, stop := iter.Pull(in.keys)
+	resume, stop := iter.Pull(in.collect)
 	defer stop()
-	in.next = next
+	in.resume = resume
 	partners, matched := scan{rel: j.inner.rels[0], filter: j.on}, false
 	match := func() (bool, error) {
 		matched = true
@@ -55,44 +55,48 @@ func (j *mergeJoin) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	})
 }
 
-// mergeCursor reads the inner side, in a frame of its own.
+// mergeCursor reads the inner side in a coroutine, with a frame of its own.
 type mergeCursor struct {
 	*mergeJoin
 	frame *Frame
-	next  func() (types.Datum, bool)
-	err   error
-	ahead types.Datum // the key of the row that frame shows; nil at the end
-	key   types.Datum // of rows; nil before the first seek
-	rows  []keyedRow
+	// resume runs collect until it has passed the rows of key.
+	resume func() (struct{}, bool)
+	err    error
+	key    types.Datum // of rows; nil before the first seek
+	rows   []keyedRow
 }
 
-// keys shows each row in the frame and yields its key, unless that is NULL.
-func (c *mergeCursor) keys(yield func(types.Datum) bool) {
+// collect adds the rows with the cursor's key to rows. It pauses at a row with a greater key, until seek has reached that.
+func (c *mergeCursor) collect(pause func(struct{}) bool) {
+	rel := c.inner.rels[0]
 	_, c.err = c.inner.each(c.frame, func() (bool, error) {
 		key, err := c.innerKey(c.frame)
-		return err == nil && (key == nil || yield(key)), err
+		if err != nil || key == nil {
+			return err == nil, err
+		}
+		for {
+			switch order := plan.Compare(key, c.key, c.of); {
+			case order < 0:
+				return true, nil
+			case order == 0:
+				c.rows = append(c.rows, c.frame.shown(rel))
+				return true, nil
+			case !pause(struct{}{}):
+				return false, nil
+			}
+		}
 	})
 }
 
 // seek gives the rows with a key that is no less than the one before.
 func (c *mergeCursor) seek(key types.Datum) ([]keyedRow, error) {
-	switch {
-	case key == nil:
+	if key == nil {
 		return nil, nil
-	case c.key == nil:
-		c.ahead, _ = c.next()
-	case plan.Compare(key, c.key, c.of) == 0:
+	}
+	if c.key != nil && plan.Compare(key, c.key, c.of) == 0 {
 		return c.rows, nil
 	}
 	c.key, c.rows = key, c.rows[:0]
-	for rel := c.inner.rels[0]; c.ahead != nil; c.ahead, _ = c.next() {
-		n := plan.Compare(c.ahead, key, c.of)
-		if n > 0 {
-			break
-		}
-		if n == 0 {
-			c.rows = append(c.rows, keyedRow{c.frame.Keys[rel], c.frame.Rows[rel]})
-		}
-	}
+	c.resume()
 	return c.rows, c.err
 }

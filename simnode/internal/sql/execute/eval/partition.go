@@ -127,7 +127,8 @@ func (p *partition) add(f *Frame, r *windowRow) error {
 // finish ends the present partition.
 func (p *partition) finish(f *Frame) error {
 	err := p.pass(f, p.size())
-	p.rows, p.first, p.done = nil, 0, 0
+	clear(p.rows)
+	p.rows, p.first, p.done = p.rows[:0], 0, 0
 	return err
 }
 
@@ -203,7 +204,7 @@ func (p *partition) shrink(f *Frame, acc accumulator, from, start int) (int, err
 			return from, err
 		}
 		f.Restore(p.row(from).State)
-		if added, err := acc.load(f); err != nil || added && !remover.Remove(acc.args) {
+		if args, added, err := acc.load(f); err != nil || added && !remover.Remove(args) {
 			return from, err
 		}
 	}

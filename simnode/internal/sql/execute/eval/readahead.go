@@ -17,29 +17,17 @@ import (
 // their own. So it takes several rows at once and prefetches their values, whose loads then overlap. Only
 // the speed depends on that: a command sees the same rows whenever it fetches them.
 
-// maxReadAhead is the size of a scan's largest batch. The first has one row, for a scan that stops early.
-const maxReadAhead = 32
-
-// walk passes the rows of a search to offerAll in batches, in the order of the search's index.
+// walk offers the rows of a search in the order of its index.
 func (s *scan) walk(f *Frame, search mvcc.Search, yield func() (bool, error)) (more bool, err error) {
 	f.Tx.NoteRead(s.table, search)
-	var batch [maxReadAhead]keyedRow
-	fetched, size := 0, 1
-	flush := func() bool {
-		s.used.prefetch(batch[:fetched])
-		more, err = s.offerAll(f, batch[:fetched], yield)
-		fetched, size = 0, min(4*size, maxReadAhead)
-		return more
-	}
 	more = true
-	f.Tx.Peek(s.table, search, func(row mvcc.Found) bool {
-		batch[fetched] = keyedRow{row.Key, row.Row}
-		fetched++
-		return fetched < size || flush()
+	f.Tx.PeekBatches(s.table, search, func(rows []mvcc.Found) bool {
+		s.used.prefetch(rows)
+		for i := 0; more && i < len(rows); i++ {
+			more, err = s.offerNext(rows[i].Key, rows[i].Row, f, yield)
+		}
+		return more
 	})
-	if more {
-		flush()
-	}
 	return more, err
 }
 
@@ -65,21 +53,21 @@ func (c *Compiler) noteUse(e *tree.Column) {
 }
 
 // prefetch brings the set's values of some rows into the processor's cache. The set may be nil.
-func (set *columnSet) prefetch(rows []keyedRow) {
+func (set *columnSet) prefetch(rows []mvcc.Found) {
 	if set == nil || len(rows) < 2 {
 		return
 	}
 	loaded := 0
 	for _, attr := range set.attrs {
 		for i := range rows {
-			if row := rows[i].row; attr < len(row) && row[attr] != nil {
+			if row := rows[i].Row; attr < len(row) && row[attr] != nil {
 				loaded++
 			}
 		}
 	}
 	for _, attr := range set.attrs {
 		for i := range rows {
-			if row := rows[i].row; attr < len(row) {
+			if row := rows[i].Row; attr < len(row) {
 				loaded += load(row[attr])
 			}
 		}

@@ -73,14 +73,20 @@ func (s *scan) each(f *Frame, yield func() (bool, error)) (more bool, err error)
 		return s.offerByInsertion(f, []mvcc.Search{whole}, yield)
 	}
 	for row := range f.Tx.All(s.table) {
-		if err := f.Alive(); err != nil {
-			return false, err
-		}
-		if more, err := s.offer(row.Key, row.Row, f, yield); err != nil || !more {
+		if more, err := s.offerNext(row.Key, row.Row, f, yield); !more {
 			return false, err
 		}
 	}
 	return true, nil
+}
+
+// offerNext is offer in a loop, which must end when the statement is cancelled. more is false with an error.
+func (s *scan) offerNext(key txlog.Key, row types.Row, f *Frame, yield func() (bool, error)) (more bool, err error) {
+	if err := f.Alive(); err != nil {
+		return false, err
+	}
+	more, err = s.offer(key, row, f, yield)
+	return more && err == nil, err
 }
 
 // offer yields the row if it meets the condition, and reports whether to go on.
@@ -123,7 +129,7 @@ func (s *unionScan) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	var found []keyedRow
 	for _, part := range s.parts {
 		if _, err := part.each(f, func() (bool, error) {
-			found = append(found, keyedRow{f.Keys[s.rel], f.Rows[s.rel]})
+			found = append(found, f.shown(s.rel))
 			return true, nil
 		}); err != nil {
 			return false, err
@@ -137,17 +143,9 @@ func (s *unionScan) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	return s.offerAll(f, found, yield)
 }
 
-type keyedRow struct {
-	key txlog.Key
-	row types.Row
-}
-
 func (s *scan) offerAll(f *Frame, rows []keyedRow, yield func() (bool, error)) (bool, error) {
 	for _, r := range rows {
-		if err := f.Alive(); err != nil {
-			return false, err
-		}
-		if more, err := s.offer(r.key, r.row, f, yield); err != nil || !more {
+		if more, err := s.offerNext(r.key, r.row, f, yield); !more {
 			return false, err
 		}
 	}

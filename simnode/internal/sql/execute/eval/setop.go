@@ -57,16 +57,18 @@ func (s *setSides) union(f *Frame, yield func(types.Row) (bool, error)) error {
 // compare counts the rows of the right side, then passes on those of the left one that
 // are among them (INTERSECT) or aren't (EXCEPT); without ALL each once.
 func (s *setSides) compare(f *Frame, want, all bool, yield func(types.Row) (bool, error)) error {
-	counts := map[string]int{}
+	var right keyTable
+	var counts []int // by the number in right
 	var key []byte
 	var held memory.Hold
 	defer f.release(&held)
 	if err := s.right.Rows(f.Run, f, func(row types.Row) (bool, error) {
 		key = appendRowKey(key[:0], s.types, row)
-		before := len(counts)
-		if counts[string(key)]++; len(counts) == before {
+		if number, isNew := right.add(key); !isNew {
+			counts[number]++
 			return true, nil
 		}
+		counts = appendDoubling(counts, 1)
 		return true, f.keepKey(&held, len(key))
 	}); err != nil {
 		return err
@@ -75,9 +77,10 @@ func (s *setSides) compare(f *Frame, want, all bool, yield func(types.Row) (bool
 	defer seen.release()
 	return s.left.Rows(f.Run, f, func(row types.Row) (bool, error) {
 		key = appendRowKey(key[:0], s.types, row)
-		found := counts[string(key)] > 0
+		number := right.find(key)
+		found := number >= 0 && counts[number] > 0
 		if all && found {
-			counts[string(key)]--
+			counts[number]--
 		}
 		if found != want {
 			return true, nil

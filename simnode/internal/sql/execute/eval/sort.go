@@ -92,7 +92,7 @@ func (r sortedRow) bytes() int64 {
 // seenKeys is the keys of the rows that have passed a step which lets each through once.
 type seenKeys struct {
 	run  *Run
-	keys map[string]bool
+	keys keyTable
 	held memory.Hold
 	// scratch is the last key, in whose memory the caller may build the next one.
 	scratch []byte
@@ -100,16 +100,17 @@ type seenKeys struct {
 
 // add reports whether a key is new. It is false with an error.
 func (s *seenKeys) add(key []byte) (fresh bool, err error) {
+	_, fresh, err = s.number(key)
+	return fresh, err
+}
+
+// number is add that also returns the key's number among the distinct ones.
+func (s *seenKeys) number(key []byte) (number int, fresh bool, err error) {
 	s.scratch = key
-	if s.keys[string(key)] {
-		return false, nil
+	if number, fresh = s.keys.add(key); fresh {
+		err = s.run.keepKey(&s.held, len(key))
 	}
-	if s.keys == nil {
-		s.keys = map[string]bool{}
-	}
-	s.keys[string(key)] = true
-	err = s.run.keepKey(&s.held, len(key))
-	return err == nil, err
+	return number, fresh && err == nil, err
 }
 
 func (s *seenKeys) release() { s.run.release(&s.held) }
@@ -138,7 +139,7 @@ func (q *Query) ordered(f *Frame, w *limits) error {
 
 // sorter is one execution of a sort. It sorts each run of rows that agree in the keys by which
 // the input is ordered already. With a limit it keeps no more than about twice the rows that
-// can come out.
+// can come out, and with DISTINCT one row for each key.
 type sorter struct {
 	*Query
 	f     *Frame
@@ -163,10 +164,16 @@ func (s *sorter) add(out types.Row) (bool, error) {
 		s.f.unusedOutput = out
 		return true, nil
 	}
-	if s.locks != nil || s.order.late != nil || s.f.positioned {
-		from := s.f.Save()
-		row.from = &from
+	if s.order.distinct != nil {
+		number, fresh, err := s.seen.number(s.appendKey(s.seen.scratch[:0], out))
+		if err != nil {
+			return false, err
+		}
+		if !fresh {
+			return true, s.keepEarlier(number, out)
+		}
 	}
+	row.from = s.sources()
 	s.rows = appendDoubling(s.rows, row)
 	if err := s.f.keep(&s.held, row.bytes()); err != nil {
 		return false, err
@@ -187,6 +194,26 @@ func (s *sorter) add(out types.Row) (bool, error) {
 	return true, nil
 }
 
+// sources saves what the frame shows, or returns nil if a sorted row won't need that.
+func (s *sorter) sources() *State {
+	if s.locks != nil || s.order.late != nil || s.f.positioned {
+		return new(s.f.Save())
+	}
+	return nil
+}
+
+// keepEarlier takes a further row with a key of DISTINCT, and keeps only the one that comes first in the sort.
+func (s *sorter) keepEarlier(number int, out types.Row) error {
+	position := number - (s.seen.keys.len() - len(s.rows)) // rows has one for each of the newest keys
+	if position < 0 || s.compare(sortedRow{out: out}, s.rows[position]) >= 0 {
+		s.f.unusedOutput = out
+		return nil
+	}
+	dropped := s.rows[position]
+	s.rows[position], s.f.unusedOutput = sortedRow{out, s.sources()}, dropped.out
+	return s.f.keep(&s.held, s.rows[position].bytes()-dropped.bytes())
+}
+
 func (s *sorter) compare(a, b sortedRow) int { return compareRows(s.order.sort, a.out, b.out, s.types) }
 
 // flush sorts the rows that are kept and passes them on.
@@ -195,29 +222,11 @@ func (s *sorter) flush() error {
 	s.rows, s.worst = s.rows[:0], nil
 	defer s.f.release(&s.held)
 	err := sortStable(s.f.Run, rows, s.compare)
-	if err == nil && s.order.distinct != nil {
-		rows, err = s.unseen(rows)
-	}
 	for i := 0; err == nil && s.more && i < len(rows); i++ {
 		tied := s.ties && i+1 < len(rows) && s.compare(rows[i], rows[i+1]) == 0
 		err = cmp.Or(s.put(rows[i], tied), s.f.Alive())
 	}
 	return err
-}
-
-func (s *sorter) unseen(rows []sortedRow) ([]sortedRow, error) {
-	out := rows[:0]
-	for _, row := range rows {
-		if err := s.f.Alive(); err != nil {
-			return nil, err
-		}
-		if fresh, err := s.seen.add(s.appendKey(s.seen.scratch[:0], row.out)); err != nil {
-			return nil, err
-		} else if fresh {
-			out = append(out, row)
-		}
-	}
-	return out, nil
 }
 
 // put locks a row's sources and passes it on. tied says that WITH TIES takes the next one too.

@@ -29,9 +29,9 @@ type Subquery struct {
 // keptRows is the result of a query that runs once.
 type keptRows struct {
 	rows    []types.Row
-	table   map[string]bool // of rows without NULLs
-	partial []types.Row     // those with NULLs
-	array   types.Datum     // of ARRAY(…)
+	table   *keyTable   // of rows without NULLs
+	partial []types.Row // those with NULLs
+	array   types.Datum // of ARRAY(…)
 	keys    keyBuffer
 }
 
@@ -247,7 +247,7 @@ func (s *Subquery) compare(f *Frame) (types.Datum, error) {
 	undecided := k.rows // those whose comparison may be NULL; none can be true
 	if !hasNull {
 		key, _, err := k.keys.hash(f, s.sides[0], s.types)
-		if err != nil || k.table[string(key)] {
+		if err != nil || k.table.has(key) {
 			return true, err
 		}
 		undecided = k.partial
@@ -291,7 +291,7 @@ func (s *Subquery) hashed(f *Frame) (*keptRows, error) {
 	if err != nil || k.table != nil {
 		return k, err
 	}
-	k.table = make(map[string]bool, len(k.rows))
+	k.table = new(keyTable)
 	for _, row := range k.rows {
 		if err := f.Alive(); err != nil {
 			return nil, err
@@ -302,7 +302,7 @@ func (s *Subquery) hashed(f *Frame) (*keptRows, error) {
 			return nil, err
 		}
 		if ok {
-			k.table[string(key)] = true
+			k.table.add(key)
 		} else {
 			k.partial = append(k.partial, row)
 		}

@@ -253,7 +253,7 @@ func (s *windowStage) partitions() ([][]*windowRow, error) {
 	}
 	var parts [][]*windowRow
 	var key []byte
-	places := map[string]int{}
+	var places keyTable
 	for _, r := range s.run {
 		if err := s.f.Alive(); err != nil {
 			return nil, err
@@ -262,10 +262,9 @@ func (s *windowStage) partitions() ([][]*windowRow, error) {
 		for i, k := range w.partition {
 			key = appendKey(key, k.of, r.values[i])
 		}
-		at, ok := places[string(key)]
-		if !ok {
-			at = len(parts)
-			places[string(key)], parts = at, append(parts, nil)
+		at, isNew := places.add(key)
+		if isNew {
+			parts = appendDoubling(parts, nil)
 		}
 		parts[at] = append(parts[at], r)
 	}
