@@ -36,6 +36,8 @@ const (
 
 // form is what one kind of token looks like.
 type form struct {
+	// needs has characters of which the token has at least one before its first space. It may be empty.
+	needs string
 	*regexp.Regexp
 	make func(text string) []token
 	// inside says that the token may end inside a word.
@@ -53,18 +55,18 @@ var forms = sync.OnceValue(func() []form {
 		return func(text string) []token { return []token{{text, kind, r}} }
 	}
 	return []form{
-		{compile(`<!--(?s:.*?)-->|</?[A-Za-z][A-Za-z0-9:_-]*(?:[\s/][^<>]*)?>|<[!?][^<>]*>`), as("tag", tag), true},
-		{compile(`&(?:#[0-9]+|#[xX][0-9a-fA-F]+|[A-Za-z][A-Za-z0-9]*);`), as("entity", markup), true},
-		{compile(`[A-Za-z]+://`), as("protocol", markup), true},
-		{compile(`[A-Za-z0-9][A-Za-z0-9._-]*@` + hostForm), as("email", ordinary), false},
-		{compile(hostForm + `(?::[0-9]+)?(?:/[!-;=?-~]*)?`), address, false},
-		{compile(`[0-9]+(?:\.[0-9]+){2,}`), as("version", numeral), false},
-		{compile(`[+-]?[0-9]+(?:\.[0-9]+)?[eE][+-]?[0-9]+`), as("sfloat", numeral), true},
-		{compile(`(?:~|\.{1,2})?/` + fileForm + `(?:[./]` + fileForm + `)*|` + fileForm + `(?:[./]` + fileForm + `)+`), file, false},
-		{compile(`[+-][0-9]+(?:\.[0-9]+)?`), number, true},
-		{compile(`[0-9]+(?:\.[0-9]+)?`), number, false},
-		{compile(wordForm + `(?:-\p{N}*` + wordForm + `)+`), hyphenated, false},
-		{compile(`[\p{L}\p{M}\p{N}]+`), func(text string) []token {
+		{"<", compile(`<!--(?s:.*?)-->|</?[A-Za-z][A-Za-z0-9:_-]*(?:[\s/][^<>]*)?>|<[!?][^<>]*>`), as("tag", tag), true},
+		{"&", compile(`&(?:#[0-9]+|#[xX][0-9a-fA-F]+|[A-Za-z][A-Za-z0-9]*);`), as("entity", markup), true},
+		{":", compile(`[A-Za-z]+://`), as("protocol", markup), true},
+		{"@", compile(`[A-Za-z0-9][A-Za-z0-9._-]*@` + hostForm), as("email", ordinary), false},
+		{".", compile(hostForm + `(?::[0-9]+)?(?:/[!-;=?-~]*)?`), address, false},
+		{".", compile(`[0-9]+(?:\.[0-9]+){2,}`), as("version", numeral), false},
+		{"eE", compile(`[+-]?[0-9]+(?:\.[0-9]+)?[eE][+-]?[0-9]+`), as("sfloat", numeral), true},
+		{"./", compile(`(?:~|\.{1,2})?/` + fileForm + `(?:[./]` + fileForm + `)*|` + fileForm + `(?:[./]` + fileForm + `)+`), file, false},
+		{"+-", compile(`[+-][0-9]+(?:\.[0-9]+)?`), number, true},
+		{"0123456789", compile(`[0-9]+(?:\.[0-9]+)?`), number, false},
+		{"-", compile(wordForm + `(?:-\p{N}*` + wordForm + `)+`), hyphenated, false},
+		{"", compile(`[\p{L}\p{M}\p{N}]+`), func(text string) []token {
 			return []token{{text, byLetters(text, "asciiword", "word", "numword"), ordinary}}
 		}, false},
 	}
@@ -129,13 +131,21 @@ func Tokens(text string) iter.Seq2[string, string] {
 	}
 }
 
+// shortWord is how many bytes cut searches for the next space.
+const shortWord = 64
+
 // cut gives all tokens of a text, what stands between words too.
 func cut(text string) []token {
 	var out []token
 	all := text
 	for text != "" {
 		size := 0
+		word, _, isShort := strings.Cut(text[:min(len(text), shortWord)], " ")
+		isShort = isShort || len(word) == len(text)
 		for _, f := range forms() {
+			if isShort && f.needs != "" && !strings.ContainsAny(word, f.needs) {
+				continue // which takes far less time than the pattern
+			}
 			if at := f.FindStringIndex(text); at != nil && (f.inside || ends(text, at[1])) {
 				size = at[1]
 				out = append(out, f.make(text[:size])...)
