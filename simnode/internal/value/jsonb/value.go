@@ -204,15 +204,13 @@ func AppendQuoted(buf []byte, s string) []byte {
 	buf = append(buf, '"')
 	for i := range len(s) {
 		c := s[i]
-		if at := strings.IndexByte("\b\f\n\r\t\"\\", c); at >= 0 {
+		if c >= ' ' && c != '"' && c != '\\' {
+			buf = append(buf, c)
+		} else if at := strings.IndexByte("\b\f\n\r\t\"\\", c); at >= 0 {
 			buf = append(buf, '\\', `bfnrt"\`[at])
-			continue
-		}
-		if c < ' ' {
+		} else {
 			buf = append(buf, '\\', 'u', '0', '0', hex[c>>4], hex[c&15])
-			continue
 		}
-		buf = append(buf, c)
 	}
 	return append(buf, '"')
 }

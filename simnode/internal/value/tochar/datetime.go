@@ -2,8 +2,10 @@ package tochar
 
 import (
 	"fmt"
+	"hash/crc32"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
@@ -17,7 +19,31 @@ var dateNames = sync.OnceValue(func() []string {
 		TZH TZM TZ US WW W Y,YYY YYYY YYY YY Y`)
 })
 
-func dateItems(template string) []item { return divide(template, dateNames(), true) }
+// dateItems takes a template apart. The result must not be changed.
+func dateItems(template string) []item {
+	if len(template) > maxKeptTemplateBytes {
+		return divide(template, dateNames(), true)
+	}
+	slot := &keptTemplates[crc32.ChecksumIEEE([]byte(template))%uint32(len(keptTemplates))]
+	kept := slot.Load()
+	if kept == nil || kept.text != template {
+		text := strings.Clone(template)
+		kept = &keptTemplate{text, divide(text, dateNames(), true)}
+		slot.Store(kept)
+	}
+	return kept.items
+}
+
+// keptTemplates has recent templates by their checksums, because a query formats each of its rows with the
+// same few. PostgreSQL keeps 20.
+var keptTemplates [64]atomic.Pointer[keptTemplate]
+
+const maxKeptTemplateBytes = 128
+
+type keptTemplate struct {
+	text  string
+	items []item
+}
 
 // Moment is what a calendar and a clock show, or the parts of an interval.
 type Moment struct {
