@@ -40,7 +40,7 @@ func Normalize(d *apd.Decimal) (*apd.Decimal, error) {
 		if int64(d.Exponent)+d.NumDigits() > MaxWeight {
 			return nil, overflow()
 		}
-		d.Coeff.Mul(&d.Coeff, powerOfTen(d.Exponent))
+		d.Coeff.Mul(&d.Coeff, PowerOfTen(d.Exponent))
 		d.Exponent = 0
 	}
 	if d.Exponent < -MaxScale {
@@ -60,8 +60,8 @@ var smallPowers = func() (powers [19]apd.BigInt) {
 	return powers
 }()
 
-// powerOfTen returns a number that must not be changed.
-func powerOfTen(n int32) *apd.BigInt {
+// PowerOfTen returns 10ⁿ, which must not be changed.
+func PowerOfTen(n int32) *apd.BigInt {
 	if n >= 0 && int(n) < len(smallPowers) {
 		return &smallPowers[n]
 	}
@@ -91,10 +91,10 @@ func rescale(d *apd.Decimal, scale int32, round bool) *apd.Decimal {
 	r := &apd.Decimal{Negative: d.Negative, Exponent: -scale}
 	switch {
 	case drop < 0:
-		r.Coeff.Mul(&d.Coeff, powerOfTen(-drop))
+		r.Coeff.Mul(&d.Coeff, PowerOfTen(-drop))
 	case int64(drop) > d.NumDigits():
 	default:
-		p := powerOfTen(drop)
+		p := PowerOfTen(drop)
 		var rest apd.BigInt
 		r.Coeff.QuoRem(&d.Coeff, p, &rest)
 		if round && rest.Mul(&rest, apd.NewBigInt(2)).Cmp(p) >= 0 {
@@ -105,7 +105,7 @@ func rescale(d *apd.Decimal, scale int32, round bool) *apd.Decimal {
 		r.Negative = false
 	}
 	if scale < 0 {
-		r.Coeff.Mul(&r.Coeff, powerOfTen(-scale))
+		r.Coeff.Mul(&r.Coeff, PowerOfTen(-scale))
 		r.Exponent = 0
 	}
 	return r

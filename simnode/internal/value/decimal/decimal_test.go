@@ -14,7 +14,7 @@ func TestCompareAgreesWithTheLibrary(t *testing.T) {
 	number := rapid.Custom(func(t *rapid.T) *apd.Decimal {
 		d := &apd.Decimal{Negative: rapid.Bool().Draw(t, "negative"), Exponent: rapid.Int32Range(-22, 2).Draw(t, "exponent")}
 		d.Coeff.SetUint64(rapid.OneOf(rapid.Uint64(), rapid.SampledFrom([]uint64{0, 1, 10, 1e19, math.MaxUint64})).Draw(t, "digits"))
-		d.Coeff.Mul(&d.Coeff, powerOfTen(rapid.Int32Range(0, 2).Draw(t, "zeros")))
+		d.Coeff.Mul(&d.Coeff, PowerOfTen(rapid.Int32Range(0, 2).Draw(t, "zeros")))
 		return d
 	})
 	rapid.Check(t, func(t *rapid.T) {

@@ -54,6 +54,9 @@ func TruncDecimal(d *apd.Decimal, scale int32) *apd.Decimal { return decimal.Tru
 // the scale does not count.
 func CompareNumeric(a, b *apd.Decimal) int { return decimal.Compare(a, b) }
 
+// PowerOfTen returns 10ⁿ, which must not be changed.
+func PowerOfTen(n int32) *apd.BigInt { return decimal.PowerOfTen(n) }
+
 func appendNumeric(buf []byte, d *apd.Decimal) []byte { return decimal.AppendText(buf, d) }
 
 // parseNumeric reads numeric_in's syntax.

@@ -2,7 +2,6 @@ package eval
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
@@ -66,12 +65,12 @@ type accumulator struct {
 
 // deferredArgs are the arguments that an aggregate gets only when they are complete and sorted.
 type deferredArgs struct {
-	list []keptArgs
-	seen keyTable // seen has the keys of list, for DISTINCT
-	key  []byte
+	// values has each row's arguments, followed by its sort keys.
+	values []types.Datum
+	rows   int
+	key    []byte
+	seen   keyTable // seen has the keys of the rows, for DISTINCT.
 }
-
-type keptArgs struct{ args, sort []types.Datum }
 
 func (a *aggregate) begin(f *Frame, values []types.Datum, held *memory.Hold) (accumulator, error) {
 	var direct []types.Datum
@@ -117,25 +116,33 @@ func (a *accumulator) add(f *Frame) error {
 	if a.kept == nil {
 		return a.feed(f, args)
 	}
+	return a.postpone(f, args)
+}
+
+// postpone keeps the current row's arguments for result.
+func (a *accumulator) postpone(f *Frame, args []types.Datum) error {
+	kept := a.kept
 	var bytes int64
 	if a.distinct {
-		key := appendRowKey(a.kept.key[:0], a.types, args)
-		a.kept.key = key
-		if _, isNew := a.kept.seen.add(key); !isNew {
+		kept.key = appendRowKey(kept.key[:0], a.types, args)
+		if _, isNew := kept.seen.add(kept.key); !isNew {
 			return nil
 		}
-		bytes = memory.EntryBytes + int64(len(key))
+		bytes = memory.EntryBytes + int64(len(kept.key))
 	}
-	k := keptArgs{args: slices.Clone(args)}
+	start := len(kept.values)
+	for _, d := range args {
+		kept.values = appendDoubling(kept.values, d)
+	}
 	for _, s := range a.sort {
 		d, err := s.Eval(f)
 		if err != nil {
 			return err
 		}
-		k.sort = append(k.sort, d)
+		kept.values = appendDoubling(kept.values, d)
 	}
-	a.kept.list = appendDoubling(a.kept.list, k)
-	return f.keep(a.held, bytes+2*listed(args)+memory.Row(k.sort))
+	kept.rows++
+	return f.keep(a.held, bytes+2*listed(args)+memory.Row(kept.values[start+len(args):]))
 }
 
 // feed gives a row's arguments to the function.
@@ -151,27 +158,34 @@ func (a *accumulator) result(f *Frame) (types.Datum, error) {
 	if a.kept == nil {
 		return a.Result()
 	}
-	err := sortStable(f.Run, a.kept.list, func(x, y keptArgs) int {
-		for i, s := range a.sort {
-			if n := compare(x.sort[i], y.sort[i], s.of, s.desc, s.nullsFirst); n != 0 {
-				return n
-			}
-		}
-		for i := range x.args { // DISTINCT sorts, too
-			if n := compare(x.args[i], y.args[i], a.types[i], false, false); n != 0 && a.distinct {
-				return n
-			}
-		}
-		return 0
-	})
-	if err != nil {
+	values, width := a.kept.values, len(a.args)+len(a.sort)
+	starts := make([]int, a.kept.rows)
+	for i := range starts {
+		starts[i] = i * width
+	}
+	a.kept.values, a.kept.rows = nil, 0
+	if err := sortStable(f.Run, starts, func(x, y int) int { return a.compare(values[x:], values[y:]) }); err != nil {
 		return nil, err
 	}
-	for _, k := range a.kept.list {
-		if err := cmp.Or(a.feed(f, k.args), f.Alive()); err != nil {
+	for _, start := range starts {
+		if err := cmp.Or(a.feed(f, values[start:][:len(a.args):len(a.args)]), f.Alive()); err != nil {
 			return nil, err
 		}
 	}
-	a.kept.list = nil
 	return a.Result()
+}
+
+// compare orders two rows of deferredArgs.values.
+func (a *aggregate) compare(x, y []types.Datum) int {
+	for i, s := range a.sort {
+		if n := compare(x[len(a.args)+i], y[len(a.args)+i], s.of, s.desc, s.nullsFirst); n != 0 {
+			return n
+		}
+	}
+	for i := 0; a.distinct && i < len(a.args); i++ { // DISTINCT sorts, too
+		if n := compare(x[i], y[i], a.types[i], false, false); n != 0 {
+			return n
+		}
+	}
+	return 0
 }

@@ -24,6 +24,8 @@ type Compiler struct {
 	subqueries map[*tree.Subquery]*Subquery
 	// used has the columns that each open query reads, the innermost query last.
 	used []usedColumns
+	// inConstant is set while the parts of a computedConstant are compiled.
+	inConstant bool
 }
 
 // Fail records an error.
@@ -54,9 +56,11 @@ func (c *Compiler) Expr(e tree.Expr) Eval {
 		c.noteUse(e)
 		return column(e)
 	case *tree.Call:
-		return c.call(e)
+		return c.keptIfConstant(e, func() Eval { return c.call(e) })
 	case *tree.Cast:
 		return c.cast(e)
+	case *tree.Array:
+		return c.keptIfConstant(e, func() Eval { return c.array(e) })
 	case *tree.Held:
 		n := e.Slot
 		return func(f *Frame) (types.Datum, error) { return f.Slots[n], nil }
@@ -217,6 +221,11 @@ func (c *Compiler) cast(e *tree.Cast) Eval {
 			return constant(d)
 		}
 	}
+	return c.keptIfConstant(e, func() Eval { return c.conversion(e) })
+}
+
+// conversion is a cast that converts each value when it comes.
+func (c *Compiler) conversion(e *tree.Cast) Eval {
 	arg, convert := c.Expr(e.Arg), converter(e)
 	return func(f *Frame) (types.Datum, error) {
 		d, err := arg(f)

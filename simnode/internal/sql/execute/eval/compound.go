@@ -13,8 +13,6 @@ func (c *Compiler) compound(e tree.Expr) Eval {
 	switch e := e.(type) {
 	case *tree.AnyAll:
 		return c.inArray(e)
-	case *tree.Array:
-		return c.array(e)
 	case *tree.Row:
 		items, fields := c.Exprs(e.Items), e.Fields
 		return func(f *Frame) (types.Datum, error) {

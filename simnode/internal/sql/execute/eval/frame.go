@@ -34,7 +34,9 @@ type Run struct {
 	// lookups and lists have the hash tables that are built once for a statement.
 	lookups map[*lookup]*lookupTable
 	lists   map[*list]*keySet
-	seen    int // rows that loops have handled
+	// constants has the value of each computedConstant that a row has reached.
+	constants map[*computedConstant]types.Datum
+	seen      int // rows that loops have handled
 	// catalogs has system catalogs as they were when a cursor was opened, or when the run first read them.
 	catalogs map[*catalog.Table]*pgcatalog.Contents
 	// searches has what the run has found in the other catalogs.
@@ -109,7 +111,7 @@ type Frame struct {
 	positioned bool
 	ctes       map[*tree.CTE]*cteRows
 	limits     limits
-	// unusedOutput is a row of targets that a sort or DISTINCT has dropped. The next one takes its place.
+	// unusedOutput is a row of targets that a sort, DISTINCT or OFFSET has dropped. The next one takes its place.
 	unusedOutput types.Row
 	// fewRows and fewKeys back Rows and Keys in a query of up to two relations.
 	fewRows [2]types.Row

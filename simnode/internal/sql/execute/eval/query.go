@@ -126,9 +126,12 @@ func (q *Query) rowsIn(f *Frame, yield func(types.Row) (bool, error)) error {
 	}
 	if q.plain() {
 		_, err := q.source.each(f, func() (bool, error) {
-			row, err := EvalRow(q.targets, f)
+			row, err := q.output(f)
 			if err != nil {
 				return false, err
+			}
+			if w.skip > 0 {
+				f.unusedOutput = row
 			}
 			return w.put(row[:q.visible:q.visible])
 		})
@@ -143,13 +146,18 @@ func (q *Query) plain() bool {
 	return q.locks == nil && q.group == nil && q.having == nil && q.windows == nil && q.sets == nil
 }
 
+// output computes the targets for what the frame shows.
+func (q *Query) output(f *Frame) (types.Row, error) {
+	row := f.unusedOutput
+	f.unusedOutput = nil
+	return evalInto(row, q.targets, f)
+}
+
 // outputs calls emit with the targets of every row that there is before DISTINCT, ORDER
 // BY and LIMIT.
 func (q *Query) outputs(f *Frame, emit func(types.Row) (bool, error)) error {
 	output := func() (bool, error) {
-		row := f.unusedOutput
-		f.unusedOutput = nil
-		row, err := evalInto(row, q.targets, f)
+		row, err := q.output(f)
 		if err != nil {
 			return false, err
 		}

@@ -28,12 +28,13 @@ func plus(a, b *apd.Decimal) *apd.Decimal {
 // setSum sets z to the sum of two finite numbers. z may be one of them.
 func setSum(z, a, b *apd.Decimal) {
 	scale := max(types.Scale(a), types.Scale(b))
-	x, y := types.RoundDecimal(a, scale), types.RoundDecimal(b, scale)
-	negative := x.Negative
-	if x.Negative == y.Negative {
-		z.Coeff.Add(&x.Coeff, &y.Coeff)
+	var scaledA, scaledB apd.BigInt
+	x, y := coefficient(&scaledA, a, scale), coefficient(&scaledB, b, scale)
+	negative := a.Negative
+	if a.Negative == b.Negative {
+		z.Coeff.Add(x, y)
 	} else {
-		z.Coeff.Sub(&x.Coeff, &y.Coeff)
+		z.Coeff.Sub(x, y)
 	}
 	sign := z.Coeff.Sign()
 	if sign < 0 {
@@ -41,6 +42,14 @@ func setSum(z, a, b *apd.Decimal) {
 		negative = !negative
 	}
 	z.Exponent, z.Negative = -scale, negative && sign != 0
+}
+
+// coefficient returns the digits of a finite number at a scale that is at least its own. They may be in room.
+func coefficient(room *apd.BigInt, d *apd.Decimal, scale int32) *apd.BigInt {
+	if zeros := scale + d.Exponent; zeros > 0 {
+		return room.Mul(&d.Coeff, types.PowerOfTen(zeros))
+	}
+	return &d.Coeff
 }
 
 // times is a·b, with the scales of both added; NormalizeDecimal rounds it to

@@ -97,16 +97,15 @@ func quotient(a, b *apd.Decimal, scale int32) *apd.Decimal {
 	var numerator, denominator apd.BigInt
 	numerator.Set(&a.Coeff)
 	denominator.Set(&b.Coeff)
-	ten := apd.NewBigInt(10)
 	if shift >= 0 {
-		numerator.Mul(&numerator, new(apd.BigInt).Exp(ten, apd.NewBigInt(shift), nil))
+		numerator.Mul(&numerator, types.PowerOfTen(int32(shift)))
 	} else {
-		denominator.Mul(&denominator, new(apd.BigInt).Exp(ten, apd.NewBigInt(-shift), nil))
+		denominator.Mul(&denominator, types.PowerOfTen(int32(-shift)))
 	}
 	z := &apd.Decimal{Exponent: -scale, Negative: a.Negative != b.Negative}
 	var rest apd.BigInt
 	z.Coeff.QuoRem(&numerator, &denominator, &rest)
-	if rest.Mul(&rest, apd.NewBigInt(2)).Cmp(&denominator) >= 0 {
+	if rest.Add(&rest, &rest).Cmp(&denominator) >= 0 {
 		z.Coeff.Add(&z.Coeff, apd.NewBigInt(1))
 	}
 	return z
@@ -132,7 +131,8 @@ func leading(d *apd.Decimal) (weight int32, digit int64) {
 	if d.Coeff.Sign() == 0 {
 		return 0, 0
 	}
-	digits := d.Coeff.String()
+	var buf [40]byte
+	digits := d.Coeff.Append(buf[:0], 10)
 	top := int32(len(digits)) - 1 + d.Exponent // power of ten of the first digit
 	weight = top / 4
 	if top < 0 {
