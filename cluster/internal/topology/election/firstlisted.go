@@ -69,3 +69,11 @@ func (e *Election) leaveAppointed(writer, rival *Server, now time.Time) (why str
 func (e *Election) movesToFirstListed() bool {
 	return e.RequiresFirstListed && e.mesh.term() == appointedTerm
 }
+
+// nominatesEarly reports whether the instance nominates a candidate before the appointed writer has released the writes.
+// The instance that has begun the handover must, or an instance with another order could nominate its own choice first.
+// An instance that lists the appointed writer before the candidate is such another one, and waits.
+func (e *Election) nominatesEarly(candidate *Server) bool {
+	last := e.mesh.lastWriter()
+	return e.movesToFirstListed() && (last == nil || candidate.isListedBefore(last))
+}

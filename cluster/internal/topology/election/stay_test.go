@@ -228,6 +228,28 @@ func TestFirstElectionOfTheFirstListedServerWaitsForThePresentWriter(t *testing.
 	}
 }
 
+// The first instance is anywriter mesh install, which lists c first. The second is a program that lists a first. It
+// notices the table only when a is stepping down, and is then quicker than the command.
+func TestFirstElectionPassesThroughNoThirdServer(t *testing.T) {
+	for seed := range uint64(20) {
+		s := newSeededScript(t, setup{requiresFirstListed: true}, seed+1)
+		s.restart(0, []int{2, 1, 0})
+		s.run(time.Second)
+		command, program := s.instances[0], s.instances[1]
+		resumeProgram := raise(&program.paused)
+		for _, server := range s.servers {
+			server.access = meshrecord.Writable
+		}
+		require.True(t, s.runUntil(failoverTime, func() bool { return s.a.record.State == meshrecord.SteppingDown }))
+		resumeCommand := raise(&command.paused)
+		resumeProgram()
+		s.run(meshrecord.Validity / 2)
+		resumeCommand()
+		s.writesGoTo(s.c, 2*failoverTime)
+		require.Empty(t, s.b.commits)
+	}
+}
+
 // The first server is writable again with a backlog, and new instances see b only just before its crash.
 func TestWithoutTheTableANewInstanceAwaitsAFormerWriterThatCrashes(t *testing.T) {
 	s := newScript(t, setup{})
