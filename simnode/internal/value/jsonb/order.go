@@ -121,6 +121,8 @@ func contains(v, o *Value) bool {
 			}
 		}
 		return true
+	case String:
+		return v.Str == o.Str
 	}
 	return compare(v, o) == 0
 }

@@ -1,7 +1,9 @@
 package core
 
 import (
+	"cmp"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
@@ -55,10 +57,19 @@ func addComparison(r *Registry) {
 
 func (r *Registry) comparison(left, right types.OID, compare func(c *Context, a, b types.Datum) int) {
 	for _, op := range comparisons {
+		results := [3]types.Datum{op.ok(-1), op.ok(0), op.ok(1)}
+		order := compare
+		if isEquality := results[0] == results[2]; isEquality && left == types.Text && right == types.Text {
+			order = compareBytes // only equal bytes are equal in the database's collation
+		}
 		r.operator(op.name, left, right, types.Bool, func(c *Context, a, b types.Datum) (types.Datum, error) {
-			return op.ok(compare(c, a, b)), nil
+			return results[1+cmp.Compare(order(c, a, b), 0)], nil
 		})
 	}
+}
+
+func compareBytes(_ *Context, a, b types.Datum) int {
+	return strings.Compare(a.(string), b.(string))
 }
 
 func compareInts(a, b int64) int {

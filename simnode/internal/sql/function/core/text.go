@@ -2,7 +2,6 @@ package core
 
 import (
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
@@ -28,7 +27,7 @@ func addText(r *Registry) {
 	}{{"~~", false, false}, {"!~~", false, true}, {"~~*", true, false}, {"!~~*", true, true}} {
 		match := func(c *Context, a, b string) (types.Datum, error) {
 			if like.fold {
-				a, b = lower(a), lower(b)
+				a, b = strings.ToLower(a), strings.ToLower(b)
 			}
 			ok, err := matchLike(c, a, b)
 			if err != nil {
@@ -169,10 +168,6 @@ func substringText(s string, start int64, count *int64) (types.Datum, error) {
 	return s[from:to], nil
 }
 
-func lower(s string) string { return strings.Map(unicode.ToLower, s) }
-
-func upper(s string) string { return strings.Map(unicode.ToUpper, s) }
-
 // edge gives the byte offset behind n characters for left, counting from the
 // right for a negative n.
 func edge(s string, n int) int {
@@ -184,14 +179,14 @@ func edge(s string, n int) int {
 
 // inASCII gives the code of a function for the collation "C", in which only ASCII has letters.
 func inASCII(source string, usual Code) Code {
-	if change := map[string]func(string) string{"lower": lower, "upper": upper, "initcap": initcap}[source]; change != nil {
+	if change := map[string]func(string) string{"lower": strings.ToLower, "upper": strings.ToUpper, "initcap": initcap}[source]; change != nil {
 		return Unary(func(s string) string { return changeASCII(s, change) })
 	}
 	if source != "texticlike" && source != "texticnlike" {
 		return usual
 	}
 	return Code{Two: func(c *Context, a, b types.Datum) (types.Datum, error) {
-		ok, err := matchLike(c, changeASCII(a.(string), lower), changeASCII(b.(string), lower))
+		ok, err := matchLike(c, changeASCII(a.(string), strings.ToLower), changeASCII(b.(string), strings.ToLower))
 		return ok == (source == "texticlike"), err
 	}}
 }

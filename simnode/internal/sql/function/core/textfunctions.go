@@ -49,8 +49,8 @@ func addTextMeasures(r *Registry) {
 		first, _ := utf8.DecodeRuneInString(s)
 		return int(first)
 	})
-	r.textToText("lower", lower)
-	r.textToText("upper", upper)
+	r.textToText("lower", strings.ToLower)
+	r.textToText("upper", strings.ToUpper)
 	r.textToText("initcap", initcap)
 	r.textToText("reverse", func(s string) string {
 		out := []rune(s)
