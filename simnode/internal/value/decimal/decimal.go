@@ -1,7 +1,9 @@
 package decimal
 
 import (
+	"cmp"
 	"math"
+	"math/bits"
 	"strconv"
 	"strings"
 
@@ -38,13 +40,13 @@ func Normalize(d *apd.Decimal) (*apd.Decimal, error) {
 		if int64(d.Exponent)+d.NumDigits() > MaxWeight {
 			return nil, overflow()
 		}
-		d.Coeff.Mul(&d.Coeff, powerOfTen(d.Exponent))
+		d.Coeff.Mul(&d.Coeff, PowerOfTen(d.Exponent))
 		d.Exponent = 0
 	}
 	if d.Exponent < -MaxScale {
 		d = Round(d, MaxScale)
 	}
-	if d.NumDigits()+int64(d.Exponent) > MaxWeight {
+	if !d.Coeff.IsUint64() && d.NumDigits()+int64(d.Exponent) > MaxWeight {
 		return nil, overflow()
 	}
 	return d, nil
@@ -58,8 +60,8 @@ var smallPowers = func() (powers [19]apd.BigInt) {
 	return powers
 }()
 
-// powerOfTen returns a number that must not be changed.
-func powerOfTen(n int32) *apd.BigInt {
+// PowerOfTen returns 10ⁿ, which must not be changed.
+func PowerOfTen(n int32) *apd.BigInt {
 	if n >= 0 && int(n) < len(smallPowers) {
 		return &smallPowers[n]
 	}
@@ -89,10 +91,10 @@ func rescale(d *apd.Decimal, scale int32, round bool) *apd.Decimal {
 	r := &apd.Decimal{Negative: d.Negative, Exponent: -scale}
 	switch {
 	case drop < 0:
-		r.Coeff.Mul(&d.Coeff, powerOfTen(-drop))
+		r.Coeff.Mul(&d.Coeff, PowerOfTen(-drop))
 	case int64(drop) > d.NumDigits():
 	default:
-		p := powerOfTen(drop)
+		p := PowerOfTen(drop)
 		var rest apd.BigInt
 		r.Coeff.QuoRem(&d.Coeff, p, &rest)
 		if round && rest.Mul(&rest, apd.NewBigInt(2)).Cmp(p) >= 0 {
@@ -103,7 +105,7 @@ func rescale(d *apd.Decimal, scale int32, round bool) *apd.Decimal {
 		r.Negative = false
 	}
 	if scale < 0 {
-		r.Coeff.Mul(&r.Coeff, powerOfTen(-scale))
+		r.Coeff.Mul(&r.Coeff, PowerOfTen(-scale))
 		r.Exponent = 0
 	}
 	return r
@@ -116,7 +118,25 @@ func Compare(a, b *apd.Decimal) int {
 	if ra != rb || ra != 0 {
 		return ra - rb
 	}
-	return a.Cmp(b)
+	sign := a.Sign()
+	if other := b.Sign(); sign != other {
+		return cmp.Compare(sign, other)
+	}
+	return sign * compareMagnitudes(a, b)
+}
+
+// compareMagnitudes compares the absolute values of two finite numbers with the same sign. apd's own comparison
+// counts the digits of both first, which takes most of a scan's time.
+func compareMagnitudes(a, b *apd.Decimal) int {
+	if a.Exponent < b.Exponent {
+		return -compareMagnitudes(b, a)
+	}
+	shift := a.Exponent - b.Exponent
+	if int(shift) < len(smallPowers) && a.Coeff.IsUint64() && b.Coeff.IsUint64() {
+		high, low := bits.Mul64(a.Coeff.Uint64(), smallPowers[shift].Uint64())
+		return cmp.Or(cmp.Compare(high, 0), cmp.Compare(low, b.Coeff.Uint64()))
+	}
+	return a.Sign() * a.Cmp(b)
 }
 
 func rank(d *apd.Decimal) int {

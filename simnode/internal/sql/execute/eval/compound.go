@@ -13,8 +13,6 @@ func (c *Compiler) compound(e tree.Expr) Eval {
 	switch e := e.(type) {
 	case *tree.AnyAll:
 		return c.inArray(e)
-	case *tree.Array:
-		return c.array(e)
 	case *tree.Row:
 		items, fields := c.Exprs(e.Items), e.Fields
 		return func(f *Frame) (types.Datum, error) {
@@ -80,7 +78,7 @@ func (c *Compiler) anyAll(e *tree.AnyAll) Eval {
 			}
 			if d == nil {
 				unknown = true
-			} else if d != all {
+			} else if !is(d, all) {
 				return !all, nil
 			}
 		}
