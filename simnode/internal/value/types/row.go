@@ -1,10 +1,12 @@
 package types
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
+	"reflect"
 	"time"
 	"unsafe"
 
@@ -57,7 +59,10 @@ func AppendRow(buf []byte, row Row, oids []OID) []byte {
 // CheckRow tells whether a row will come back from its row form. Functions make values that
 // clients can't send, and what reads a row refuses those; in the log it would be too late.
 // A row above MaxRowBytes is 54000.
-func CheckRow(row Row, oids []OID) error {
+func CheckRow(row Row, oids []OID) error { return CheckChangedRow(row, nil, oids) }
+
+// CheckChangedRow is CheckRow for a row that replaces old, which has passed the check. old may be nil.
+func CheckChangedRow(row, old Row, oids []OID) error {
 	size := 0
 	for i, d := range row {
 		switch v := d.(type) {
@@ -83,6 +88,9 @@ func CheckRow(row Row, oids []OID) error {
 		if size += len(encoded); size > MaxRowBytes {
 			break
 		}
+		if old != nil && Identical(d, old[i]) {
+			continue
+		}
 		if _, err := DecodeRow(encoded, oids[i:i+1]); err != nil {
 			return err
 		}
@@ -91,6 +99,16 @@ func CheckRow(row Row, oids []OID) error {
 		return sqlerr.New("54000", "row is too big: size %d, maximum size %d", size, MaxRowBytes)
 	}
 	return nil
+}
+
+// Identical reports whether b is a copy of the datum a, as is a column that an UPDATE doesn't set. Datums that are
+// merely equal may not be identical.
+func Identical(a, b Datum) bool {
+	switch a.(type) {
+	case nil, bool, int16, int32, int64, uint32, string, time.Time, Timestamp, Date, [16]byte:
+		return a == b
+	}
+	return reflect.TypeOf(a).Kind() == reflect.Pointer && a == b
 }
 
 func isText(oid OID) bool {
@@ -197,19 +215,70 @@ func DecodeLeading(row Row, b []byte, width int, oids []OID, wanted []bool) erro
 	return nil
 }
 
+// SameColumns reports whether two encoded rows of the same types have the same bytes in the wanted columns. It
+// decodes no value, and so is also false if a row is damaged or has a value whose size only decoding tells.
+func SameColumns(a, b []byte, oids []OID, wanted []bool) bool {
+	size := (len(oids) + 7) / 8
+	if len(a) < size || len(b) < size {
+		return false
+	}
+	nullsA, nullsB, a, b := a[:size], b[:size], a[size:], b[size:]
+	for i, oid := range oids {
+		sizeA, okA := columnSize(nullsA, i, a, oid)
+		sizeB, okB := columnSize(nullsB, i, b, oid)
+		if !okA || !okB || wanted[i] && !bytes.Equal(a[:sizeA], b[:sizeB]) {
+			return false
+		}
+		a, b = a[sizeA:], b[sizeB:]
+	}
+	return len(a) == 0 && len(b) == 0
+}
+
+// columnSize is valueSize for column i of a row, which takes no bytes if it is NULL.
+func columnSize(nulls []byte, i int, b []byte, oid OID) (size int, ok bool) {
+	if nulls[i/8]&(1<<(i%8)) != 0 {
+		return 0, true
+	}
+	size = valueSize(b, oid)
+	return size, size > 0
+}
+
 // valueSize gives the length of the value that b begins with. It is not positive if the value has
 // to be read for that, or is damaged.
-func valueSize(b []byte, oid OID) int {
-	n, size := binary.Uvarint(b)
+func valueSize(b []byte, oid OID) (size int) {
 	switch oid {
-	case Int2, Int4, Int8, DateOID, TimestampOID, Timestamptz:
-		return size
-	case Text, Varchar, Bpchar, Bytea, Numeric:
-		if size > 0 && n <= uint64(len(b)-size) {
-			return size + int(n)
+	case Int2, Int4, Int8, OidOID, DateOID, TimestampOID, Timestamptz, RegclassOID:
+		_, size = binary.Uvarint(b)
+	case Text, Varchar, Bpchar, Name, Unknown, CharOID, Bytea, Numeric:
+		size = prefixedSize(b)
+	case Bool:
+		size = 1
+	case Float4:
+		size = 4
+	case Float8:
+		size = 8
+	case UUID:
+		size = 16
+	case VoidOID:
+	default:
+		if _, ok := readerOf(oid); ok {
+			return prefixedSize(b)
 		}
+		return taggedSize(b)
 	}
-	return 0
+	if size > len(b) {
+		return 0
+	}
+	return size
+}
+
+// prefixedSize is valueSize for a value that begins with its length.
+func prefixedSize(b []byte) int {
+	n, size := binary.Uvarint(b)
+	if size <= 0 || n > uint64(len(b)-size) {
+		return 0
+	}
+	return size + int(n)
 }
 
 func readValue(b []byte, oid OID) (Datum, []byte, error) {

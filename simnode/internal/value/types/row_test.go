@@ -2,6 +2,8 @@ package types
 
 import (
 	"math"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -160,4 +162,60 @@ func TestCheckRow(t *testing.T) {
 	require.Error(t, CheckRow(Row{int64(5)}, []OID{Float8}))
 	require.Error(t, CheckRow(Row{"no number"}, []OID{Int4}))
 	require.Error(t, CheckRow(Row{int32(1)}, []OID{Text}))
+}
+
+// An unchanged value counts for the size of a row, but isn't decoded again. A changed one is.
+func TestCheckChangedRow(t *testing.T) {
+	oids := []OID{Int4, Text}
+	require.Error(t, CheckChangedRow(Row{int32(1), int32(2)}, Row{int32(1), "a"}, oids))
+
+	half := strings.Repeat("a", MaxRowBytes/2+1)
+	array := &Array{Elem: Text, Dims: []Dim{{Length: 1, Lower: 1}}, Items: []Datum{half}}
+	oids = []OID{TypeOf(array), Text}
+	require.NoError(t, CheckChangedRow(Row{array, "b"}, Row{array, "a"}, oids))
+	require.ErrorContains(t, CheckChangedRow(Row{array, half}, Row{array, "a"}, oids), "row is too big")
+}
+
+// drawNested is drawTyped with values that have a reader or a tag, at any position.
+func drawNested(t *rapid.T) (Row, []OID) {
+	row, oids := drawTyped(t)
+	document, err := ParseText(JSONB, NoTypmod, `{"a": [1, "b"]}`)
+	require.NoError(t, err)
+	array := &Array{Elem: Text, Dims: []Dim{{Length: 2, Lower: 1}}, Items: []Datum{drawValue(t, Text), nil}}
+	for _, d := range []Datum{document, array, float32(1)} {
+		at := rapid.IntRange(0, len(row)).Draw(t, "position")
+		row, oids = slices.Insert(row, at, d), slices.Insert(oids, at, TypeOf(d))
+	}
+	return row, oids
+}
+
+func TestUnwantedColumnsAreSkipped(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		row, oids := drawNested(t)
+		wanted := rapid.SliceOfN(rapid.Bool(), len(row), len(row)).Draw(t, "wanted")
+		back, err := DecodeColumns(make(Row, len(row)), EncodeRow(row, oids), oids, wanted)
+		require.NoError(t, err)
+		for i, oid := range oids {
+			if wanted[i] {
+				require.Zero(t, Compare(row[i], back[i], oid))
+			} else if oid != VoidOID {
+				require.Nil(t, back[i])
+			}
+		}
+	})
+}
+
+func TestSameColumnsComparesOnlyTheWantedOnes(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		row, oids := drawNested(t)
+		if slices.Contains(oids, VoidOID) {
+			t.Skip("void has no size")
+		}
+		wanted := rapid.SliceOfN(rapid.Bool(), len(row), len(row)).Draw(t, "wanted")
+		changed, at := slices.Clone(row), rapid.IntRange(0, len(row)-1).Draw(t, "column")
+		changed[at] = nil
+		a, b := EncodeRow(row, oids), EncodeRow(changed, oids)
+		require.Equal(t, !wanted[at] || row[at] == nil, SameColumns(a, b, oids, wanted))
+		require.False(t, SameColumns(a, a[:len(a)-1], oids, wanted), "a damaged row")
+	})
 }

@@ -211,14 +211,56 @@ func (r *taggedReader) value() Datum {
 
 func (r *taggedReader) array() Datum {
 	out := &Array{Elem: OID(r.uvarint())}
-	dims := int(r.take(1)[0])
-	count := int64(min(dims, 1))
-	for range dims {
-		out.Dims = append(out.Dims, Dim{Length: int32(r.varint()), Lower: int32(r.varint())})
-		count *= int64(out.Dims[len(out.Dims)-1].Length)
-	}
-	for ; count > 0 && r.err == nil; count-- {
+	var count int64
+	for out.Dims, count = r.dims(nil); count > 0 && r.err == nil; count-- {
 		out.Items = append(out.Items, r.value())
 	}
 	return out
+}
+
+// dims appends the dimensions of an array to an empty slice, and returns its number of items.
+func (r *taggedReader) dims(dims []Dim) (_ []Dim, count int64) {
+	n := int(r.take(1)[0])
+	count = int64(min(n, 1))
+	for range n {
+		dims = append(dims, Dim{Length: int32(r.varint()), Lower: int32(r.varint())})
+		count *= int64(dims[len(dims)-1].Length)
+	}
+	return dims, count
+}
+
+// taggedSize is valueSize for what appendTagged has written.
+func taggedSize(b []byte) int {
+	r := taggedReader{rest: b}
+	if !r.skip() {
+		return 0
+	}
+	return len(b) - len(r.rest)
+}
+
+// skip passes over a value. It returns false for records and for ranges that users made, which have to be read.
+func (r *taggedReader) skip() bool {
+	switch r.take(1)[0] {
+	case tagNull:
+	case tagPlain:
+		oid := OID(r.uvarint())
+		size := valueSize(r.rest, oid)
+		if size <= 0 {
+			return false
+		}
+		r.take(size)
+	case tagArray:
+		r.uvarint()
+		for _, count := r.dims(make([]Dim, 0, 2)); count > 0; count-- {
+			if !r.skip() {
+				return false
+			}
+		}
+	case tagEnum:
+		r.take(4)
+		r.take(int(r.uvarint()))
+	default:
+		return false
+	}
+	return r.err == nil
 }
