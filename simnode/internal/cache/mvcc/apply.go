@@ -6,7 +6,6 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // Apply puts the writes of the record at lsn into the cache and advances Applied.
@@ -57,34 +56,18 @@ func (s *Store) applyWrite(lsn txlog.LSN, w *txlog.Write) error {
 		return fmt.Errorf("no table with OID %d", w.Table)
 	}
 	s.ready(td, lsn)
-	v, err := s.decode(td, lsn, w)
-	if err != nil {
+	v := &version{lsn: lsn, encoded: w.Row, movedTo: destination(w.MovedTo)}
+	in := td.intakeFor(1)
+	if err := td.giveTuples(in, w.Key, v); err != nil {
 		return fmt.Errorf("table %q: %w", td.table().Name, err)
 	}
 	if w.Table != catalog.RelationsOID {
-		entry := td.push(w.Key, v)
+		entry := td.pushWith(w.Key, v, in)
 		td.noteCommit(lsn, v.growth(), s.Horizon)
 		s.supersede(td, entry, v)
 		return nil
 	}
 	return s.applyRelation(td, w.Key, v)
-}
-
-// decode makes the version that a write to a computed table brings.
-func (s *Store) decode(td *tableData, lsn txlog.LSN, w *txlog.Write) (*version, error) {
-	v := &version{lsn: lsn, encoded: w.Row, movedTo: destination(w.MovedTo)}
-	if w.Row == nil {
-		return v, nil
-	}
-	table := td.table()
-	row := make(types.Row, len(table.Columns))
-	if err := decodeInto(row, table, w.Row, nil); err != nil {
-		return nil, err
-	}
-	v.decoded.Store(&decodedRow{row, table.RowForm()})
-	v.indexed = table
-	v.tuples, _ = tuplesOf(table, row) // see computed.go
-	return v, nil
 }
 
 // applyRelation takes a descriptor: beside its row in the system table, the data of

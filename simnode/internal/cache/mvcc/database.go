@@ -140,7 +140,7 @@ func (t *Txn) putNew(ctx context.Context, table *catalog.Table, key txlog.Key, s
 		return err
 	}
 	state.growth = 1
-	return t.put(table, key, t.Visibility.snapshot, state)
+	return t.put(table, key, t.Visibility.snapshot, state, nil)
 }
 
 // DropDatabase removes a database with all its descriptors, and so conflicts with every transaction

@@ -3,12 +3,9 @@ package mvcc
 import (
 	"fmt"
 	"math"
-	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -87,12 +84,12 @@ func (s *Store) takeIn(lsn txlog.LSN, of txlog.TxID, packed message.Packed) erro
 // announce begins the storage of a table that the transaction creates. Whatever is wrong
 // with the descriptor is said at the commit.
 func (s *Store) announce(p *part, w *txlog.Write) {
-	system := s.table(catalog.RelationsOID)
-	v, err := s.decode(system, 0, w)
-	if err != nil || v.deleted() {
+	system := catalog.Relations()
+	row := make(types.Row, len(system.Columns))
+	if w.Row == nil || decodeInto(row, system, w.Row, nil) != nil {
 		return
 	}
-	rel, err := catalog.DecodeRelation(v.row(catalog.Relations()))
+	rel, err := catalog.DecodeRelation(row)
 	if err != nil || !rel.HasRows() || s.table(rel.Table.Place()) != nil {
 		return
 	}
@@ -120,12 +117,12 @@ func (s *Store) place(p *part, lsn txlog.LSN, writes []txlog.Write, packed messa
 		return
 	}
 	versions, rows, replaces := make([]version, len(writes)), make([]placed, 0, len(writes)), false
-	in := newIntake(td.table(), len(writes))
+	in := td.intakeFor(len(writes))
 	growth := 0
 	for i, w := range writes {
 		v := &versions[i]
 		v.part, v.encoded, v.movedTo = p, w.Row, destination(w.MovedTo)
-		if len(td.indexes) > 0 && !v.deleted() && in.index(w.Key, v) != nil {
+		if len(td.indexes) > 0 && td.giveTuples(in, w.Key, v) != nil {
 			p.later = append(p.later, w)
 			continue
 		}
@@ -136,79 +133,6 @@ func (s *Store) place(p *part, lsn txlog.LSN, writes []txlog.Write, packed messa
 	if p.blocks = append(p.blocks, &block{table: td, part: p, rows: rows, growth: growth}); replaces {
 		p.replaced = append(p.replaced, rows)
 	}
-}
-
-// intake makes the entries for the rows of one part in a few allocations.
-type intake struct {
-	table   *catalog.Table
-	size    int    // in rows
-	wanted  []bool // the slots of the indexes; nil if one of them computes
-	row     types.Row
-	scratch []byte
-	text    strings.Builder
-	tuples  []string
-	entries []rowEntry
-	keys    []string // the latest row's, in each index; nil if wanted is
-}
-
-// intakeBytes is the size of the arrays that index keys share.
-const intakeBytes = 4 << 10
-
-func newIntake(table *catalog.Table, size int) *intake {
-	in, list := &intake{table: table, size: size, row: make(types.Row, len(table.ColumnTypes()))}, secondary(table)
-	if slices.ContainsFunc(list, func(ix catalog.Index) bool { return !ix.Plain() }) {
-		return in
-	}
-	in.wanted, in.keys = make([]bool, len(table.SlotTypes())), make([]string, len(list))
-	for i := range list {
-		for _, column := range list[i].Columns {
-			in.wanted[table.SlotOf(column)] = true
-		}
-	}
-	return in
-}
-
-// index gives a version its tuples. It fails if the row can't be decoded.
-func (in *intake) index(key txlog.Key, v *version) error {
-	row := in.row
-	if err := decodeInto(row, in.table, v.encoded, in.wanted); err != nil {
-		return err
-	}
-	v.indexed = in.table
-	if in.wanted == nil {
-		v.tuples, _ = tuplesOf(in.table, row) // see computed.go
-		return nil
-	}
-	list := secondary(in.table)
-	if len(in.tuples) == 0 {
-		in.tuples = make([]string, in.size*len(list))
-	}
-	v.tuples, in.tuples = in.tuples[:len(list)], in.tuples[len(list):]
-	for i := range list {
-		tuple, _ := index.AppendColumns(in.scratch[:0], in.table, &list[i], row)
-		in.scratch = append(tuple, key...)
-		if in.text.Cap()-in.text.Len() < len(in.scratch) {
-			in.text.Reset()
-			in.text.Grow(max(len(in.scratch), intakeBytes))
-		}
-		in.text.Write(in.scratch)
-		in.keys[i] = in.text.String()[in.text.Len()-len(in.scratch):]
-		v.tuples[i] = in.keys[i][:len(tuple)]
-	}
-	return nil
-}
-
-// newEntry gives an empty entry. in may be nil.
-func (in *intake) newEntry() *rowEntry {
-	if in == nil {
-		return new(rowEntry)
-	}
-	if len(in.entries) == 0 {
-		in.entries = make([]rowEntry, in.size)
-	}
-	entry := &in.entries[0]
-	in.entries = in.entries[1:]
-	return entry
 }
 
 // ApplyCommit is Apply for a transaction that may have sent parts ahead: they become

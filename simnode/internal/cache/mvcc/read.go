@@ -122,7 +122,7 @@ func (t *Txn) WrittenAt(key txlog.Key, row types.Row) txlog.LSN {
 	return 0
 }
 
-func sameSlice(a, b types.Row) bool { return len(a) > 0 && len(b) > 0 && &a[0] == &b[0] }
+func sameSlice[E any](a, b []E) bool { return len(a) > 0 && len(b) > 0 && &a[0] == &b[0] }
 
 // Scan gives every row that the running command sees, in the order of the row keys
 // (reverse: downwards). The loop may write to the table and may be broken off.

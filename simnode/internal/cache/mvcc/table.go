@@ -32,6 +32,7 @@ type tableData struct {
 	descriptor atomic.Pointer[rowEntry]
 	ready      bool           // ready is set if the table's indexes can be computed; guarded by Store.applyMu
 	added      []*storedIndex // added has the new indexes until the table is ready; guarded by Store.applyMu
+	intake     *intake        // intake is nil until a row is applied; guarded by Store.applyMu
 
 	// shared has the entries that the table has begun with. They are an Image's, and never change.
 	shared *btree.Map[txlog.Key, *rowEntry]
@@ -151,6 +152,14 @@ func (td *tableData) find(key txlog.Key) *rowEntry {
 	return entry
 }
 
+// newest returns the last applied version of a row, nil without one.
+func (td *tableData) newest(key txlog.Key) *version {
+	if entry := td.find(key); entry != nil {
+		return entry.newest.Load()
+	}
+	return nil
+}
+
 // push adds a version on top of a row's chain and its index entries.
 func (td *tableData) push(key txlog.Key, v *version) *rowEntry { return td.pushWith(key, v, nil) }
 
@@ -170,6 +179,17 @@ func (td *tableData) pushWith(key txlog.Key, v *version, in *intake) *rowEntry {
 		entry = td.adopt(entry)
 	}
 	older := entry.newest.Load()
+	if older == nil || !sameSlice(v.tuples, older.tuples) {
+		td.addEntries(entry, key, v, in)
+	}
+	v.older.Store(older)
+	entry.newest.Store(v)
+	return entry
+}
+
+// addEntries puts the tuples of a row's next version into the indexes; the mutex is held. in may be nil.
+func (td *tableData) addEntries(entry *rowEntry, key txlog.Key, v *version, in *intake) {
+	older := entry.newest.Load()
 	for i, tuple := range v.tuples {
 		if tuple == "" {
 			continue
@@ -177,7 +197,7 @@ func (td *tableData) pushWith(key txlog.Key, v *version, in *intake) *rowEntry {
 		ix := td.indexes[i]
 		if older != nil {
 			if before := ix.tupleLocked(older); before == tuple {
-				v.tuples[i] = before // the entry is there: most updates change no index
+				v.tuples[i] = before // the entry is there
 				continue
 			}
 		}
@@ -193,9 +213,6 @@ func (td *tableData) pushWith(key txlog.Key, v *version, in *intake) *rowEntry {
 			}
 		}
 	}
-	v.older.Store(older)
-	entry.newest.Store(v)
-	return entry
 }
 
 // lasting returns the key for a new entry. A key aliases its record, and would keep a wide row

@@ -19,7 +19,7 @@ type version struct {
 	encoded []byte    // the row as the log has it; nil: the row is deleted
 	decoded atomic.Pointer[decodedRow]
 	indexed *catalog.Table    // the storage's layout when the version was applied; may be nil without tuples
-	tuples  []string          // per secondary index of indexed, the row's tuple
+	tuples  []string          // per secondary index of indexed, the row's tuple; versions may share the slice
 	rel     *catalog.Relation // system table only: the decoded descriptor
 	movedTo *txlog.Key        // as txlog.Write.MovedTo; nil for most
 	older   atomic.Pointer[version]
@@ -33,8 +33,8 @@ type decodedRow struct {
 
 func (v *version) deleted() bool { return v.encoded == nil }
 
-// row gives the values of a row that isn't deleted. Those of a large transaction are decoded
-// when they are first read: most are never read on most nodes.
+// row gives the values of a row that isn't deleted. They are decoded when they are first read:
+// most are never read on most nodes.
 func (v *version) row(table *catalog.Table) types.Row {
 	for form := table.RowForm(); ; {
 		kept := v.decoded.Load()
@@ -89,15 +89,24 @@ func ordinalOf(encoded []byte) Ordinal {
 	return Ordinal(ordinal)
 }
 
-// decodeInto is catalog.Table.DecodeRow for the log's form of a row.
-func decodeInto(row types.Row, table *catalog.Table, encoded []byte, wanted []bool) error {
+// valuesOf returns the values in the log's form of a row, and its number of slots.
+func valuesOf(encoded []byte) (values []byte, width int, err error) {
 	_, size := binary.Uvarint(encoded)
 	encoded = encoded[max(size, 0):]
-	width, size := binary.Uvarint(encoded)
-	if size <= 0 || width > math.MaxUint16 {
-		return errors.New("the encoded row ends early, or its number of slots is damaged")
+	slots, size := binary.Uvarint(encoded)
+	if size <= 0 || slots > math.MaxUint16 {
+		return nil, 0, errors.New("the encoded row ends early, or its number of slots is damaged")
 	}
-	return table.DecodeRow(row, encoded[size:], int(width), wanted)
+	return encoded[size:], int(slots), nil
+}
+
+// decodeInto is catalog.Table.DecodeRow for the log's form of a row.
+func decodeInto(row types.Row, table *catalog.Table, encoded []byte, wanted []bool) error {
+	values, width, err := valuesOf(encoded)
+	if err != nil {
+		return err
+	}
+	return table.DecodeRow(row, values, width, wanted)
 }
 
 func decodeRow(table *catalog.Table, encoded []byte) types.Row {

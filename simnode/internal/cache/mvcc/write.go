@@ -3,6 +3,7 @@ package mvcc
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
@@ -83,7 +84,7 @@ func (t *Txn) insert(
 		key = index.HiddenKey(table.Place(), t.store.appendRowID(make([]byte, 0, 24)))
 	}
 	state.growth = 1
-	return key, t.put(table, key, base, state)
+	return key, t.put(table, key, base, state, nil)
 }
 
 // checkEntrySizes refuses a row that is too large for one of PostgreSQL's indexes. It follows the
@@ -169,10 +170,10 @@ func (t *Txn) update(ctx context.Context, table *catalog.Table, key txlog.Key, s
 	newKey, err := t.moveKeys(ctx, table, key, old.Row, state.row)
 	if err == nil && newKey != key {
 		to := newKey
-		err = t.put(table, key, never, ownState{movedTo: &to})
+		err = t.put(table, key, never, ownState{movedTo: &to}, nil)
 	}
 	if err == nil {
-		err = t.put(table, newKey, never, state)
+		err = t.put(table, newKey, never, state, old.Row)
 	}
 	if err == nil {
 		err = t.checkEntrySizes(table, state.row)
@@ -189,6 +190,9 @@ func (t *Txn) update(ctx context.Context, table *catalog.Table, key txlog.Key, s
 
 // moveKeys gives up the unique keys that a row loses and claims those that it gains.
 func (t *Txn) moveKeys(ctx context.Context, table *catalog.Table, key txlog.Key, old, row types.Row) (txlog.Key, error) {
+	if keepsUniqueKeys(table, old, row) {
+		return key, nil
+	}
 	newKey, ok := index.RowKey(table, row)
 	if !ok {
 		newKey = key
@@ -227,6 +231,21 @@ func (t *Txn) moveKeys(ctx context.Context, table *catalog.Table, key txlog.Key,
 		t.writes.touch(u.key, txlog.ModeWritten, free)
 	}
 	return newKey, nil
+}
+
+// keepsUniqueKeys reports whether an update leaves the columns of all unique indexes as they are. It is false for an
+// index with an expression or a condition.
+func keepsUniqueKeys(table *catalog.Table, old, row types.Row) bool {
+	for i := range table.Indexes {
+		ix := &table.Indexes[i]
+		if !ix.Unique && !ix.Primary {
+			continue
+		}
+		if !ix.Plain() || slices.ContainsFunc(ix.Columns, func(c int) bool { return !types.Identical(old[c], row[c]) }) {
+			return false
+		}
+	}
+	return true
 }
 
 func hasKey(keys []uniqueKey, key txlog.Key) bool {
@@ -274,14 +293,14 @@ func (t *Txn) Delete(ctx context.Context, table *catalog.Table, key txlog.Key) e
 		t.RollbackTo(mark)
 		return err
 	}
-	return t.put(table, key, never, ownState{growth: -1})
+	return t.put(table, key, never, ownState{growth: -1}, nil)
 }
 
 // put gives a row a new state, and so writes its key. base is never if the key is touched
-// already. It fails if an index can't compute its key or the log can't
-// hold the row, and does nothing then.
-func (t *Txn) put(table *catalog.Table, key txlog.Key, base txlog.LSN, state ownState) error {
-	if err := types.CheckRow(state.row, table.ColumnTypes()); err != nil {
+// already. old is the row that an update replaces, or nil. It fails if an index can't compute its key
+// or the log can't hold the row, and does nothing then.
+func (t *Txn) put(table *catalog.Table, key txlog.Key, base txlog.LSN, state ownState, old types.Row) error {
+	if err := types.CheckChangedRow(state.row, old, table.ColumnTypes()); err != nil {
 		return err
 	}
 	if table.OID == catalog.RelationsOID {
