@@ -20,8 +20,8 @@ type item struct {
 // inbox is the queue in front of the loop. It never blocks who puts: when it is full, messages
 // are lost. Each session has only a few commands in it.
 type inbox struct {
-	wake chan struct{} // has room for one token
-	duty *clock.Duty   // of the loop
+	alarm *clock.Alarm // where the loop waits
+	duty  *clock.Duty  // of the loop
 
 	mu    sync.Mutex
 	items []item // guarded by mu
@@ -38,10 +38,7 @@ func (in *inbox) put(it item) {
 	in.items, in.bytes = append(in.items, it), in.bytes+it.bytes
 	in.duty.Arrive()
 	in.mu.Unlock()
-	select {
-	case in.wake <- struct{}{}:
-	default: // the loop will look anyway
-	}
+	in.alarm.Wake()
 }
 
 // take gives what has come in. The slice is the loop's until the next take.

@@ -22,9 +22,9 @@ type head struct {
 	duty   *clock.Duty
 	detach func()
 
-	news    chan struct{} // capacity 1
-	asks    chan func()
-	closing chan struct{}
+	alarm   *clock.Alarm // where run waits
+	asks    chan func()  // capacity 1
+	closing atomic.Bool
 	done    chan struct{}
 
 	// run's own:
@@ -54,12 +54,12 @@ type HeadStatus struct {
 func startHead(v *Volume, id uint8) *head {
 	h := &head{
 		v: v, id: id, addr: addrOf(volume.Party{Head: id}), duty: v.cfg.Clock.Duty(),
-		news: make(chan struct{}, 1), asks: make(chan func()), closing: make(chan struct{}), done: make(chan struct{}),
+		alarm: clock.NewAlarm(), asks: make(chan func(), 1), done: make(chan struct{}),
 	}
 	h.machine = volume.NewCandidate(v.shared, id, &h.used, v.now())
 	h.publish()
 	h.detach = v.cfg.Fabric.AttachShared(h.addr, h.receive)
-	// Ends when close closes closing.
+	// Ends when close sets closing.
 	go h.run()
 	return h
 }
@@ -76,33 +76,27 @@ func (h *head) receive(from fabric.Addr, payload, attachment []byte) {
 		h.duty.Arrive()
 	}
 	h.mu.Unlock()
-	h.wake()
-}
-
-func (h *head) wake() {
-	select {
-	case h.news <- struct{}{}:
-	default:
-	}
+	h.alarm.Wake()
 }
 
 func (h *head) run() {
 	defer close(h.done)
 	defer h.duty.Close()
-	timer := clock.NewAlarm()
-	timer.Reset(0)
-	defer timer.Stop()
+	h.alarm.Reset(0)
+	defer h.alarm.Stop()
 	var batch []delivery
-	armed := time.Duration(0) // when timer fires
+	armed := time.Duration(0) // when the alarm fires
 	for {
-		select {
-		case <-h.news:
-		case <-timer.C:
+		if h.alarm.Wait() {
 			armed = never
+		}
+		if h.closing.Load() {
+			return
+		}
+		select {
 		case ask := <-h.asks:
 			ask()
-		case <-h.closing:
-			return
+		default:
 		}
 		if h.kills+h.freezes > 0 {
 			continue
@@ -112,7 +106,7 @@ func (h *head) run() {
 		h.duty.Next(h.v.start.Add(next))
 		if next < armed {
 			armed = next
-			timer.Reset(h.v.cfg.Clock.Sleep(next - h.v.now()))
+			h.alarm.Reset(h.v.cfg.Clock.Sleep(next - h.v.now()))
 		}
 	}
 }
@@ -175,7 +169,11 @@ func (h *head) ask(f func()) {
 	finished := make(chan struct{})
 	select {
 	case h.asks <- func() { f(); close(finished) }:
-		<-finished
+		h.alarm.Wake()
+	case <-h.done:
+	}
+	select {
+	case <-finished:
 	case <-h.done:
 	}
 }
@@ -201,7 +199,8 @@ func (h *head) fault(kind string, kills, freezes int) {
 
 func (h *head) close() {
 	h.detach()
-	close(h.closing)
+	h.closing.Store(true)
+	h.alarm.Wake()
 	<-h.done
 }
 

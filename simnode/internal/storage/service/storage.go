@@ -90,7 +90,7 @@ func (v *Volume) setStopped(id message.StorageID, stopped bool) {
 		v.stopped.And(^uint32(volume.Only(id)))
 	}
 	for _, h := range v.heads {
-		h.wake()
+		h.alarm.Wake()
 	}
 }
 

@@ -1,27 +1,45 @@
 package clock
 
-import "time"
+import (
+	"sync/atomic"
+	"time"
+)
 
-// Alarm is a timer for a loop that wakes far more often for messages than for its deadline. It is cheaper than a
-// time.Timer, which each select puts into the runtime's heap and takes out again.
+// Alarm is where a loop waits for its next message or its deadline. A commit makes about ten such waits, and
+// a receive from one channel is much cheaper than a select that includes a timer.
 //
-// C may still have a signal from before Reset, so the loop must look at the clock. Make it with NewAlarm.
+// Wait may return for a signal that is out of date, so the loop must look at its queue and at the clock.
+// Make it with NewAlarm.
 type Alarm struct {
-	C     <-chan struct{}
-	timer *time.Timer
+	signal chan struct{} // capacity 1
+	timer  *time.Timer
+	fired  atomic.Bool
 }
 
 // NewAlarm returns an alarm that isn't set.
 func NewAlarm() *Alarm {
-	fired := make(chan struct{}, 1)
-	timer := time.AfterFunc(none, func() {
-		select {
-		case fired <- struct{}{}:
-		default: // the loop has yet to take the last signal
-		}
+	a := &Alarm{signal: make(chan struct{}, 1)}
+	a.timer = time.AfterFunc(none, func() {
+		a.fired.Store(true)
+		a.Wake()
 	})
-	timer.Stop()
-	return &Alarm{C: fired, timer: timer}
+	a.timer.Stop()
+	return a
+}
+
+// Wake ends the present or the next Wait. It never blocks, and any goroutine may call it.
+func (a *Alarm) Wake() {
+	select {
+	case a.signal <- struct{}{}:
+	default: // the loop has yet to take the last signal
+	}
+}
+
+// Wait returns after Wake, or when the time of Reset has come. It reports whether the timer has fired since
+// the last call.
+func (a *Alarm) Wait() (fired bool) {
+	<-a.signal
+	return a.fired.Swap(false)
 }
 
 // Reset makes the alarm signal after a span of real time, and not at the time that was set before.

@@ -13,15 +13,24 @@ func TestAlarmSignalsOnlyAtItsLastTime(t *testing.T) {
 		alarm, began := NewAlarm(), time.Now()
 		alarm.Reset(time.Second)
 		alarm.Reset(time.Minute)
-		<-alarm.C
+		require.True(t, alarm.Wait())
 		require.Equal(t, time.Minute, time.Since(began))
 
 		alarm.Reset(time.Second)
 		alarm.Stop()
-		select {
-		case <-alarm.C:
-			t.Fatal("a stopped alarm has signalled")
-		case <-time.After(time.Hour):
-		}
+		time.AfterFunc(time.Hour, alarm.Wake)
+		require.False(t, alarm.Wait(), "a stopped alarm has signalled")
+		require.Equal(t, time.Minute+time.Hour, time.Since(began))
+	})
+}
+
+func TestAWakeBeforeTheWaitIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		alarm := NewAlarm()
+		alarm.Wake()
+		alarm.Wake()
+		require.False(t, alarm.Wait())
+		alarm.Reset(time.Second)
+		require.True(t, alarm.Wait(), "two wakes end one wait")
 	})
 }
