@@ -1,6 +1,8 @@
 package certify
 
 import (
+	"maps"
+
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"
@@ -85,15 +87,14 @@ func (x *index) add(lsn txlog.LSN, record *message.Record) {
 	}
 }
 
-// sweep drops the marks that the floor has passed. It makes a new map, as a map never shrinks.
+// sweep drops the marks that the floor has passed.
 func (x *index) sweep() {
-	kept := make(map[txlog.Key]marks)
-	for key, m := range x.marks {
-		if later(m.exclusive, m.shared).lsn > x.floor {
-			kept[key] = m
-		}
+	wasLarge := len(x.marks) > 2*sweepKeys
+	maps.DeleteFunc(x.marks, func(_ txlog.Key, m marks) bool { return later(m.exclusive, m.shared).lsn <= x.floor })
+	if wasLarge { // a map never shrinks, and neither does its clone
+		x.marks = maps.Collect(maps.All(x.marks))
 	}
-	x.marks, x.swept, x.credit = kept, x.floor, len(kept)+sweepKeys
+	x.swept, x.credit = x.floor, len(x.marks)+sweepKeys
 }
 
 // check gives the rejection of a proposal by what is committed, and whether there

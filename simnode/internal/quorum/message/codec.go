@@ -57,43 +57,48 @@ type encodable interface {
 // Encode gives the byte form of m: one tag byte, then the fields in the order of
 // the struct, integers as varints. The result is the caller's. It panics if m is
 // nil, which only a bug can bring about.
-func Encode(m Message) []byte {
+func Encode(m Message) []byte { return new(writer).message(make([]byte, 0, sizeHint(m)), m) }
+
+// message appends the byte form of m to b.
+func (w *writer) message(b []byte, m Message) []byte {
 	e, ok := m.(encodable)
 	if !ok {
 		panic(fmt.Sprintf("message.Encode: %T has no byte form", m))
 	}
-	w := writer{b: make([]byte, 0, sizeHint(m))}
-	w.u8(byte(e.tag()))
-	e.put(&w)
-	return w.b
+	w.b = append(b, byte(e.tag()))
+	e.put(w)
+	b, w.b = w.b, nil
+	return b
 }
+
+// fieldBytes holds the numbers of a message while they are small.
+const fieldBytes = 24
 
 // sizeHint guesses the encoded size in bytes so that Encode allocates once.
 func sizeHint(m Message) int {
-	const fields = 24 // the numbers of a message fit while they are small
 	switch m := m.(type) {
 	case Propose:
-		return fields + keysSize(m.Keys)
+		return fieldBytes + keysSize(m.Keys)
 	case Committed:
-		return fields + recordSize(&m.Record)
+		return fieldBytes + recordSize(&m.Record)
 	case Append:
-		return fields + recordSize(&m.Record)
+		return fieldBytes + recordSize(&m.Record)
 	case Accept:
-		return fields + recordSize(&m.Record)
+		return fieldBytes + recordSize(&m.Record)
 	case FetchReply:
-		size := fields
+		size := fieldBytes
 		for i := range m.Records {
 			size += recordSize(&m.Records[i])
 		}
 		return size
 	case Checkpoint:
-		return fields + piecesSize(m.Pieces) + 16*len(m.Outcomes)
+		return fieldBytes + piecesSize(m.Pieces) + 16*len(m.Outcomes)
 	case Promise:
-		return fields + slotsSize(m.Slots)
+		return fieldBytes + slotsSize(m.Slots)
 	case Filled:
-		return fields + slotsSize(m.Slots)
+		return fieldBytes + slotsSize(m.Slots)
 	default:
-		return fields
+		return fieldBytes
 	}
 }
 

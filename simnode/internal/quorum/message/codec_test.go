@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"runtime"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -83,6 +85,23 @@ func TestRoundTripOfEveryKind(t *testing.T) {
 		require.Equal(t, m, got)
 	}
 	require.Len(t, kinds, 29, "a kind of message without a round trip")
+}
+
+// Payloads wait in queues while their sender encodes further messages into the same array.
+func TestAnEncoderLeavesEarlierPayloadsAlone(t *testing.T) {
+	long := message.Vote{Key: txlog.Key(strings.Repeat("k", 1000))} // more than its size was guessed at
+	messages := slices.Repeat(append(everyMessage(), long), 20)
+	var encoder message.Encoder
+	var payloads, attachments [][]byte
+	for _, m := range messages {
+		payload, attachment := encoder.Encode(m)
+		payloads, attachments = append(payloads, payload), append(attachments, attachment)
+	}
+	for i, m := range messages {
+		payload, attachment := message.EncodeShared(m)
+		require.Equal(t, payload, payloads[i])
+		require.Equal(t, attachment, attachments[i])
+	}
 }
 
 func TestDecodeRefuses(t *testing.T) {

@@ -28,6 +28,7 @@ type head struct {
 	done    chan struct{}
 
 	// run's own:
+	encoder        message.Encoder
 	machine        *volume.Candidate // nil while killed
 	used           message.Epoch     // used is what the head keeps on disk
 	kills, freezes int               // faults in force
@@ -140,7 +141,7 @@ func (h *head) send(out []volume.Output) {
 	if m != nil {
 		h.v.facts.learn(m)
 	}
-	h.v.send(h.addr, out)
+	h.v.send(h.addr, &h.encoder, out)
 }
 
 // publish lets Heads see the role and the faults, and records a change of role.

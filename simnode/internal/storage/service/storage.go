@@ -34,10 +34,11 @@ func (s *storageNode) run() bool {
 	}
 	machine := volume.NewStorageNode(s.v.shared, s.id, &s.durable, s.v.now())
 	s.publish()
+	var encoder message.Encoder
 	s.detach = s.v.cfg.Fabric.AttachShared(s.addr, func(from fabric.Addr, payload, attachment []byte) {
 		outputs := step(machine, s.v.now(), from, payload, attachment)
 		s.publish()
-		s.v.send(s.addr, outputs)
+		s.v.send(s.addr, &encoder, outputs)
 	})
 	s.v.setStopped(s.id, false)
 	return true

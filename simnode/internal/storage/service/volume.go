@@ -178,9 +178,9 @@ func (v *Volume) Close() {
 
 func (v *Volume) now() time.Duration { return v.cfg.Clock.Since(v.start) }
 
-func (v *Volume) send(from fabric.Addr, out []volume.Output) {
+func (v *Volume) send(from fabric.Addr, encoder *message.Encoder, out []volume.Output) {
 	for i := range out {
-		payload, attachment := out[i].Encode()
+		payload, attachment := out[i].Encode(encoder)
 		for _, to := range out[i].To {
 			v.cfg.Fabric.SendShared(from, addrOf(to), payload, attachment)
 		}

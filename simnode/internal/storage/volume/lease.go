@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 // which state of the log.
 type leaseTable struct {
 	nodes        map[txlog.NodeID]*tenant
+	ids          []txlog.NodeID // ids has the keys of nodes, ascending. Messages share it, so it is replaced and never changed.
 	lastNonce    uint64
 	newestOnly   bool          // mutant.NewestGrant
 	unknownUntil time.Duration // before it, anybody may hold a lease of before the restart
@@ -72,6 +74,7 @@ func (t *leaseTable) request(now time.Duration, m *message.LeaseRequest, tail tx
 	if n == nil {
 		n = &tenant{}
 		t.nodes[m.Node] = n
+		t.ids = slices.Sorted(maps.Keys(t.nodes))
 	}
 	n.prune(now)
 	if len(n.issued) > 0 && m.Inc == n.inc && !n.heard(m.Nonce) {
@@ -112,16 +115,16 @@ func (t *leaseTable) release(node txlog.NodeID, inc txlog.Incarnation) {
 	}
 }
 
-// holders gives the nodes with a lease that may be used below lsn, ascending.
+// holders gives the nodes with a lease that may be used below lsn, ascending. The result is read-only.
 func (t *leaseTable) holders(now time.Duration, lsn txlog.LSN) (nodes []txlog.NodeID, all bool) {
 	if now < t.unknownUntil {
 		return nil, true
 	}
-	for id, n := range t.nodes {
-		if slices.ContainsFunc(n.grants, func(g grant) bool { return g.until > now && g.tail < lsn }) {
-			nodes = append(nodes, id)
-		}
+	holdsNone := func(id txlog.NodeID) bool {
+		return !slices.ContainsFunc(t.nodes[id].grants, func(g grant) bool { return g.until > now && g.tail < lsn })
 	}
-	slices.Sort(nodes)
-	return nodes, false
+	if !slices.ContainsFunc(t.ids, holdsNone) {
+		return t.ids, false
+	}
+	return slices.DeleteFunc(slices.Clone(t.ids), holdsNone), false
 }

@@ -44,12 +44,12 @@ type Output struct {
 	encoded message.Slot // of Msg, if the sender has it anyway
 }
 
-// Encode is message.EncodeShared of Msg.
-func (o *Output) Encode() (payload, attachment []byte) {
+// Encode returns the byte form of Msg.
+func (o *Output) Encode(encoder *message.Encoder) (payload, attachment []byte) {
 	if o.encoded.Payload != nil {
 		return o.encoded.Payload, o.encoded.Attachment
 	}
-	return message.EncodeShared(o.Msg)
+	return encoder.Encode(o.Msg)
 }
 
 // outbox gathers the outputs of one step.
