@@ -148,7 +148,11 @@ func (s *Scalar) Eval(ctx context.Context, env *Env, tx *mvcc.Txn, params []type
 	defer before.leave()
 	r := env.newRun(ctx, tx, env.values(tx), s.slots, nil)
 	r.Params, env.Values = params, r.Values
-	return s.value(r.NewFrame(nil, 0))
+	d, err := s.value(r.NewFrame(nil, 0))
+	if err == nil {
+		env.spare.keep(r)
+	}
+	return d, err
 }
 
 // writable is core.Context.Writable.
