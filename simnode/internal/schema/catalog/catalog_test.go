@@ -224,3 +224,21 @@ func TestNames(t *testing.T) {
 		}
 	}
 }
+
+func TestRowFormsDifferIfSlotsDo(t *testing.T) {
+	formOf := func(slot catalog.Slot) catalog.RowForm {
+		return (&catalog.Table{OID: 9, Layout: &catalog.Layout{Storage: 9, Slots: []catalog.Slot{slot}}}).Seal().RowForm()
+	}
+	slots := []catalog.Slot{
+		{Type: types.Int4},
+		{Type: types.Int8},
+		{Type: types.Int4, Dropped: true},
+		{Type: types.Int4, Missing: []byte{0, 2}},
+		{Type: types.Int4, Missing: []byte{0, 4}},
+	}
+	for i, a := range slots {
+		for j, b := range slots {
+			require.Equal(t, i == j, formOf(a) == formOf(b), "%v and %v", a, b)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"unique"
@@ -49,7 +50,7 @@ func (t *Table) sealLayout() {
 	if l.Slots == nil {
 		return
 	}
-	l.form = RowForm(unique.Make(fmt.Sprint(l.Slots)))
+	l.form = RowForm(unique.Make(string(appendSlots(nil, l.Slots))))
 	l.slotTypes, l.missing = make([]types.OID, len(l.Slots)), make(types.Row, len(l.Slots))
 	for i, s := range l.Slots {
 		l.slotTypes[i] = s.Type
@@ -60,6 +61,19 @@ func (t *Table) sealLayout() {
 			_, _ = types.DecodeColumns(l.missing[i:i+1], s.Missing, l.slotTypes[i:i+1], nil) // NewSlot has checked the value
 		}
 	}
+}
+
+// appendSlots appends bytes that are equal only for equal slots.
+func appendSlots(b []byte, slots []Slot) []byte {
+	for _, s := range slots {
+		b = binary.AppendUvarint(b, uint64(s.Type))
+		if s.Dropped {
+			b = append(b, 0)
+		} else {
+			b = append(binary.AppendUvarint(b, 1+uint64(len(s.Missing))), s.Missing...)
+		}
+	}
+	return b
 }
 
 // NewSlot returns the slot of a column that the existing rows get with one value. Errors are those of types.CheckRow.

@@ -2,8 +2,10 @@ package catalog
 
 import (
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -39,8 +41,10 @@ const (
 )
 
 // Relations describes the system table that holds every descriptor of every database, its own
-// excepted.
-func Relations() *Table {
+// excepted. The result must not be changed.
+func Relations() *Table { return relations() }
+
+var relations = sync.OnceValue(func() *Table {
 	t := &Table{
 		OID: RelationsOID, Schema: SchemaCatalog, Name: "relations",
 		Columns: []Column{
@@ -58,7 +62,7 @@ func Relations() *Table {
 		},
 	}
 	return t.Seal()
-}
+})
 
 // EncodeRelation gives the row form of a descriptor. Equal descriptors give equal
 // rows on every node.
@@ -111,7 +115,8 @@ func DecodeRelation(row types.Row) (*Relation, error) {
 	if to == nil {
 		return nil, fmt.Errorf("catalog: relation %q has unknown kind %q", r.Name, kind)
 	}
-	err := json.Unmarshal(row[colBody].([]byte), to)
+	// The legacy errors need a further pass over the text, which EncodeRelation has written.
+	err := jsonv2.Unmarshal(row[colBody].([]byte), to, json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false))
 	if r.Table != nil {
 		r.Table.Seal()
 	}
