@@ -58,7 +58,7 @@ func (s *Store) applyWrite(lsn txlog.LSN, w *txlog.Write) error {
 	s.ready(td, lsn)
 	v := &version{lsn: lsn, encoded: w.Row, movedTo: destination(w.MovedTo)}
 	in := td.intakeFor(1)
-	if err := td.giveTuples(in, w.Key, v); err != nil {
+	if err := td.prepare(in, w.Key, v); err != nil {
 		return fmt.Errorf("table %q: %w", td.table().Name, err)
 	}
 	if w.Table != catalog.RelationsOID {

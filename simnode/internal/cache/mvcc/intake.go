@@ -16,6 +16,7 @@ type intake struct {
 	table   *catalog.Table
 	size    int    // how many rows may share an allocation
 	wanted  []bool // the slots of the indexes; nil if one of them computes
+	changed []bool // by slot: the result of diff
 	row     types.Row
 	scratch []byte
 	text    strings.Builder
@@ -29,6 +30,7 @@ const intakeBytes = 4 << 10
 
 func newIntake(table *catalog.Table, size int) *intake {
 	in, list := &intake{table: table, size: size, row: make(types.Row, len(table.ColumnTypes()))}, secondary(table)
+	in.changed = make([]bool, len(table.SlotTypes()))
 	if slices.ContainsFunc(list, func(ix catalog.Index) bool { return !ix.Plain() }) {
 		return in
 	}
@@ -50,30 +52,66 @@ func (td *tableData) intakeFor(rows int) *intake {
 	return td.intake
 }
 
-// giveTuples prepares the next version of a row for pushWith. If it changes no indexed column, it shares the tuples of
-// the version before it, much like a heap-only tuple in PostgreSQL. It fails if the row can't be decoded.
-func (td *tableData) giveTuples(in *intake, key txlog.Key, v *version) error {
+// prepare gives the next version of a row its tuples, for pushWith. It takes over from the version before what an
+// update leaves unchanged: the tuples, much like a heap-only tuple in PostgreSQL, and the values that this node has
+// decoded. It fails if the row can't be decoded.
+func (td *tableData) prepare(in *intake, key txlog.Key, v *version) error {
 	if v.deleted() {
 		return nil
 	}
-	if len(in.keys) > 0 {
-		if older := td.newest(key); older != nil && in.hasSameTuples(older, v) {
-			v.indexed, v.tuples = in.table, older.tuples
-			return nil
-		}
+	older := td.newest(key)
+	if older == nil || !in.diff(older, v) {
+		return in.index(key, v)
 	}
-	return in.index(key, v)
+	if err := in.inheritValues(older, v); err != nil {
+		return err
+	}
+	if !in.keepsTuples(older) {
+		return in.index(key, v)
+	}
+	v.indexed, v.tuples = in.table, older.tuples
+	return nil
 }
 
-// hasSameTuples reports whether v would get the tuples that older has. No index may compute its keys.
-func (in *intake) hasSameTuples(older, v *version) bool {
-	if older.tuples == nil || older.indexed.LayoutID() != in.table.LayoutID() {
-		return false
-	}
+// diff fills in.changed for a version and the one before it. It returns false if their slots can't be compared.
+func (in *intake) diff(older, v *version) bool {
 	oids := in.table.SlotTypes()
 	before, olderWidth, _ := valuesOf(older.encoded)
 	after, width, _ := valuesOf(v.encoded)
-	return olderWidth == len(oids) && width == len(oids) && types.SameColumns(before, after, oids, in.wanted)
+	return olderWidth == len(oids) && width == len(oids) && types.DiffColumns(in.changed, before, after, oids)
+}
+
+// inheritValues follows diff. If this node has read older, it will probably read v too. So it decodes the changed
+// columns now, and v shares the values of the others.
+func (in *intake) inheritValues(older, v *version) error {
+	before := older.decoded.Load()
+	if before == nil || before.form != in.table.RowForm() {
+		return nil
+	}
+	row := make(types.Row, len(before.row))
+	if err := decodeInto(row, in.table, v.encoded, in.changed); err != nil {
+		return err
+	}
+	for column := range row {
+		if !in.changed[in.table.SlotOf(column)] {
+			row[column] = before.row[column]
+		}
+	}
+	v.decoded.Store(&decodedRow{row, before.form})
+	return nil
+}
+
+// keepsTuples follows diff, and reports whether the new version has the tuples of older.
+func (in *intake) keepsTuples(older *version) bool {
+	if in.wanted == nil || older.indexed == nil || older.indexed.LayoutID() != in.table.LayoutID() {
+		return false
+	}
+	for slot, indexed := range in.wanted {
+		if indexed && in.changed[slot] {
+			return false
+		}
+	}
+	return true
 }
 
 // index gives a version its tuples. It fails if the row can't be decoded.

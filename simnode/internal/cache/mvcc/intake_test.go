@@ -46,3 +46,15 @@ func TestApplyRefusesARowThatEndsEarly(t *testing.T) {
 	damaged := txlog.Write{Table: f.table.Place(), Key: f.key(1), Row: encoded[:len(encoded)-1]}
 	require.Error(t, f.store.Apply(f.store.Applied()+1, []txlog.Write{damaged}))
 }
+
+func TestAnUpdateOfADecodedRowDecodesOnlyItsChanges(t *testing.T) {
+	f := newFixture(t)
+	td := f.store.table(f.table.Place())
+	f.remote(types.Row{int32(1), int32(10), "stored"})
+	// Only a version that shares this value can have it.
+	td.newest(f.key(1)).row(f.table)[2] = "decoded"
+	for _, u := range []types.Datum{int32(11), nil, int32(12)} {
+		f.remote(types.Row{int32(1), u, "stored"})
+		require.Equal(t, types.Row{int32(1), u, "decoded"}, td.newest(f.key(1)).row(f.table))
+	}
+}

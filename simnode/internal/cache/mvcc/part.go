@@ -122,7 +122,7 @@ func (s *Store) place(p *part, lsn txlog.LSN, writes []txlog.Write, packed messa
 	for i, w := range writes {
 		v := &versions[i]
 		v.part, v.encoded, v.movedTo = p, w.Row, destination(w.MovedTo)
-		if len(td.indexes) > 0 && td.giveTuples(in, w.Key, v) != nil {
+		if len(td.indexes) > 0 && td.prepare(in, w.Key, v) != nil {
 			p.later = append(p.later, w)
 			continue
 		}

@@ -215,9 +215,10 @@ func DecodeLeading(row Row, b []byte, width int, oids []OID, wanted []bool) erro
 	return nil
 }
 
-// SameColumns reports whether two encoded rows of the same types have the same bytes in the wanted columns. It
-// decodes no value, and so is also false if a row is damaged or has a value whose size only decoding tells.
-func SameColumns(a, b []byte, oids []OID, wanted []bool) bool {
+// DiffColumns compares two encoded rows of the same types, and sets changed for each column whose bytes differ.
+// A long value always counts as changed, because its datum may keep its row's bytes alive. No value is decoded, so the
+// result is false if a row is damaged or has a value whose size only decoding tells.
+func DiffColumns(changed []bool, a, b []byte, oids []OID) bool {
 	size := (len(oids) + 7) / 8
 	if len(a) < size || len(b) < size {
 		return false
@@ -226,9 +227,10 @@ func SameColumns(a, b []byte, oids []OID, wanted []bool) bool {
 	for i, oid := range oids {
 		sizeA, okA := columnSize(nullsA, i, a, oid)
 		sizeB, okB := columnSize(nullsB, i, b, oid)
-		if !okA || !okB || wanted[i] && !bytes.Equal(a[:sizeA], b[:sizeB]) {
+		if !okA || !okB {
 			return false
 		}
+		changed[i] = sizeA >= sharedBytes || !bytes.Equal(a[:sizeA], b[:sizeB])
 		a, b = a[sizeA:], b[sizeB:]
 	}
 	return len(a) == 0 && len(b) == 0

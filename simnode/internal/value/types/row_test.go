@@ -205,17 +205,26 @@ func TestUnwantedColumnsAreSkipped(t *testing.T) {
 	})
 }
 
-func TestSameColumnsComparesOnlyTheWantedOnes(t *testing.T) {
+func TestDiffColumnsFindsTheChangedOne(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		row, oids := drawNested(t)
 		if slices.Contains(oids, VoidOID) {
 			t.Skip("void has no size")
 		}
-		wanted := rapid.SliceOfN(rapid.Bool(), len(row), len(row)).Draw(t, "wanted")
-		changed, at := slices.Clone(row), rapid.IntRange(0, len(row)-1).Draw(t, "column")
-		changed[at] = nil
-		a, b := EncodeRow(row, oids), EncodeRow(changed, oids)
-		require.Equal(t, !wanted[at] || row[at] == nil, SameColumns(a, b, oids, wanted))
-		require.False(t, SameColumns(a, a[:len(a)-1], oids, wanted), "a damaged row")
+		next, at := slices.Clone(row), rapid.IntRange(0, len(row)-1).Draw(t, "column")
+		next[at] = nil
+		a, b := EncodeRow(row, oids), EncodeRow(next, oids)
+		changed, want := make([]bool, len(row)), make([]bool, len(row))
+		want[at] = row[at] != nil
+		require.True(t, DiffColumns(changed, a, b, oids))
+		require.Equal(t, want, changed)
+		require.False(t, DiffColumns(changed, a, a[:len(a)-1], oids), "a damaged row")
 	})
+}
+
+func TestALongValueCountsAsChanged(t *testing.T) {
+	oids, changed := []OID{Text}, []bool{false}
+	b := EncodeRow(Row{strings.Repeat("a", sharedBytes)}, oids)
+	require.True(t, DiffColumns(changed, b, b, oids))
+	require.True(t, changed[0])
 }
