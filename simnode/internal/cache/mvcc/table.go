@@ -32,6 +32,7 @@ type tableData struct {
 	descriptor atomic.Pointer[rowEntry]
 	ready      bool           // ready is set if the table's indexes can be computed; guarded by Store.applyMu
 	added      []*storedIndex // added has the new indexes until the table is ready; guarded by Store.applyMu
+	intake     *intake        // intake is nil until a row is applied; guarded by Store.applyMu
 
 	// shared has the entries that the table has begun with. They are an Image's, and never change.
 	shared *btree.Map[txlog.Key, *rowEntry]
@@ -160,6 +161,14 @@ func (td *tableData) putEntry(entry *rowEntry) {
 	td.entriesAdded++
 }
 
+// newest returns the last applied version of a row, nil without one.
+func (td *tableData) newest(key txlog.Key) *version {
+	if entry := td.find(key); entry != nil {
+		return entry.newest.Load()
+	}
+	return nil
+}
+
 // push adds a version on top of a row's chain and its index entries.
 func (td *tableData) push(key txlog.Key, v *version) *rowEntry { return td.pushWith(key, v, nil) }
 
@@ -179,6 +188,17 @@ func (td *tableData) pushWith(key txlog.Key, v *version, in *intake) *rowEntry {
 		entry = td.adopt(entry)
 	}
 	older := entry.newest.Load()
+	if older == nil || !sameSlice(v.tuples, older.tuples) {
+		td.addEntries(entry, key, v, in)
+	}
+	v.older.Store(older)
+	entry.newest.Store(v)
+	return entry
+}
+
+// addEntries puts the tuples of a row's next version into the indexes; the mutex is held. in may be nil.
+func (td *tableData) addEntries(entry *rowEntry, key txlog.Key, v *version, in *intake) {
+	older := entry.newest.Load()
 	for i, tuple := range v.tuples {
 		if tuple == "" {
 			continue
@@ -186,7 +206,7 @@ func (td *tableData) pushWith(key txlog.Key, v *version, in *intake) *rowEntry {
 		ix := td.indexes[i]
 		if older != nil {
 			if before := ix.tupleLocked(older); before == tuple {
-				v.tuples[i] = before // the entry is there: most updates change no index
+				v.tuples[i] = before // the entry is there
 				continue
 			}
 		}
@@ -202,9 +222,6 @@ func (td *tableData) pushWith(key txlog.Key, v *version, in *intake) *rowEntry {
 			}
 		}
 	}
-	v.older.Store(older)
-	entry.newest.Store(v)
-	return entry
 }
 
 // lasting returns the key for a new entry. A key aliases its record, and would keep a wide row
