@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"runtime"
 	"strconv"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
@@ -217,6 +220,61 @@ func TestClustersOfAnImageHaveTheirOwnFunctions(t *testing.T) {
 	})
 }
 
+// The clusters of an image share compiled checks. A cluster must answer as if it were the image's first.
+func TestSharedChecksKeepNothingOfAnotherCluster(t *testing.T) {
+	const (
+		ownLength = "create function length(varchar) returns int language sql immutable as 'select 0';"
+		tooLong   = "insert into t(s) values ('long')"
+		newYear   = "insert into t(at) values ('2020-01-01 00:00Z')"
+	)
+	for name, c := range map[string]struct{ check, earlier, later string }{
+		"a later function":    {"length(s) < 3", tooLong, ownLength + tooLong},
+		"an earlier function": {"length(s) < 3", ownLength + tooLong, tooLong},
+		// The stored text of a check has the zone of a literal, unless BETWEEN reads it as two types.
+		"the time zone": {"'2020-01-01' between date '2000-01-01' and at", "set timezone = 'Asia/Tokyo';" + newYear, "set timezone = 'America/Lima';" + newYear},
+	} {
+		t.Run(name, func(t *testing.T) {
+			outcome := func(image *simnode.Image, sql string) (code string) {
+				onImage(t, simnode.Config{Image: image}, func(t *testing.T, _ *simnode.Sim, conn *pgx.Conn) {
+					_, err := conn.Exec(t.Context(), sql)
+					code = simbed.CodeOf(err)
+				})
+				return code
+			}
+			schema := "create table t(s varchar, at timestamptz, check (" + c.check + "))"
+			used := imageOf(t, nil, schema)
+			outcome(used, c.earlier)
+			require.Equal(t, outcome(imageOf(t, nil, schema), c.later), outcome(used, c.later))
+		})
+	}
+}
+
+func TestClustersOfAnImageCompileACheckOnce(t *testing.T) {
+	const checks, allocationsPerCheck = 200, 10 // the analysis of a check takes far more
+	allocations := func(image *simnode.Image) int {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		onImage(t, simnode.Config{Image: image}, func(t *testing.T, _ *simnode.Sim, conn *pgx.Conn) {
+			simbed.Exec(t, conn, "insert into t values (1)")
+		})
+		runtime.ReadMemStats(&after)
+		return int(after.Mallocs - before.Mallocs)
+	}
+	plain := imageOf(t, nil, "create table t(n int)")
+	checked := imageOf(t, nil, "create table t(n int"+strings.Repeat(", check (n > 0)", checks)+")")
+	allocations(checked)
+	require.Less(t, allocations(checked), allocations(plain)+checks*allocationsPerCheck)
+
+	for i := range 4 { // for the race detector
+		t.Run(strconv.Itoa(i), func(t *testing.T) {
+			t.Parallel()
+			onImage(t, simnode.Config{Image: checked}, func(t *testing.T, _ *simnode.Sim, conn *pgx.Conn) {
+				simbed.Fails(t, conn, "23514", "insert into t values (1), (0)")
+			})
+		})
+	}
+}
+
 func TestAStartWaitsForNoTimer(t *testing.T) {
 	image := imageOf(t, nil, imageSchema)
 	synctest.Test(t, func(t *testing.T) {
@@ -281,6 +339,50 @@ func TestTheCostOfAnImageIgnoresItsRows(t *testing.T) {
 	small, large := cost(1_000), cost(50_000)
 	t.Logf("%d bytes with 1,000 rows, %d with 50,000", small, large)
 	require.Less(t, large, small+256<<10, "5 bytes for each row")
+}
+
+func TestANodeForksOnlyTheTablesThatItUses(t *testing.T) {
+	allocations := func(tables int) (n uint64) {
+		image := imageOf(t, nil, fmt.Sprintf(`do $$ begin for i in 1..%d loop
+			execute format('create table t%%s(id int primary key, n int unique check (n > 0))', i); end loop; end $$`, tables))
+		for range 2 { // the first run fills the process's caches
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			onImage(t, simnode.Config{Image: image}, func(t *testing.T, _ *simnode.Sim, conn *pgx.Conn) {
+				simbed.Exec(t, conn, "insert into t1 values (1, 1)")
+			})
+			runtime.ReadMemStats(&after)
+			n = after.Mallocs - before.Mallocs
+		}
+		return n
+	}
+	const tables, nodes = 300, 3
+	few, many := allocations(1), allocations(tables)
+	require.Less(t, many, few+tables*nodes, "less than one allocation for each table and node")
+}
+
+// The sessions and the log of a node may be the first to use a table at the same time.
+func TestConcurrentFirstUsesOfAnImagesTables(t *testing.T) {
+	const tables, writers = 20, 6
+	image := imageOf(t, nil, fmt.Sprintf(`do $$ begin for i in 1..%d loop
+		execute format('create table t%%s(id int primary key check (id >= 0))', i); end loop; end $$`, tables))
+	onImage(t, simnode.Config{Image: image}, func(t *testing.T, sim *simnode.Sim, conn *pgx.Conn) {
+		var all sync.WaitGroup
+		for writer := range writers {
+			own := simbed.Connect(t, sim, writer%3+1)
+			all.Go(func() { // ends with the last table
+				for i := 1; i <= tables; i++ {
+					_, err := own.Exec(t.Context(), fmt.Sprintf("insert into t%d values (%d)", i, writer))
+					assert.NoError(t, err)
+				}
+			})
+		}
+		all.Wait()
+		for i := 1; i <= tables; i++ {
+			require.Equal(t, writers, simbed.Ask(t, conn, fmt.Sprint("select count(*) from t", i)))
+		}
+		simbed.EqualCaches(t, sim)
+	})
 }
 
 func BenchmarkStartAndClose(b *testing.B) {

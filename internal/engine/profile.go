@@ -277,21 +277,37 @@ func Unknown() Profile {
 // documentation.
 func All() []Profile {
 	all := make([]Profile, len(constructors))
-	for i, construct := range constructors {
-		all[i] = construct()
+	for i, c := range constructors {
+		all[i] = c.construct()
 	}
 	return all
 }
 
-var constructors = []func() Profile{
-	postgres, aurora, simnode, cockroachdb, yugabyte, dsql, citus, multimaster, pgd, spock, pglogical, pgactive, synchronous,
+// constructors repeats the names, so that ByName builds one profile at most. All of them take 60 KB.
+var constructors = []struct {
+	name      string
+	construct func() Profile
+}{
+	{"postgres", postgres},
+	{"aurora", aurora},
+	{"simnode", simnode},
+	{"cockroachdb", cockroachdb},
+	{"yugabyte", yugabyte},
+	{"dsql", dsql},
+	{"citus", citus},
+	{"multimaster", multimaster},
+	{"pgd", pgd},
+	{"spock", spock},
+	{"pglogical", pglogical},
+	{"pgactive", pgactive},
+	{"synchronous", synchronous},
 }
 
 // ByName returns the profile with a name, and whether there is one.
 func ByName(name string) (Profile, bool) {
-	for _, construct := range constructors { // the usual ones come first, and the others cost more
-		if p := construct(); p.Name == name {
-			return p, true
+	for _, c := range constructors {
+		if c.name == name {
+			return c.construct(), true
 		}
 	}
 	return Profile{}, false

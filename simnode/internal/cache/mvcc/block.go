@@ -107,7 +107,7 @@ func (b *block) unpackLocked() {
 		entry, v := &entries[i], &versions[i]
 		entry.key, v.part, v.encoded = lasting(w.Key, w.Row), b.part, w.Row
 		entry.newest.Store(v)
-		b.table.rows.Load(entry.key, entry)
+		b.table.putEntry(entry)
 		if undecided {
 			b.rows = append(b.rows, placed{b.table, entry, v})
 		}
@@ -140,6 +140,9 @@ func (td *tableData) collect(s span[txlog.Key], last *txlog.Key, dst []item[txlo
 		b := td.within(passed)
 		td.mu.RUnlock()
 		if b == nil {
+			for i := 0; td.forks != nil && i < len(batch); i++ {
+				batch[i].value = td.forks.successor(batch[i].value)
+			}
 			prefetch(batch, func(e *rowEntry) *rowEntry { return e }, false)
 			return batch
 		}

@@ -83,8 +83,8 @@ func (ix *storedIndex) collect(s span[string], last *string, dst []item[string, 
 	ix.table.mu.RLock()
 	defer ix.table.mu.RUnlock()
 	dst = collectSpan(&ix.tree, s, last, dst)
-	for i := 0; ix.table.successors != nil && i < len(dst); i++ {
-		dst[i].value.row = ix.table.successor(dst[i].value.row)
+	for i := 0; ix.table.forks != nil && i < len(dst); i++ {
+		dst[i].value.row = ix.table.forks.successor(dst[i].value.row)
 	}
 	prefetch(dst, func(e indexEntry) *rowEntry { return e.row }, true)
 	return dst

@@ -36,12 +36,15 @@ type tableData struct {
 
 	// shared has the entries that the table has begun with. They are an Image's, and never change.
 	shared *btree.Map[txlog.Key, *rowEntry]
-	// successors has the table's own entries for shared ones that its indexes still lead to. Only the system
-	// table has any: adopting each table's descriptor would copy most of its indexes. The map never changes.
-	successors map[*rowEntry]*rowEntry
+	// forks is nil except in the system table. Each entry that is read from that table's trees passes its successor.
+	forks *tableForks
+	// lastSample is the planner's last one, or nil.
+	lastSample atomic.Pointer[drawnSample]
 
 	mu   sync.RWMutex
 	rows btree.Map[txlog.Key, *rowEntry]
+	// entriesAdded counts the calls of putEntry.
+	entriesAdded uint64
 	// blocks are those that are packed, by key. No key of rows lies within one.
 	blocks []*block
 	packed int // rows in them
@@ -149,7 +152,13 @@ func (td *tableData) find(key txlog.Key) *rowEntry {
 		b.unpack()
 		return td.find(key)
 	}
-	return entry
+	return td.forks.successor(entry)
+}
+
+// putEntry adds an entry to the rows, or replaces the one with its key. The caller holds the mutex.
+func (td *tableData) putEntry(entry *rowEntry) {
+	td.rows.Load(entry.key, entry)
+	td.entriesAdded++
 }
 
 // newest returns the last applied version of a row, nil without one.
@@ -174,7 +183,7 @@ func (td *tableData) pushWith(key txlog.Key, v *version, in *intake) *rowEntry {
 	if entry == nil {
 		entry = in.newEntry()
 		entry.key = lasting(key, v.encoded)
-		td.rows.Load(entry.key, entry)
+		td.putEntry(entry)
 	} else if td.shared != nil && lookUp(td.shared, key) == entry {
 		entry = td.adopt(entry)
 	}
@@ -261,7 +270,7 @@ func (td *tableData) unindex(entry *rowEntry, dropped *version) {
 			}
 			// The row may be gone by now, and a new one have the same key and tuple.
 			key := part + string(entry.key)
-			if e, ok := ix.tree.Delete(key); ok && td.successor(e.row) != entry {
+			if e, ok := ix.tree.Delete(key); ok && td.forks.successor(e.row) != entry {
 				ix.tree.Set(key, e)
 			}
 		}
