@@ -27,6 +27,7 @@ func (s *scope) call(e *ast.Func) (tree.Expr, error) {
 		return nil, err
 	}
 	inputs := typesOf(args)
+	procs = s.withoutLaterOverloads(e, procs, inputs, w)
 	if cast, err := s.functionCast(e, args, inputs, procs); cast != nil || err != nil {
 		return cast, err
 	}
@@ -70,6 +71,21 @@ func (s *scope) call(e *ast.Func) (tree.Expr, error) {
 		return nil, sqlerr.New("42809", "window function %s requires an OVER clause", e.Name).At(e.Position())
 	}
 	return s.bind(c, args, e.Args, e.Position())
+}
+
+// withoutLaterOverloads drops the functions of users from the candidates of a call in stored SQL, if a built-in one fits.
+// That text qualifies each function of a user, so an overload that was created later must not take the call over.
+// Operators lack this rule, because a keyword such as LIKE can't be qualified.
+func (s *scope) withoutLaterOverloads(e *ast.Func, procs []*pgdata.Proc, inputs []types.OID, w convert.Written) []*pgdata.Proc {
+	isUsers := func(p *pgdata.Proc) bool { return s.functions[p] != nil }
+	if e.Schema != "" || s.IsDefinition || !s.readsStoredSQL() || !slices.ContainsFunc(procs, isUsers) {
+		return procs
+	}
+	builtins := slices.DeleteFunc(slices.Clone(procs), isUsers)
+	if _, fits, err := s.Function(builtins, func() string { return e.Name }, inputs, w, e.Position()); fits && err == nil {
+		return builtins
+	}
+	return procs
 }
 
 // voidParam reports whether an argument is a parameter that the client has declared void. JDBC
