@@ -3,6 +3,7 @@ package sql_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -118,4 +119,21 @@ func TestCopyNamesWhatARowViolates(t *testing.T) {
 	defer func() { require.NoError(t, server.Close(t.Context())) }()
 	sim := simbed.Start(t, simnode.Config{InMemory: true, ServerVersion: refereeVersion})
 	require.Equal(t, refusals(server), refusals(simbed.Connect(t, sim, 1).PgConn()))
+}
+
+// One run inserts all rows of a COPY, with each row as its parameters. Nothing that it has computed of one row may serve the next.
+func TestCopyConvertsEachRowAnew(t *testing.T) {
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{InMemory: true, Nodes: 1}), 1)
+	simbed.Exec(t, conn, "create table t (id int primary key, price numeric(8, 2), name varchar(9), n int default 1 + 1)")
+	var data strings.Builder
+	for i := range 500 {
+		fmt.Fprintf(&data, "%d\t%[1]d.125\tname%[1]d\n", i)
+	}
+	// The list is long enough to be hashed.
+	for where, want := range map[string]string{"": "500", "where 0 = any (array[id % 2, 1, 2, 3, 4, 5, 6, 7])": "250"} {
+		simbed.Exec(t, conn, "delete from t")
+		_, err := conn.PgConn().CopyFrom(t.Context(), strings.NewReader(data.String()), "copy t (id, price, name) from stdin "+where)
+		require.NoError(t, err)
+		require.Equal(t, want, simbed.Value(t, conn, "select count(*) from t where price = id + 0.13 and name = 'name' || id and n = 2"), where)
+	}
 }

@@ -147,7 +147,8 @@ func (s *Scalar) Eval(ctx context.Context, env *Env, tx *mvcc.Txn, params []type
 	before := env.enter(ctx, tx)
 	defer before.leave()
 	r := env.newRun(ctx, tx, env.values(tx), s.slots, nil)
-	r.Params, env.Values = params, r.Values
+	r.SetParams(params)
+	env.Values = r.Values
 	d, err := s.value(r.NewFrame(nil, 0))
 	if err == nil {
 		env.spare.keep(r)

@@ -72,7 +72,7 @@ func (r *run) fed(once func() error) error {
 		if err != nil {
 			return err
 		}
-		r.Params = params
+		r.SetParams(params)
 		if err := once(); err != nil {
 			return err
 		}

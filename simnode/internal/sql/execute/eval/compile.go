@@ -26,6 +26,8 @@ type Compiler struct {
 	used []usedColumns
 	// inConstant is set while the parts of a computedConstant are compiled.
 	inConstant bool
+	// constants is the number of the next computedConstant.
+	constants int
 }
 
 // Fail records an error.
@@ -45,7 +47,7 @@ func (c *Compiler) Expr(e tree.Expr) Eval {
 		return constant(e.Value)
 	case *tree.Param:
 		n := e.N - 1
-		return func(f *Frame) (types.Datum, error) { return f.Params[n], nil }
+		return func(f *Frame) (types.Datum, error) { return f.params[n], nil }
 	case *tree.Column:
 		if e.Attr < 0 {
 			return c.systemColumn(e)

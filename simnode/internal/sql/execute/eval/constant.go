@@ -11,23 +11,30 @@ import (
 
 // computedConstant is an expression such as '%' || $1 || '%', which has one value for a whole run. It is computed
 // only when a row reaches it, so its errors come no earlier than those of any other expression.
-type computedConstant struct{ compute Eval }
+type computedConstant struct {
+	compute Eval
+	// number is its place in Run.constants. The constants of code that was compiled apart have the same numbers.
+	number int
+}
+
+// keptConstant is the value of a computedConstant in a run.
+type keptConstant struct {
+	of    *computedConstant
+	value types.Datum
+}
 
 func (k *computedConstant) eval(f *Frame) (types.Datum, error) {
-	if f.seen < manyRows { // keeping the value would cost a small statement more than it saves
-		return k.compute(f)
-	}
-	if d, ok := f.constants[k]; ok {
-		return d, nil
+	if k.number < len(f.constants) && f.constants[k.number].of == k {
+		return f.constants[k.number].value, nil
 	}
 	d, err := k.compute(f)
-	if err != nil {
-		return nil, err
+	if err != nil || f.seen < 2 { // a statement of one row has no use for the value
+		return d, err
 	}
-	if f.constants == nil {
-		f.constants = map[*computedConstant]types.Datum{}
+	if missing := k.number + 1 - len(f.constants); missing > 0 {
+		f.constants = append(f.constants, make([]keptConstant, missing)...)
 	}
-	f.constants[k] = d
+	f.constants[k.number] = keptConstant{k, d}
 	return d, nil
 }
 
@@ -39,7 +46,9 @@ func (c *Compiler) keptIfConstant(e tree.Expr, compile func() Eval) Eval {
 	}
 	c.inConstant = true
 	defer func() { c.inConstant = false }()
-	return (&computedConstant{compile()}).eval
+	k := &computedConstant{compute: compile(), number: c.constants}
+	c.constants++
+	return k.eval
 }
 
 // isConstant reports whether an expression of at most some levels depends only on a run's parameters and Values.

@@ -26,7 +26,7 @@ type Run struct {
 	Tx      *mvcc.Txn
 	Session *core.Context
 	Values  types.Env
-	Params  []types.Datum
+	params  []types.Datum
 	Slots   []types.Datum // held values
 	// kept has the results of queries that depend on no row around them.
 	kept   map[*Subquery]*keptRows
@@ -35,7 +35,7 @@ type Run struct {
 	lookups map[*lookup]*lookupTable
 	lists   map[*list]*keySet
 	// constants has the value of each computedConstant that a row has reached.
-	constants map[*computedConstant]types.Datum
+	constants []keptConstant
 	seen      int // rows that loops have handled
 	// catalogs has system catalogs as they were when a cursor was opened, or when the run first read them.
 	catalogs map[*catalog.Table]*pgcatalog.Contents
@@ -52,6 +52,12 @@ type Run struct {
 	spareGroups *groupTable
 	// Owner is what the caller keeps of the run. A Command finds it there.
 	Owner any
+}
+
+// SetParams gives the run its parameters, and drops what it has computed of earlier ones. COPY sets them for each row.
+func (r *Run) SetParams(params []types.Datum) {
+	r.params, r.lists = params, nil
+	clear(r.constants)
 }
 
 // Alive looks at the context now and then.
@@ -167,9 +173,9 @@ func (r *Run) returnArgs(args []types.Datum) {
 // over one row. The expression has so many slots of its own, and no parameters. Its work doesn't count
 // towards the budget of a lookup that has found the row.
 func (r *Run) EvalOver(code Eval, slots int, row types.Row) (types.Datum, error) {
-	outerSlots, params, seen := r.Slots, r.Params, r.seen
-	defer func() { r.Slots, r.Params, r.seen = outerSlots, params, seen }()
-	r.Slots, r.Params = make([]types.Datum, slots), nil
+	outerSlots, params, seen := r.Slots, r.params, r.seen
+	defer func() { r.Slots, r.params, r.seen = outerSlots, params, seen }()
+	r.Slots, r.params = make([]types.Datum, slots), nil
 	f := r.NewFrame(nil, 1)
 	defer r.recycle(f)
 	f.Rows[0] = row
