@@ -98,6 +98,16 @@ func TestCursorsBesideAnotherSession(t *testing.T) {
 	})
 }
 
+// A cast of a constant may depend on a setting, which can change between two fetches.
+func TestEachFetchCastsInThePresentTimeZone(t *testing.T) {
+	withTwoSessions(t, func(t *testing.T, conn, _ *pgx.Conn) {
+		simbed.Exec(t, conn, `begin; set timezone = 'UTC';
+			declare c cursor for select (timestamptz '2020-01-01 00:00Z')::date from generate_series(1, 9); move 4 c`)
+		require.Equal(t, "[2020-01-01]", replies(t, conn, &pgproto3.Query{String: "fetch c"}))
+		require.Equal(t, "[2019-12-31]", replies(t, conn, &pgproto3.Query{String: "set timezone = 'America/Lima'; fetch c; rollback"}))
+	})
+}
+
 func TestCursorsKeepFewRows(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true}), 1)

@@ -107,7 +107,8 @@ func (s *stream) Read(ctx context.Context, take func(cursor.Row) (bool, error)) 
 	if s.resume == nil {
 		s.resume, s.stop = iter.Pull(s.rows)
 	}
-	r.Ctx, r.Values, s.take = ctx, r.env.Context.Values, take
+	r.Ctx, s.take = ctx, take
+	r.SetValues(r.env.Context.Values)
 	_, paused := s.resume()
 	s.take = nil
 	return !paused, s.err

@@ -60,6 +60,13 @@ func (r *Run) SetParams(params []types.Datum) {
 	clear(r.constants)
 }
 
+// SetValues changes Values in a run that has begun, and drops the constants that it has computed. A cursor calls it
+// for each fetch, because the session's time zone may have changed since the last one.
+func (r *Run) SetValues(values types.Env) {
+	r.Values = values
+	clear(r.constants)
+}
+
 // Alive looks at the context now and then.
 func (r *Run) Alive() error {
 	if r.seen++; r.seen&(checkEvery-1) != 0 {
