@@ -35,8 +35,9 @@ type Context struct {
 	FollowsPath bool
 	// CallerPath is the search path of the bodies that are inlined. Nil means the Path at the start.
 	CallerPath catalog.Path
-	// IsDefinition marks a client's text that is going to be stored. As with FollowsPath, Path then limits the
-	// operators of extensions. Stored SQL finds those in any schema, because IN or LIKE can't be qualified.
+	// IsDefinition marks a client's text that is going to be stored, or compared with stored SQL. As with
+	// FollowsPath, its calls may choose a user's overload of a built-in function, and Path limits the operators
+	// of extensions. Stored SQL finds those in any schema, because IN or LIKE can't be qualified.
 	IsDefinition bool
 	// PassedOver is called if stored SQL would choose an extension's operator where Path has led to another one.
 	// It may be nil.

@@ -40,7 +40,7 @@ refresh materialized view early_kept
 
 select (table early_view limit 1), (table early_kept limit 1), early_atomic('ab'), (select min(length(s)) from early)
 
-begin; set local role pg_monitor; select id from early; commit
+begin; create role reader; grant usage on schema public to reader; set local role reader; select id from early; rollback
 
 alter table early alter id type bigint; select * from early
 
@@ -84,13 +84,26 @@ refresh materialized view late_kept
 
 select (table late_view limit 1), (table late_kept limit 1), late_atomic('ab'), (select min(length(s)) from late)
 
-begin; set local role pg_monitor; select id from late; commit
+begin; create role reader; grant usage on schema public to reader; set local role reader; select id from late; rollback
 
 alter table late alter id type bigint; select * from late
 
 select pg_get_viewdef('late_view'), (select array_agg(pg_get_constraintdef(oid) order by conname) from pg_constraint where conrelid = 'late'::regclass)
 
 insert into late (id, s) values (1, 'ab') on conflict (length(s), id) where length(s) < 100 do nothing
+
+-- ON CONFLICT calls the user's function too, so it fits only an index that does.
+create table keyed (s varchar, t varchar, u varchar);
+create unique index on keyed (length(s));
+create unique index on keyed (t) where length(t) < 0;
+create unique index on keyed (pg_catalog.length(u));
+insert into keyed values ('a', 'a', 'a')
+
+insert into keyed (s) values ('b') on conflict (length(s)) do nothing
+
+insert into keyed (t) values ('a') on conflict (t) where length(t) < 0 do nothing
+
+insert into keyed (u) values ('b') on conflict (length(u)) do nothing
 
 create table computed as select length(s) from late; select * from computed
 
