@@ -283,7 +283,7 @@ func All() []Profile {
 	return all
 }
 
-// constructors repeats the names, so that ByName builds one profile at most. All of them take 60 KB.
+// constructors repeats each profile's name, so that ByName builds only one. Building all of them allocates 60 KB.
 var constructors = []struct {
 	name      string
 	construct func() Profile

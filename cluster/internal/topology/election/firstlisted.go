@@ -71,8 +71,8 @@ func (e *Election) movesToFirstListed() bool {
 }
 
 // nominatesEarly reports whether the instance nominates a candidate before the appointed writer has released the writes.
-// The instance that has begun the handover must, or an instance with another order could nominate its own choice first.
-// An instance that lists the appointed writer before the candidate is such another one, and waits.
+// The instance that has begun the handover lists its candidate before the writer, and nominates it at once. An instance
+// that lists the writer first waits, because its nomination could overtake that one and move the writes to a third server.
 func (e *Election) nominatesEarly(candidate *Server) bool {
 	last := e.mesh.lastWriter()
 	return e.movesToFirstListed() && (last == nil || candidate.isListedBefore(last))

@@ -90,7 +90,7 @@ func (c *cursor[K, V]) fetch() bool {
 	return len(c.rest) > 0
 }
 
-// collectSpan appends entries of the span behind last to dst, which is empty, until that is full.
+// collectSpan appends the entries of the span that follow last until dst is full. dst must be empty.
 func collectSpan[K cmp.Ordered, V any](tree *btree.Map[K, V], s span[K], last *K, dst []item[K, V]) []item[K, V] {
 	if s.reverse {
 		return collectDown(tree, s, last, dst)

@@ -11,5 +11,6 @@
 // store.go and txn.go first; then apply.go, read.go, write.go and gc.go; database.go
 // and descriptorindex.go for how descriptors are found, load.go for checkpoints,
 // roworder.go for the order of insertion, layout.go for changes of columns and indexes,
-// and image.go for stores that share their first rows.
+// intake.go for what an update shares with the version before it, and image.go for stores
+// that share their first rows.
 package mvcc

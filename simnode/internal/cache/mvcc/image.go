@@ -127,8 +127,8 @@ func (im *Image) Checkpoint() *checkpoint.Checkpoint {
 	return im.checkpoint
 }
 
-// NewStore makes a store that has applied the image's checkpoint. Its cost doesn't follow the number of
-// rows, and is one pointer for each table.
+// NewStore makes a store that has applied the image's checkpoint. It costs one pointer for each table,
+// however many rows there are.
 func (im *Image) NewStore() *Store {
 	if im == nil {
 		im = emptyImage()
@@ -166,7 +166,7 @@ func (f *tableForks) table(position int) *tableData {
 		td.layout.Store(entry.newest.Load().rel.Table)
 	}
 	td.descriptor.Store(entry)
-	f.made[position].CompareAndSwap(nil, td) // of several callers at once, all get the first one's fork
+	f.made[position].CompareAndSwap(nil, td) // concurrent callers all get the fork that is stored first
 	return f.made[position].Load()
 }
 
@@ -185,8 +185,8 @@ func (f *tableForks) successor(entry *rowEntry) *rowEntry {
 	return entry
 }
 
-// ImageTable returns the image's descriptor of which table is this node's copy. All clusters of the image share
-// it. It returns nil once any descriptor has changed, because a name may mean something else from then on.
+// ImageTable returns the image's original of this node's descriptor of a table. All clusters of the image share the
+// original. The result is nil once any descriptor has changed, because a name may mean something else from then on.
 func (t *Txn) ImageTable(table *catalog.Table) *catalog.Table {
 	if t.store.catalogChanged.Load() != 0 || t.writes.table(catalog.RelationsOID) != nil {
 		return nil

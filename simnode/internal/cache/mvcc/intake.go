@@ -81,8 +81,8 @@ func (in *intake) diff(older, v *version) bool {
 	return olderWidth == len(oids) && width == len(oids) && types.DiffColumns(in.changed, before, after, oids)
 }
 
-// inheritValues follows diff. If this node has read older, it will probably read v too. So it decodes the changed
-// columns now, and v shares the values of the others.
+// inheritValues decodes v's changed columns, and takes the other values from older. It does so only if this node
+// has read older, and so will probably read v too. diff must have succeeded.
 func (in *intake) inheritValues(older, v *version) error {
 	before := older.decoded.Load()
 	if before == nil || before.form != in.table.RowForm() {
@@ -101,7 +101,7 @@ func (in *intake) inheritValues(older, v *version) error {
 	return nil
 }
 
-// keepsTuples follows diff, and reports whether the new version has the tuples of older.
+// keepsTuples reports whether the new version has the tuples of older. diff must have succeeded.
 func (in *intake) keepsTuples(older *version) bool {
 	if in.wanted == nil || older.indexed == nil || older.indexed.LayoutID() != in.table.LayoutID() {
 		return false

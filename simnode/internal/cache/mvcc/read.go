@@ -179,7 +179,7 @@ const maxFound = 32
 // batcher collects the rows that a scan finds.
 type batcher struct {
 	buffer *[]Found
-	rows   []Found // rows has room for the present batch, of which the first n are found.
+	rows   []Found // rows has room for the present batch. Its first n entries are filled.
 	n      int
 }
 

@@ -55,8 +55,8 @@ type drawnSample struct {
 	sample   *rowsample.Sample
 }
 
-// drawing says which entries a sample of a table without packed rows has. While no entry is added to the
-// tree, the same size means that none was removed either.
+// drawing identifies the entries of a sample, in a table without packed rows. Equal drawings have the same entries:
+// if no entry was added and the size is the same, none was removed either.
 type drawing struct {
 	wanted, size int
 	added        uint64 // tableData.entriesAdded

@@ -36,9 +36,10 @@ type tableData struct {
 
 	// shared has the entries that the table has begun with. They are an Image's, and never change.
 	shared *btree.Map[txlog.Key, *rowEntry]
-	// forks is nil except in the system table. Each entry that is read from that table's trees passes its successor.
+	// forks is nil except in the system table. A reader of that table's trees must replace each entry with
+	// forks.successor.
 	forks *tableForks
-	// lastSample is the planner's last one, or nil.
+	// lastSample is the sample that the planner has drawn last, or nil.
 	lastSample atomic.Pointer[drawnSample]
 
 	mu   sync.RWMutex
@@ -172,7 +173,7 @@ func (td *tableData) newest(key txlog.Key) *version {
 // push adds a version on top of a row's chain and its index entries.
 func (td *tableData) push(key txlog.Key, v *version) *rowEntry { return td.pushWith(key, v, nil) }
 
-// pushWith is push for the row that an intake has just indexed.
+// pushWith is push for the version that prepare has just handled with the same intake.
 func (td *tableData) pushWith(key txlog.Key, v *version, in *intake) *rowEntry {
 	td.mu.Lock()
 	defer td.mu.Unlock()

@@ -13,7 +13,8 @@ func EncodeShared(m Message) (payload, attachment []byte) {
 }
 
 // Encoder encodes the messages of one sender. Most of a commit's messages have only a few numbers, and no
-// receiver keeps their bytes, so many of them share one array. The zero value is ready, for one goroutine at a time.
+// receiver keeps their bytes. So the payloads of many messages share one array.
+// The zero value is ready, for one goroutine at a time.
 type Encoder struct {
 	writer writer
 	free   []byte // free is the empty rest of the shared array

@@ -91,7 +91,7 @@ func (a *aggregate) begin(f *Frame, values []types.Datum, held *memory.Hold) (ac
 	return out, nil
 }
 
-// load evaluates the arguments for the current row. ok is false if that doesn't pass FILTER. args is valid
+// load evaluates the arguments for the current row. ok is false if the row doesn't pass FILTER. args is valid
 // until the frame's next load.
 func (a *aggregate) load(f *Frame) (args []types.Datum, ok bool, err error) {
 	if ok, err := Test(a.filter, f); !ok {

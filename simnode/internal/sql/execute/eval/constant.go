@@ -9,11 +9,13 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
-// computedConstant is an expression such as '%' || $1 || '%', which has one value for a whole run. It is computed
-// only when a row reaches it, so its errors come no earlier than those of any other expression.
+// computedConstant is an expression such as '%' || $1 || '%', whose value is the same for each row. A run keeps
+// the value until Run.SetParams or Run.SetValues. It is computed only when a row reaches it, so its errors come no
+// earlier than those of any other expression.
 type computedConstant struct {
 	compute Eval
-	// number is its place in Run.constants. The constants of code that was compiled apart have the same numbers.
+	// number is its place in Run.constants. Code that was compiled apart, such as a constraint, uses the same
+	// numbers, so each keptConstant names its owner.
 	number int
 }
 
@@ -51,7 +53,7 @@ func (c *Compiler) keptIfConstant(e tree.Expr, compile func() Eval) Eval {
 	return k.eval
 }
 
-// isConstant reports whether an expression of at most some levels depends only on a run's parameters and Values.
+// isConstant reports whether an expression depends only on a run's parameters and Values, and is at most levels deep.
 // A user's function or type never counts: its code may have effects, whatever it declares.
 func isConstant(e tree.Expr, levels int) bool {
 	var args []tree.Expr

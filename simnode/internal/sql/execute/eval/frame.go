@@ -54,7 +54,8 @@ type Run struct {
 	Owner any
 }
 
-// SetParams gives the run its parameters, and drops what it has computed of earlier ones. COPY sets them for each row.
+// SetParams gives the run its parameters, and drops the constants and hashed lists that it has computed from
+// earlier ones. COPY calls it for each row.
 func (r *Run) SetParams(params []types.Datum) {
 	r.params, r.lists = params, nil
 	clear(r.constants)

@@ -58,13 +58,14 @@ func (t *keyTable) reset() {
 	t.keys, t.ends = t.keys[:0], t.ends[:0]
 }
 
-// buckets sorts the entries of a list by their keys. It holds only the entries' positions in the list.
+// buckets groups the entries of a list by their keys. It holds only the entries' positions in the list.
 // The zero value is empty.
 type buckets struct {
 	keys keyTable
-	// chains has the first and the last entry of each key, and links the entry that follows each one, or -1.
+	// chains has the first and the last entry of each key.
 	chains stack.Of[struct{ first, last int32 }]
-	links  stack.Of[int32]
+	// links has, for each entry, the next one with the same key, or -1.
+	links stack.Of[int32]
 }
 
 // add gives the list's next entry a key, and reports whether the key is new.

@@ -66,7 +66,8 @@ type mergeCursor struct {
 	rows   []keyedRow
 }
 
-// collect adds the rows with the cursor's key to rows. It pauses at a row with a greater key, until seek has reached that.
+// collect adds the inner rows with the cursor's key to rows. It pauses at a row with a greater key, until seek
+// asks for that key or a later one.
 func (c *mergeCursor) collect(pause func(struct{}) bool) {
 	rel := c.inner.rels[0]
 	_, c.err = c.inner.each(c.frame, func() (bool, error) {

@@ -80,7 +80,7 @@ func (s *scan) each(f *Frame, yield func() (bool, error)) (more bool, err error)
 	return true, nil
 }
 
-// offerNext is offer in a loop, which must end when the statement is cancelled. more is false with an error.
+// offerNext is offer for a loop over rows: it also fails if the statement is cancelled. more is false with an error.
 func (s *scan) offerNext(key txlog.Key, row types.Row, f *Frame, yield func() (bool, error)) (more bool, err error) {
 	if err := f.Alive(); err != nil {
 		return false, err

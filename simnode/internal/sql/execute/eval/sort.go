@@ -202,7 +202,8 @@ func (s *sorter) sources() *State {
 	return nil
 }
 
-// keepEarlier takes a further row with a key of DISTINCT, and keeps only the one that comes first in the sort.
+// keepEarlier takes a row whose DISTINCT key has been seen. Of it and the kept row with that key, the one that
+// sorts first stays. The row is dropped if the key's row has been passed on already.
 func (s *sorter) keepEarlier(number int, out types.Row) error {
 	position := number - (s.seen.keys.len() - len(s.rows)) // rows has one for each of the newest keys
 	if position < 0 || s.compare(sortedRow{out: out}, s.rows[position]) >= 0 {

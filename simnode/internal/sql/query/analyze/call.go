@@ -74,7 +74,7 @@ func (s *scope) call(e *ast.Func) (tree.Expr, error) {
 }
 
 // withoutLaterOverloads drops the functions of users from the candidates of a call in stored SQL, if a built-in one fits.
-// That text qualifies each function of a user, so an overload that was created later must not take the call over.
+// Stored SQL qualifies each function of a user, so a bare name means the built-in one, even if a later overload fits better.
 // Operators lack this rule, because a keyword such as LIKE can't be qualified.
 func (s *scope) withoutLaterOverloads(e *ast.Func, procs []*pgdata.Proc, inputs []types.OID, w convert.Written) []*pgdata.Proc {
 	isUsers := func(p *pgdata.Proc) bool { return s.functions[p] != nil }
