@@ -54,9 +54,17 @@ type Run struct {
 	Owner any
 }
 
-// SetParams gives the run its parameters, and drops what it has computed of earlier ones. COPY sets them for each row.
+// SetParams gives the run its parameters, and drops the constants and hashed lists that it has computed from
+// earlier ones. COPY calls it for each row.
 func (r *Run) SetParams(params []types.Datum) {
 	r.params, r.lists = params, nil
+	clear(r.constants)
+}
+
+// SetValues changes Values in a run that has begun, and drops the constants that it has computed. A cursor calls it
+// for each fetch, because the session's time zone may have changed since the last one.
+func (r *Run) SetValues(values types.Env) {
+	r.Values = values
 	clear(r.constants)
 }
 
