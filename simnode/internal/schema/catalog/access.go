@@ -26,7 +26,7 @@ func (t *Table) PoliciesFor(r Reader, user string) (policies []Policy, secured b
 	if !t.RowSecurity {
 		return nil, false
 	}
-	role := StoredRole(r, user)
+	role := LimitedRole(r, user)
 	if role == nil || role.Super || role.BypassRLS {
 		return nil, false
 	}

@@ -130,6 +130,22 @@ func RoleOID(roles []Role, r Reader, name string) uint32 {
 	return bootstrapOID
 }
 
+// LimitedRole finds a role that is no superuser, or may cease to be one: one of PostgreSQL's own, such as
+// pg_read_all_data, or a StoredRole. It returns nil for any other name. r may be nil.
+func LimitedRole(r Reader, name string) *Role {
+	if r == nil || name == "" || name == Bootstrap {
+		return nil
+	}
+	if strings.HasPrefix(name, "pg_") {
+		for _, role := range RolesAt(ServerVersion(r), nil) {
+			if role.Name == name {
+				return &role
+			}
+		}
+	}
+	return StoredRole(r, name)
+}
+
 // StoredRole finds a role that CREATE ROLE has made; nil for any other. For a name from DroppedRole
 // it returns a role without attributes.
 func StoredRole(r Reader, name string) *Role {

@@ -88,25 +88,11 @@ type User struct {
 }
 
 // Limited reports whether a name is that of a role which is no superuser, or may cease to be one.
-func Limited(r catalog.Reader, name string) bool { return roleNamed(r, name) != nil }
-
-func roleNamed(r catalog.Reader, name string) *catalog.Role {
-	if r == nil || name == "" || name == catalog.Bootstrap {
-		return nil
-	}
-	if strings.HasPrefix(name, "pg_") {
-		for _, role := range catalog.RolesAt(catalog.ServerVersion(r), nil) {
-			if role.Name == name {
-				return &role
-			}
-		}
-	}
-	return catalog.StoredRole(r, name)
-}
+func Limited(r catalog.Reader, name string) bool { return catalog.LimitedRole(r, name) != nil }
 
 // Of returns the user of a name, nil for a superuser.
 func Of(r catalog.Reader, name string) *User {
-	role := roleNamed(r, name)
+	role := catalog.LimitedRole(r, name)
 	if role == nil || role.Super {
 		return nil
 	}
