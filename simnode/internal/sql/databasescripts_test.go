@@ -70,13 +70,16 @@ func TestDatabaseScripts(t *testing.T) {
 
 // contents prints the catalogs and the rows of a database.
 const contents = `create function pg_temp.contents() returns setof text language plpgsql as $$
-declare name text;
+declare name text; columns text;
 begin
 	for name in select oid::regclass::text from pg_class where relkind in ('r', 'p', 'm') and relpersistence <> 't' and relispopulated
 		and (oid >= 16384 or relname in ('pg_attribute', 'pg_constraint', 'pg_index', 'pg_trigger', 'pg_enum', 'pg_policy', 'pg_namespace', 'pg_extension'))
 		order by 1
 	loop
-		return query execute format('select %L || r::text from %s r where r::text !~ ''pg_temp'' ', name, name);
+		-- The columns are listed, because a partition with its own order of columns has no whole row.
+		select string_agg(quote_ident(attname), ', ' order by attnum) into columns
+			from pg_attribute where attrelid = name::regclass and attnum > 0 and not attisdropped;
+		return query execute format('select %L || r from (select row(%s)::text r from %s) t where r !~ ''pg_temp'' ', name, columns, name);
 	end loop;
 end $$;
 select string_agg(c, e'\n') from pg_temp.contents() c`
