@@ -30,8 +30,8 @@ type Context struct {
 	Catalog catalog.Reader
 	// Path is where relations without a schema are looked for.
 	Path catalog.Path
-	// FollowsPath lets Path decide between a built-in function and a user's. Without it the built-in one
-	// comes first, as it must in stored SQL, whose text qualifies only the functions of users.
+	// FollowsPath lets Path decide between a built-in function and a user's. Without it or IsDefinition the
+	// built-in one comes first, as it must in stored SQL, whose text qualifies only the functions of users.
 	FollowsPath bool
 	// CallerPath is the search path of the bodies that are inlined. Nil means the Path at the start.
 	CallerPath catalog.Path

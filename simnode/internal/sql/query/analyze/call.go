@@ -144,7 +144,7 @@ func (a *analyzer) procs(schema, name string) []*pgdata.Proc {
 		}
 		a.functions[&f.Proc] = f
 		out = append(out, &f.Proc)
-		if a.FollowsPath && slices.Contains(a.Path.BeforeCatalog(), f.Schema) {
+		if (a.FollowsPath || a.IsDefinition) && slices.Contains(a.Path.BeforeCatalog(), f.Schema) {
 			beforeBuiltins++
 		}
 	}

@@ -117,3 +117,24 @@ create view calls as select inlined(s), procedural(s) from early; table calls
 do $$ begin if length('ab'::varchar) <> -2 then raise 'the built-in function has run'; end if; end $$
 
 alter table computed alter length type text using length(length::varchar); table computed
+
+-- A definition calls a user's function with the signature of a built-in one if the search path has it first.
+create function initcap(text) returns text immutable language plpgsql as $$ begin return 'own'; end $$;
+create view builtin as select initcap('ab'::text)
+
+set search_path = public, pg_catalog
+
+create view own as select initcap('ab'::text);
+create materialized view own_kept as select initcap('ab'::text);
+create table owning (s text default initcap('ab'::text), g text generated always as (initcap(s)) stored, check (initcap(s) = 'own'));
+create unique index on owning (initcap(s))
+
+insert into owning default values returning *
+
+insert into owning values ('other') on conflict (initcap(s)) do nothing
+
+select (table builtin), (table own), (table own_kept)
+
+reset search_path; refresh materialized view own_kept; select (table builtin), (table own), (table own_kept)
+
+insert into owning values ('other')
