@@ -41,6 +41,11 @@ func TestSchemaChangeKeepsTheRows(t *testing.T) {
 			{"alter table a add n int[] default '{1,2}', drop x", "select a from a where y = 'new'", `(0,S0,new,"{1,2}")`},
 			{"create index on a using gin (n)", "select count(*) from a where n @> '{2}'", "1201"},
 			{"drop index u", "select count(*) from a where y = 'old'", "1200"},
+			{"alter table a alter y type varchar, alter id type int", "select count(*) from a where y = 'old'", "1200"},
+			{"alter table a add v varchar(3) default 'abc', add m numeric(4, 2) default 1.5", "select (v, m) from a where id = 7", "(abc,1.50)"},
+			{"alter table a alter v type varchar(9), alter m type numeric(9, 2)", "select (v, m) from a where id = 7", "(abc,1.50)"},
+			{"update a set v = 'longer', m = 1000, y = 'set' where id = 8", "select (v, m) from a where y = 'set'", "(longer,1000.00)"},
+			{"alter table a alter v type text, alter y type text", "select (v, pg_typeof(v)) from a where y = 'set'", "(longer,text)"},
 		} {
 			simbed.Exec(t, one, c.change)
 			require.Equal(t, c.want, simbed.Value(t, two, c.query), c.change)
@@ -148,6 +153,7 @@ var layoutColumns = []layoutColumn{
 	{"k", "bigint not null default 7", "id % 9 + $ % 3", "(k desc) where id % 2 = 0", "k = 7 and id % 2 = 0"},
 	{"s", "text default 'S7'", "'S' || (id + $) % 90", "(lower(s))", "lower(s) = 's7'"},
 	{"tags", "int[] default '{7}'", "array[id % 60, $]", "using gin (tags)", "tags @> '{7}'"},
+	{"v", "varchar(9) default 'V7'", "'V' || (id + $) % 90", "(v desc)", "v = 'V7'"},
 	{"u", "numeric", "id + $ % 2", "(u)", "u between 7 and 20"},
 }
 
@@ -198,6 +204,9 @@ func randomChange(random *rand.Rand) string {
 		unique = "unique"
 	}
 	add := fmt.Sprintf("alter table # add if not exists %s %s", c.name, c.definition)
+	if isText := c.name == "s" || c.name == "v"; isText {
+		add += fmt.Sprintf("; alter table # alter %s type %s", c.name, []string{"varchar(9)", "varchar(20)", "varchar", "text"}[random.IntN(4)])
+	}
 	return onTwins([]string{
 		add,
 		"alter table # drop if exists " + c.name,

@@ -99,12 +99,22 @@ func (d *draft) slots() (slots []catalog.Slot, ok bool) {
 func (d *draft) keepsValues(i int) bool {
 	f := d.fills[i]
 	switch {
-	case f.cast || f.generates(&d.Columns[i]):
+	case f.cast && !f.relabeled || f.generates(&d.Columns[i]):
 		return false
 	case f.from >= 0 || f.computedOnce:
 		return true
 	}
 	return f.added != nil && !f.missing // without a default; see planAddition
+}
+
+// isStoredAlike reports whether a column's new type has the stored values and index entries of its old one, as for a
+// longer varchar. PostgreSQL relabels a few more types, such as cidr to inet, whose values differ here.
+func (d *draft) isStoredAlike(column int) bool {
+	before, after := &d.old.Columns[d.fills[column].from], &d.Columns[column]
+	isText := func(t types.OID) bool { return t == types.Text || t == types.Varchar }
+	sameForm := before.Type == after.Type || isText(before.Type) && isText(after.Type)
+	computesWithIt := func(ix catalog.Index) bool { return !ix.Plain() && d.indexNeeds(&ix, column) }
+	return sameForm && before.Collation == after.Collation && !slices.ContainsFunc(d.Indexes, computesWithIt)
 }
 
 // changesLayout reports whether the draft has another layout within the old storage.

@@ -27,7 +27,7 @@ func (d *draft) planRewrite() error {
 		case f.regenerated:
 			d.rewritten = true
 		case f.cast:
-			err = d.planConversion(&d.Columns[i], *f)
+			err = d.planConversion(i)
 		}
 		if err != nil {
 			return err
@@ -93,15 +93,21 @@ func (d *draft) storesRows() bool {
 }
 
 // planConversion looks at a column that gets another type.
-func (d *draft) planConversion(c *catalog.Column, f fill) error {
+func (d *draft) planConversion(column int) error {
+	f := &d.fills[column]
 	if f.from < 0 {
 		return nil
 	}
-	x, _, err := d.conversion(c, f)
-	if err == nil && !d.keepsBytes(x, f.from) {
+	x, _, err := d.conversion(&d.Columns[column], *f)
+	if err != nil {
+		return err
+	}
+	if d.keepsBytes(x, f.from) {
+		f.relabeled = d.isStoredAlike(column)
+	} else {
 		d.rewritten = true
 	}
-	return err
+	return nil
 }
 
 // markMissing sets Column.HasMissing in the new columns of t, which is the draft or one of its partitions.
