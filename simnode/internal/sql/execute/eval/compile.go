@@ -251,24 +251,28 @@ func isNumber(t types.OID) bool {
 
 // CastValue converts one value as the cast says.
 func CastValue(e *tree.Cast, d types.Datum, env types.Env) (types.Datum, error) {
-	return converter(e)(d, env)
+	if from := e.Arg.Type(); from != e.To {
+		return types.Cast(d, from, e.To, e.TypMod, castContext(e), env)
+	}
+	if d == nil {
+		return nil, nil
+	}
+	return types.ApplyTypmod(d, e.To, e.TypMod, e.Explicit)
 }
 
-// converter returns the function that converts values as a cast says.
+// converter returns CastValue for a cast that converts many values.
 func converter(e *tree.Cast) func(types.Datum, types.Env) (types.Datum, error) {
 	if from := e.Arg.Type(); from != e.To {
-		how := types.Assignment
-		if e.Explicit {
-			how = types.Explicit
-		}
-		return types.NewConversion(from, e.To, e.TypMod, how).Apply
+		return types.NewConversion(from, e.To, e.TypMod, castContext(e)).Apply
 	}
-	return func(d types.Datum, _ types.Env) (types.Datum, error) {
-		if d == nil {
-			return nil, nil
-		}
-		return types.ApplyTypmod(d, e.To, e.TypMod, e.Explicit)
+	return func(d types.Datum, env types.Env) (types.Datum, error) { return CastValue(e, d, env) }
+}
+
+func castContext(e *tree.Cast) types.CastContext {
+	if e.Explicit {
+		return types.Explicit
 	}
+	return types.Assignment
 }
 
 func nextval(e *tree.Nextval) Eval {
