@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/stack"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -238,6 +239,29 @@ func (r keyedRow) bytes() int64 {
 	}
 	return place + memory.Row(r.row)
 }
+
+// savedRows is a list of what a frame has shown of all its relations.
+type savedRows struct{ rows stack.Of[keyedRow] }
+
+// save appends the frame's current rows, and returns an estimate of their memory.
+func (s *savedRows) save(f *Frame) (bytes int64) {
+	for rel := range f.Rows {
+		row := f.shown(rel)
+		s.rows.Push(row)
+		bytes += row.bytes()
+	}
+	return bytes
+}
+
+// restore makes the frame show the rows of save number n again.
+func (s *savedRows) restore(f *Frame, n int) {
+	for rel := range f.Rows {
+		saved := s.rows.At(n*len(f.Rows) + rel)
+		f.Keys[rel], f.Rows[rel] = saved.key, saved.row
+	}
+}
+
+func (s *savedRows) reset() { s.rows.Reset() }
 
 // State is what a frame shows at one moment, for steps that keep rows.
 type State struct {

@@ -112,8 +112,8 @@ type groupTable struct {
 	*grouping
 	// keys has the number of each group's grouping set in two bytes, and then its values.
 	keys keyTable
-	// firstRows has what the frame has shown for each group's first row, with an entry for each relation.
-	firstRows stack.Of[keyedRow]
+	// firstRows has what the frame has shown for each group's first row.
+	firstRows savedRows
 	// values has each group's values of all grouping expressions, with NULL for those that its set lacks.
 	values stack.Of[types.Datum]
 	// accumulators has one for each group and aggregate.
@@ -154,7 +154,7 @@ func (r *Run) returnGroupTable(t *groupTable) {
 func (t *groupTable) reset(r *Run) {
 	r.release(&t.held)
 	t.keys.reset()
-	t.firstRows.Reset()
+	t.firstRows.reset()
 	t.values.Reset()
 	t.accumulators.Reset()
 	t.recent = -1
@@ -227,11 +227,7 @@ const groupBytes, accumulatorBytes = 160 + 6*memory.SliceBytes, 160
 
 // begin makes the current row the first of a new group in grouping set n.
 func (t *groupTable) begin(f *Frame, n int) error {
-	bytes := groupBytes + int64(len(t.key)+accumulatorBytes*len(t.aggs))
-	for i := range f.Rows {
-		t.firstRows.Push(f.shown(i))
-		bytes += f.shown(i).bytes()
-	}
+	bytes := groupBytes + int64(len(t.key)+accumulatorBytes*len(t.aggs)) + t.firstRows.save(f)
 	values := t.current
 	if slices.Contains(t.lacks[n], true) {
 		values = make(types.Row, len(t.current))
@@ -270,10 +266,7 @@ func (t *groupTable) finish(f *Frame, yield func() (bool, error)) (bool, error) 
 
 // show sets the frame to a group, and computes the group's aggregates.
 func (t *groupTable) show(f *Frame, group int) (err error) {
-	for i := range f.Rows {
-		first := t.firstRows.At(group*len(f.Rows) + i)
-		f.Keys[i], f.Rows[i] = first.key, first.row
-	}
+	t.firstRows.restore(f, group)
 	width := len(t.groups)
 	computed := make([]types.Datum, width+len(t.aggs)) // a later step may keep these
 	f.groups, f.aggs = computed[:width:width], computed[width:]
