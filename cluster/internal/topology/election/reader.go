@@ -36,6 +36,9 @@ func (e *Election) findReader(now time.Time) *Server {
 		if s := e.guessWriter(now); s != nil {
 			return s
 		}
+		if m.anyAnswering(now, func(s *Server) bool { return s.Unranked }) {
+			return nil // the rest of that server's first probe may show that it is the writer
+		}
 	}
 	if candidate, _ := e.chooseCandidate(now); candidate != nil {
 		return candidate

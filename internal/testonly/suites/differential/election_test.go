@@ -22,7 +22,7 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
-// meshProgram is one instance on a mesh of two fake servers, of which db0 is the writer at first.
+// meshProgram is one instance on a mesh of fake servers, of which db0 is the writer at first.
 type meshProgram struct {
 	t      *testing.T
 	env    *environment
@@ -34,8 +34,12 @@ type meshProgram struct {
 const withReturn = "writer_order=listed "
 
 func onMesh(t *testing.T, keys string, test func(*meshProgram)) {
+	onMeshOf(t, setup{servers: 2, targets: []target{0, 1}, front: noPooler, replication: pglogicalMesh}, keys, test)
+}
+
+func onMeshOf(t *testing.T, s setup, keys string, test func(*meshProgram)) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newEnvironment(t, setup{servers: 2, targets: []target{0, 1}, front: noPooler, replication: pglogicalMesh})
+		env := newEnvironment(t, s)
 		config, err := cluster.ParseConfig(env.dsn() + " " + keys)
 		require.NoError(t, err)
 		config.DialFunc = env.dial
@@ -302,6 +306,26 @@ func TestAllWorkWaitsForAMissingWriter(t *testing.T) {
 			require.Regexp(p.t, "the one writer: .*db0:5432.*set failover_delay", err.Error())
 		}
 	})
+}
+
+// At some of these distances, the wait for the first probes ends when the writer has sent its report, but not its role.
+func TestFirstReadWaitsForADistantWriterWithoutRecords(t *testing.T) {
+	for _, replication := range []replicationKind{pglogicalMesh, subscriptionMesh} {
+		for distance := 40 * time.Millisecond; distance <= 160*time.Millisecond; distance += 10 * time.Millisecond {
+			s := setup{servers: 3, targets: []target{0, 1, 2}, front: noPooler, replication: replication, distances: []time.Duration{distance, 0, 0}}
+			onMeshOf(t, s, "", func(p *meshProgram) {
+				p.env.locked(func() {
+					for _, server := range p.env.servers {
+						server.record = ""
+					}
+				})
+				server, err := p.read(electionTime)
+				require.NoError(p.t, err)
+				require.Zero(p.t, server, "%s, the writer %v away", replication, distance)
+				p.writesGoTo(0, p.db)
+			})
+		}
+	}
 }
 
 func TestReadsLeaveAMissingWriterAfterTheDelay(t *testing.T) {
