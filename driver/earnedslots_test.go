@@ -299,8 +299,13 @@ func TestSlowWriterEarnsNoSlot(t *testing.T) {
 	drivertest.InVirtualTime(t, nil, func(t *testing.T, sim *simnode.Sim, db *sql.DB) {
 		_, err := sim.Node(1).Delay(simnode.Statements("% as work"), 30*time.Millisecond, 0)
 		require.NoError(t, err)
-		// Connections may be replaced from the age of 2 s, and the last ones would then be missing.
-		repeat(t, 150, 1500*time.Millisecond, func() { execOK(t, db, "select pg_sleep(0.015) as work") })
+		var load sync.WaitGroup
+		defer load.Wait()
+		load.Go(func() { // ends by itself
+			repeat(t, 150, 1500*time.Millisecond, func() { execOK(t, db, "select pg_sleep(0.015) as work") })
+		})
+		// A connection is missing while it is being replaced. That may begin at its age of 2 s, or when the handles close.
+		time.Sleep(1400 * time.Millisecond)
 		require.Equal(t, []int{16, 49, 49}, nodeConns(t, db))
 	})
 }
