@@ -148,8 +148,8 @@ type cursors struct {
 	ownRows          cursor[txlog.Key, *ownRow]
 	committedEntries cursor[string, indexEntry]
 	ownEntries       cursor[string, ownIndexEntry]
-	// found is the buffer of Txn.PeekBatches.
-	found []Found
+	// found has the rows that Txn.PeekBatches yields next.
+	found batcher
 }
 
 var spareCursors = sync.Pool{New: func() any { return new(cursors) }}
@@ -162,8 +162,7 @@ func (cs *cursors) release() {
 	cs.ownRows.close()
 	cs.committedEntries.close()
 	cs.ownEntries.close()
-	clear(cs.found)
-	cs.found = cs.found[:0]
+	clear(cs.found.rows)
 	spareCursors.Put(cs)
 }
 

@@ -3,6 +3,7 @@ package mvcc
 import (
 	"cmp"
 	"runtime"
+	"slices"
 )
 
 // prefetch brings the newest versions of a scan's batch into the processor's cache. Three pointers lead from an entry to
@@ -13,10 +14,10 @@ func prefetch[K cmp.Ordered, V any](batch []item[K, V], rowOf func(V) *rowEntry,
 		return
 	}
 	var buffer [maxBatch / 8]*version
-	for ; len(batch) > 0; batch = batch[min(len(buffer), len(batch)):] {
-		versions := buffer[:min(len(buffer), len(batch))]
+	for chunk := range slices.Chunk(batch, len(buffer)) {
+		versions := buffer[:len(chunk)]
 		for i := range versions {
-			versions[i] = rowOf(batch[i].value).newest.Load()
+			versions[i] = rowOf(chunk[i].value).newest.Load()
 		}
 		prefetchRows(versions, withTuples)
 	}

@@ -61,7 +61,7 @@ func (t *Txn) Peek(table *catalog.Table, s Search, yield func(Found) bool) {
 func (t *Txn) PeekBatches(table *catalog.Table, s Search, yield func([]Found) bool) {
 	cs := takeCursors()
 	defer cs.release()
-	out := batcher{buffer: &cs.found}
+	out := &cs.found
 	out.resize(1)
 	switch position := s.position(table); {
 	case s.Key != "":
@@ -69,9 +69,9 @@ func (t *Txn) PeekBatches(table *catalog.Table, s Search, yield func([]Found) bo
 			yield(out.rows)
 		}
 	case position == rowKeys:
-		t.scanRows(cs, table, s.Range, &out, yield)
+		t.scanRows(cs, table, s.Range, yield)
 	default:
-		t.scanEntries(cs, table, position, s.Range, &out, yield)
+		t.scanEntries(cs, table, position, s.Range, yield)
 	}
 }
 
@@ -178,14 +178,12 @@ const maxFound = 32
 
 // batcher collects the rows that a scan finds.
 type batcher struct {
-	buffer *[]Found
-	rows   []Found // rows has room for the present batch. Its first n entries are filled.
-	n      int
+	rows []Found // rows has room for the present batch. Its first n entries are filled.
+	n    int
 }
 
 func (b *batcher) resize(size int) {
-	*b.buffer = slices.Grow((*b.buffer)[:0], size)[:size]
-	b.rows, b.n = *b.buffer, 0
+	b.rows, b.n = slices.Grow(b.rows[:0], size)[:size], 0
 }
 
 // flush yields the rows so far, if there are any, and reports whether the reader wants more.
@@ -201,10 +199,11 @@ func (b *batcher) flush(yield func([]Found) bool) bool {
 
 // scanRows walks the rows' own tree, between the keys of a range of the primary key
 // or over everything.
-func (t *Txn) scanRows(cs *cursors, table *catalog.Table, r index.Range, out *batcher, yield func([]Found) bool) {
+func (t *Txn) scanRows(cs *cursors, table *catalog.Table, r index.Range, yield func([]Found) bool) {
 	bounds := rowSpan(table, r)
 	committed := cs.rowsOf(t.store.table(table.Place()), bounds)
 	own := cs.ownRowsOf(t.writes.tableOf(table), bounds)
+	out := &cs.found
 	for c, o := range merge(committed, own, bounds.reverse) {
 		if !t.Visibility.visibleRow(&out.rows[out.n], table, c, o) {
 			continue
@@ -227,12 +226,13 @@ func rowSpan(table *catalog.Table, r index.Range) span[txlog.Key] {
 
 // scanEntries walks a secondary index. An entry counts when the state of the row
 // that the command sees has the entry's tuple.
-func (t *Txn) scanEntries(cs *cursors, table *catalog.Table, position int, r index.Range, out *batcher, yield func([]Found) bool) {
+func (t *Txn) scanEntries(cs *cursors, table *catalog.Table, position int, r index.Range, yield func([]Found) bool) {
 	both := string(r.From) + string(r.To)
 	bounds := span[string]{from: both[:len(r.From)], to: both[len(r.From):], open: r.To == nil, reverse: r.Reverse}
 	ix := t.writes.committedIndex(table, position)
 	committed := cs.entriesOf(ix, bounds)
 	own := cs.ownEntriesOf(t.writes.tableOf(table), position, bounds)
+	out := &cs.found
 	for c, o := range merge(committed, own, bounds.reverse) {
 		if out.rows[out.n] = t.writes.visibleEntry(table, position, ix, c, o); out.rows[out.n].Row == nil {
 			continue
