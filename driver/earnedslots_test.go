@@ -304,7 +304,8 @@ func TestSlowWriterEarnsNoSlot(t *testing.T) {
 		load.Go(func() { // ends by itself
 			repeat(t, 150, 1500*time.Millisecond, func() { execOK(t, db, "select pg_sleep(0.015) as work") })
 		})
-		// A connection is missing while it is being replaced. That may begin at its age of 2 s, or when the handles close.
+		// Count while the load runs. Later, connections may be missing because they are being replaced: from the age
+		// of 2 s, or when the handles close.
 		time.Sleep(1400 * time.Millisecond)
 		require.Equal(t, []int{16, 49, 49}, nodeConns(t, db))
 	})

@@ -37,7 +37,7 @@ func (e *Election) findReader(now time.Time) *Server {
 			return s
 		}
 		if m.anyAnswering(now, func(s *Server) bool { return s.Unranked }) {
-			return nil // the rest of that server's first probe may show that it is the writer
+			return nil // a server whose role is still unknown may be the writer
 		}
 	}
 	if candidate, _ := e.chooseCandidate(now); candidate != nil {

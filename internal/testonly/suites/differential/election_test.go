@@ -308,7 +308,7 @@ func TestAllWorkWaitsForAMissingWriter(t *testing.T) {
 	})
 }
 
-// At some of these distances, the wait for the first probes ends when the writer has sent its report, but not its role.
+// At some of these distances, the first read chooses its server after the writer's report is recorded, but before its role is.
 func TestFirstReadWaitsForADistantWriterWithoutRecords(t *testing.T) {
 	for _, replication := range []replicationKind{pglogicalMesh, subscriptionMesh} {
 		for distance := 40 * time.Millisecond; distance <= 160*time.Millisecond; distance += 10 * time.Millisecond {
