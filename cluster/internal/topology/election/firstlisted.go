@@ -10,8 +10,9 @@ import (
 
 // Programs on pgx write to the first listed host, and programs with writer_order=identity to the first server in that
 // order. While there are no records, a program with Config.RequiresFirstListed can't tell which kind of program runs
-// beside it. If the two servers differ, it writes to neither, and reads where pgx would. Once the table is installed, it
-// moves the writes to the first listed server.
+// beside it. If the two servers differ, it writes to neither. Once the table is installed, it moves the writes to the
+// first listed server. Until then it reads on the first server by identity, so that programs with different lists agree.
+// Beside programs on pgx that may be a reserve, so it needs writer_order=listed there.
 
 // appointedTerm is the term of a writer that had the writes before there were records. Each ballot is higher.
 const appointedTerm = 1

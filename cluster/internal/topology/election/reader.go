@@ -60,14 +60,11 @@ func (e *Election) readsWaitFor(s *Server, now time.Time) bool {
 }
 
 // guessWriter chooses the server for the reads while the instance knows no writer. It returns the server that would be
-// appointed or its listedRival, or else a missing server that may have the writes, or nil.
+// appointed, or else a missing server that may have the writes, or nil.
 func (e *Election) guessWriter(now time.Time) *Server {
 	m := e.mesh
 	if !m.hasRecords() {
 		if first, _ := e.firstWritable(now); first != nil {
-			if rival := e.listedRival(first, now); rival != nil && (rival.answers(now) || e.readsWaitFor(rival, now)) {
-				return rival
-			}
 			return first
 		}
 	}

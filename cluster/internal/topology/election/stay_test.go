@@ -117,19 +117,6 @@ func TestWithoutTheTableReadsGoToTheFirstListedServer(t *testing.T) {
 	require.Equal(t, "a", s.instances[0].verdict.Reader)
 }
 
-// a comes first by identity, but programs on pgx write to b.
-func TestWithoutAKeyReadsFollowTheListWhereTheOrdersDiffer(t *testing.T) {
-	for acceptsOlderRows, afterKill := range map[bool]string{false: "b", true: "a"} {
-		s := newScript(t, setup{requiresFirstListed: true, acceptsOlderRows: acceptsOlderRows})
-		s.restart(0, []int{1, 0, 2})
-		s.run(time.Second)
-		require.Equal(t, "b", s.instances[0].verdict.Reader)
-		s.b.kill()
-		s.run(10 * time.Second)
-		require.Equal(t, afterKill, s.instances[0].verdict.Reader)
-	}
-}
-
 func TestWithoutTheTableReadsStayUntilTheSuccessorHasTheCommits(t *testing.T) {
 	s := newScript(t, setup{})
 	s.holdBackCommits()
