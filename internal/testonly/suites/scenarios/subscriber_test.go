@@ -281,8 +281,12 @@ func TestPglogicalSubscriberOfAnyDatabaseGetsNoWrites(t *testing.T) {
 	for _, name := range append(names, sibling) {
 		execIn(subscriber, name, "grant all on ids to app; revoke execute on function hashname from public")
 	}
-	require.NoError(t, provider.Kill())
+	// pglogical would start the apply workers again 5 s after the kill, and each looks connected until its dial has failed.
+	for _, name := range names {
+		execIn(subscriber, name, "select pglogical.alter_subscription_disable('s')")
+	}
 	drivertest.Replicated(t, subscriber, "select ("+noApplyWorker+")::text", "true")
+	require.NoError(t, provider.Kill())
 	for _, user := range []string{"user=postgres", "user=app"} {
 		for _, name := range names {
 			runWithoutStalls(t, name+" "+user, func(t *testing.T) {
