@@ -9,16 +9,27 @@ import (
 
 // LagMeasured carries a measurement of the node's replication. MaxLag is 0 if there is no limit.
 type LagMeasured struct {
-	Lag    lag.Lag
+	Lag lag.Lag
+	// RunID is that of the server that was measured.
+	RunID  string
 	MaxLag time.Duration
 }
 
 func (e LagMeasured) apply(s *State, _ time.Time) (effects Effects) {
-	s.Lag = e.Lag
+	s.Lag, s.lagRunID = e.Lag, e.RunID
 	if e.MaxLag > 0 {
 		effects.Warning = s.applyMaxLag(e.MaxLag)
 	}
 	return effects
+}
+
+// RunWithinMaxLag returns the RunID of the server that the probes have found within max_lag, or "". It may differ from
+// SelfReport.RunID: when the prober reaches another server behind the address, that server's lag is known first.
+func (s *State) RunWithinMaxLag() string {
+	if s.Lagging || s.Overruled { // failed probes measure nothing
+		return ""
+	}
+	return s.lagRunID
 }
 
 // applyMaxLag sets Lagging, and returns a warning or "".
