@@ -22,8 +22,8 @@ func extensionProgress() (progress, fallback string) {
 
 // extensionDisconnected is true if pglogical or Spock has a subscription in the database, but
 // no apply worker. Their catalogs need privileges, so it goes by the names of origins, such as
-// pgl_shop_provider_subscription, and of workers. So a subscription to a dead provider looks connected for a moment
-// whenever its worker starts again, and a program that starts in that moment may write on the subscriber.
+// pgl_shop_provider_subscription, and of workers. A worker counts as soon as it starts, before it has connected.
+// pglogical restarts it while the provider is dead, and a program that starts just then may write on the subscriber.
 func extensionDisconnected(hash string) string {
 	return "exists (select from pg_catalog.pg_replication_origin o " +
 		"where pg_catalog.strpos(o.roname, pg_catalog.concat('_', " + databaseInOrigin(hash) + ", '_')) = 4) " +

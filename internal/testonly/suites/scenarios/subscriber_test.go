@@ -281,7 +281,7 @@ func TestPglogicalSubscriberOfAnyDatabaseGetsNoWrites(t *testing.T) {
 	for _, name := range append(names, sibling) {
 		execIn(subscriber, name, "grant all on ids to app; revoke execute on function hashname from public")
 	}
-	// pglogical would start the apply workers again 5 s after the kill, and each looks connected until its dial has failed.
+	// Disable the subscriptions. Otherwise pglogical restarts their workers 5 s after the kill, and they briefly look connected.
 	for _, name := range names {
 		execIn(subscriber, name, "select pglogical.alter_subscription_disable('s')")
 	}
