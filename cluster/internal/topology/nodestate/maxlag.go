@@ -23,10 +23,11 @@ func (e LagMeasured) apply(s *State, _ time.Time) (effects Effects) {
 	return effects
 }
 
-// RunWithinMaxLag returns the RunID of the server that the probes have found within max_lag, or "". It may differ from
-// SelfReport.RunID: when the prober reaches another server behind the address, that server's lag is known first.
+// RunWithinMaxLag returns the RunID of the probed server if that is within max_lag, or "". While the prober moves to another
+// server behind the address, the lag and the self-report describe different servers, so neither is trusted.
 func (s *State) RunWithinMaxLag() string {
-	if s.Lagging || s.Overruled { // failed probes measure nothing
+	isOutdated := s.Overruled || s.lagRunID != s.SelfReport.RunID // an overruled node's probes fail
+	if s.Lagging || isOutdated {
 		return ""
 	}
 	return s.lagRunID

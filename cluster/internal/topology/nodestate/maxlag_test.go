@@ -22,6 +22,12 @@ func TestLagSpeaksOnlyForTheServerThatWasMeasured(t *testing.T) {
 	require.Empty(t, c.nodes[0].RunWithinMaxLag())
 
 	c.apply(0, measured("current", 0))
-	require.Equal(t, "stale", c.nodes[0].SelfReport.RunID)
+	require.NotEqual(t, "stale", c.nodes[0].RunWithinMaxLag())
+	selfReport.RunID = "current"
+	c.apply(0, identified(t, "x", "s/current"), Probed{SelfReport: selfReport})
 	require.Equal(t, "current", c.nodes[0].RunWithinMaxLag())
+
+	selfReport.RunID = ""
+	c.apply(0, identified(t, "x", "s/unmeasured"), Probed{SelfReport: selfReport})
+	require.Empty(t, c.nodes[0].RunWithinMaxLag(), "the prober has moved on to a server that doesn't tell its progress")
 }
