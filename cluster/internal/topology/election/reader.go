@@ -36,7 +36,7 @@ func (e *Election) findReader(now time.Time) *Server {
 		if s := e.guessWriter(now); s != nil {
 			return s
 		}
-		if m.anyAnswering(now, func(s *Server) bool { return s.Unranked }) {
+		if m.any(func(s *Server) bool { return s.isRankPending(now) }) {
 			return nil // a server whose role is still unknown may be the writer
 		}
 	}
