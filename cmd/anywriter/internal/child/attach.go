@@ -27,6 +27,35 @@ const (
 // exit status as a shell would. It doesn't start the program if ctx has ended; later, the program
 // decides whether a signal ends it. With an error the status is 126, 127 or that of Ctrl-C.
 func Attach(ctx context.Context, argv, env []string, stdout, stderr io.Writer) (status int, err error) {
+	g := &group{cmd: exec.Command(argv[0], argv[1:]...)}
+	g.cmd.Env = env
+	return attach(ctx, g, stdout, stderr)
+}
+
+// AttachLasting is Attach for a program whose processes must stay, such as pg_ctl with the server that it
+// starts. The program inherits the environment, and goes on if this process is killed.
+func AttachLasting(ctx context.Context, argv []string, stdout, stderr io.Writer) (status int, err error) {
+	return attach(ctx, &group{cmd: exec.Command(argv[0], argv[1:]...), lasting: true}, stdout, stderr)
+}
+
+// Find checks that a program exists and is executable. With an error the status is 126 or 127.
+func Find(name string) (status int, err error) {
+	if _, err := exec.LookPath(name); err != nil {
+		return startFailure(err)
+	}
+	return 0, nil
+}
+
+// startFailure returns the exit status and the error for a program that can't be started.
+func startFailure(cause error) (status int, err error) {
+	status = statusCannotRun
+	if errors.Is(cause, exec.ErrNotFound) || errors.Is(cause, fs.ErrNotExist) {
+		status = statusNotFound
+	}
+	return status, fmt.Errorf("the program %w: %w", ErrStart, cause)
+}
+
+func attach(ctx context.Context, g *group, stdout, stderr io.Writer) (status int, err error) {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, Signals()...)
 	defer signal.Stop(signals)
@@ -35,16 +64,13 @@ func Attach(ctx context.Context, argv, env []string, stdout, stderr io.Writer) (
 	}
 	// To read from the terminal, the program must stay in the terminal's process group.
 	detached := !term.IsTerminal(int(os.Stdin.Fd()))
-	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = env, os.Stdin, stdout, stderr
+	cmd := g.cmd
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, stdout, stderr
 	cmd.WaitDelay = drainTimeout
-	g := &group{cmd: cmd}
 	runtime.LockOSThread() // on Linux the program dies with the thread that has started it
 	defer runtime.UnlockOSThread()
-	if err := g.start(detached); errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return statusNotFound, fmt.Errorf("the program %w: %w", ErrStart, err)
-	} else if err != nil {
-		return statusCannotRun, fmt.Errorf("the program %w: %w", ErrStart, err)
+	if err := g.start(detached); err != nil {
+		return startFailure(err)
 	}
 	defer g.close()
 	running, ended := context.WithCancel(context.WithoutCancel(ctx))
@@ -54,10 +80,12 @@ func Attach(ctx context.Context, argv, env []string, stdout, stderr io.Writer) (
 	err = cmd.Wait()
 	ended()
 	joined.Wait()
-	if detached {
-		_ = g.signal(os.Kill) // mostly it is empty
+	if !g.lasting {
+		if detached {
+			_ = g.signal(os.Kill) // mostly it is empty
+		}
+		killOrphans(nil, 0, 0)
 	}
-	killOrphans(nil, 0, 0)
 	if cmd.ProcessState == nil {
 		return statusCannotRun, err
 	}

@@ -6,6 +6,8 @@
 // holds a program and its descendants. watchdog.go covers the death of this process, and failure.go
 // tells a crash from a reported error. The package knows nothing of clusters. Open capture.go first.
 //
+// The exception is AttachLasting, for the program of drain, which may start a database server.
+//
 // Except on Windows, a service first gets SIGTERM. A program doesn't inherit the variables that choose another
 // server, such as PGSERVICE (environment.go).
 package child

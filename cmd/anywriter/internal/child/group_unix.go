@@ -11,11 +11,18 @@ import (
 )
 
 // group is a program with its descendants. If the program is detached, they are a process group.
-type group struct{ cmd *exec.Cmd }
+type group struct {
+	cmd *exec.Cmd
+	// lasting is set if the processes may outlive the program and this process.
+	lasting bool
+}
 
 // start starts the program. Unless it fails, the caller must close the group.
 func (g *group) start(detached bool) error {
-	g.cmd.SysProcAttr = dieWithParent(newSession(detached))
+	g.cmd.SysProcAttr = newSession(detached)
+	if !g.lasting {
+		g.cmd.SysProcAttr = dieWithParent(g.cmd.SysProcAttr)
+	}
 	return g.cmd.Start()
 }
 

@@ -17,6 +17,8 @@ import (
 type group struct {
 	cmd *exec.Cmd
 	job windows.Handle
+	// lasting is set if the processes may outlive the program and this process.
+	lasting bool
 }
 
 // start starts the program. Unless it fails, the caller must close the group.
@@ -40,7 +42,9 @@ func (g *group) start(bool) (err error) {
 
 func (g *group) resumeInJob() error {
 	var limits windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION
-	limits.BasicLimitInformation.LimitFlags = windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE
+	if !g.lasting {
+		limits.BasicLimitInformation.LimitFlags = windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE
+	}
 	var pinner runtime.Pinner // the call takes the address as a number
 	pinner.Pin(&limits)
 	defer pinner.Unpin()
