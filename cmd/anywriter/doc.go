@@ -6,6 +6,7 @@
 //	anywriter demo    transfers money on a cluster whose nodes are killed, frozen and cut off
 //	anywriter sim     runs a cluster on loopback ports, for psql and your own programs
 //	anywriter explore runs a program with faults and in different orders, and reports what goes wrong
+//	anywriter drain   keeps new work off a server while a program switches over or restarts it
 //	anywriter fence   creates, inspects or purges the table of the commit fence
 //	anywriter mesh    creates the table in which the servers of a mesh record their writer
 //	anywriter version prints the version

@@ -31,6 +31,8 @@ commands:
           or run one command against a fresh cluster
   explore run a program with database faults and in different orders of its
           statements, and report what goes wrong
+  drain   keep new work off a server, wait for its transactions, and then run a
+          program that switches over or restarts it
   fence   install, inspect or purge the table of the commit fence
   mesh    install the table in which the servers of a mesh record their writer,
           hand the writes over, or check that the servers have the same rows
@@ -41,7 +43,7 @@ Run "anywriter help <command>" for the flags of a command.
 
 // commandNames returns the commands that run knows, for suggestions.
 func commandNames() []string {
-	return []string{"status", "doctor", "verify", "demo", "sim", "explore", "fence", "mesh", "version", "help"}
+	return []string{"status", "doctor", "verify", "demo", "sim", "explore", "drain", "fence", "mesh", "version", "help"}
 }
 
 // The exit statuses, as the flag package and most Unix commands have them.
@@ -101,6 +103,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		err = runSim(ctx, args[1:], stdout, stderr, rawStderr)
 	case "explore":
 		err = runExplore(ctx, args[1:], stdout, stderr, rawStderr)
+	case "drain":
+		err = runDrain(ctx, args[1:], stdout, stderr, rawStderr)
 	case "fence":
 		err = runFence(ctx, args[1:], stdout, stderr)
 	case "mesh":

@@ -103,7 +103,7 @@ func TestInterruptedDemo(t *testing.T) {
 }
 
 func TestHelpOfACommand(t *testing.T) {
-	for _, name := range []string{"status", "doctor", "verify", "demo", "sim", "explore", "fence", "version"} {
+	for _, name := range []string{"status", "doctor", "verify", "demo", "sim", "explore", "drain", "fence", "version"} {
 		status, want, stderr := command(t, name, "--help")
 		require.Equal(t, exitOK, status)
 		require.Empty(t, stderr)

@@ -37,6 +37,7 @@ const (
 	AdminShutdown                   = "57P01"
 	CrashShutdown                   = "57P02"
 	CannotConnectNow                = "57P03"
+	IdleSessionTimeout              = "57P05"
 )
 
 // Class is the first two characters of a code.

@@ -9,5 +9,7 @@
 //	check      anywriter mesh check
 //	handover   anywriter mesh handover
 //
+// Package drain uses a Server too, on any PostgreSQL.
+//
 // Open mesh.go first, then server.go and links.go.
 package mesh

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/internal/connecterr"
 	"github.com/anywriter/anywriter/internal/meshrecord"
@@ -112,6 +113,9 @@ func (s *Server) Close() {
 	defer cancel()
 	_ = s.conn.Close(ctx) // the socket is closed in any case
 }
+
+// PgConn returns the session's connection, for work without the time limit of a query.
+func (s *Server) PgConn() *pgconn.PgConn { return s.conn.PgConn() }
 
 // String returns the server's name.
 func (s *Server) String() string { return s.Name }

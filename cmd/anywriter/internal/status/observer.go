@@ -53,6 +53,9 @@ func Attach(c *cluster.Cluster, settings cluster.Settings) *Observer {
 // Close closes all connections.
 func (o *Observer) Close() { o.cluster.Close() }
 
+// Stats returns the driver's view of the cluster, and queries no server.
+func (o *Observer) Stats() cluster.Stats { return o.cluster.Stats() }
+
 // settlePoll is too short for a person to notice.
 const settlePoll = 25 * time.Millisecond
 
