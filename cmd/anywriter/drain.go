@@ -46,7 +46,7 @@ func parseDrain(args []string, stderr io.Writer) (c drain.Config, program []stri
 	flags.Func("host", "drain this `host` of the DSN, instead of the primary", setHost(&c.Host))
 	flags.DurationVar(&c.Notice, "notice", leastNotice, "how long programs get to notice the drain; at least their probe_interval plus 1.25s")
 	flags.DurationVar(&c.Wait, "wait", drainWait, "how long to wait for open transactions after that; then the program runs anyway")
-	flags.DurationVar(&c.Limit, "limit", drainLimit, "end the drain this long after the slot was created, even if the program still runs")
+	flags.DurationVar(&c.Limit, "limit", drainLimit, "end the drain this long after the slot was created, even if the program still runs; it also limits the checkpoint")
 	args, program = splitCommand(args)
 	t, err := parseTarget(flags, args, stderr)
 	switch {

@@ -27,7 +27,7 @@ type Config struct {
 	Notice time.Duration
 	// Wait bounds the wait for open transactions, which follows Notice.
 	Wait time.Duration
-	// Limit bounds the life of the slot. The checkpoint comes before it, while the server still gets work.
+	// Limit bounds the life of the slot. The checkpoint before it, during which the server still gets work, may take as long.
 	Limit time.Duration
 	// Timeout bounds the search for the server, the checks, and each later query but the checkpoint.
 	Timeout time.Duration
@@ -54,6 +54,10 @@ func Begin(ctx context.Context, c Config) (*Drain, error) {
 	d := &Drain{config: c}
 	if err := d.connect(ctx); err != nil {
 		return nil, fmt.Errorf("nothing was changed: %w", causeOf(ctx, err))
+	}
+	if err := d.checkpoint(ctx); err != nil {
+		d.server.Close()
+		return nil, fmt.Errorf("nothing was drained, and the program didn't run: %w", causeOf(ctx, err))
 	}
 	if err := d.begin(ctx); err != nil {
 		d.end()
@@ -92,13 +96,24 @@ func (d *Drain) connect(ctx context.Context) error {
 	return err
 }
 
+// checkpoint leaves little to write for the checkpoint of the server's shutdown, during which calls wait.
+func (d *Drain) checkpoint(ctx context.Context) error {
+	d.config.Progress("waiting for a checkpoint on %s", d.server)
+	ctx, cancel := context.WithTimeout(ctx, d.config.Limit)
+	defer cancel()
+	switch err := d.server.PgConn().Exec(ctx, "checkpoint").Close(); {
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf("the checkpoint on %s has taken longer than --limit (%v); run the command again, or raise that", d.server, d.config.Limit)
+	case err != nil:
+		return fmt.Errorf("%s: %w", d.server, err)
+	default:
+		return nil
+	}
+}
+
+// begin creates the slot, and returns when the program may run.
 func (d *Drain) begin(ctx context.Context) error {
 	c := d.config
-	// The server's shutdown writes a checkpoint too, while calls wait. This one leaves it little to write.
-	c.Progress("waiting for a checkpoint on %s", d.server)
-	if err := d.server.PgConn().Exec(ctx, "checkpoint").Close(); err != nil {
-		return fmt.Errorf("%s: %w", d.server, err)
-	}
 	d.deadline = time.Now().Add(c.Limit)
 	err := d.step(ctx, func(ctx context.Context) error {
 		return d.server.Exec(ctx, "select pg_create_physical_replication_slot($1, immediately_reserve => false, temporary => true)", slotName)

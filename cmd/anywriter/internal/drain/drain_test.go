@@ -189,6 +189,18 @@ func TestTheLimitEndsTheDrain(t *testing.T) {
 	})
 }
 
+func TestTheLimitEndsTheWaitForTheCheckpoint(t *testing.T) {
+	o := newOperator(t, nil)
+	c := o.config(o.server.DSN())
+	c.Limit = 100 * time.Millisecond
+	c.Progress = func(string, ...any) { require.NoError(t, o.server.Freeze()) }
+	ctx, cancel := context.WithTimeout(t.Context(), patience/4)
+	defer cancel()
+	_, err := Begin(ctx, c)
+	require.NoError(t, o.server.Thaw())
+	require.ErrorContains(t, err, "nothing was drained, and the program didn't run: the checkpoint on "+o.server.Addr()+" has taken longer than --limit")
+}
+
 func TestTheServerEndsTheDrainOfAFrozenCommand(t *testing.T) {
 	o := newOperator(t, nil)
 	c := o.config(o.server.DSN())
