@@ -173,6 +173,11 @@ func nodeRows() []row {
 			document: "57P05, 25P03: session ended: fresh connection, same node",
 		},
 		{
+			codes: []string{"08P01"}, when: isForbiddenByPooler,
+			verdict:  Verdict{Kind: SessionEnded, Effect: ByFlush},
+			document: "08P01 for PgBouncer's timeouts of a transaction, or for its statement mode: it would end the work again: reported",
+		},
+		{
 			codes: []string{"08P01"}, fatal: onlyError, when: func(f Facts) bool { return f.Open },
 			verdict:  Verdict{Kind: Unclassified, Effect: Undone},
 			document: "08P01 with severity ERROR in a session that goes on: the statement's own error (a wrong number of parameters)",
@@ -383,6 +388,13 @@ func endsSession(severity string) bool {
 // isRaised reports whether a database server has raised the error itself and
 // outlived it, and takes everything back on an error.
 func isRaised(f Facts) bool { return f.Raised && f.Open && !f.Dialect.faultInDoubt(f) }
+
+// isForbiddenByPooler reports whether PgBouncer has ended a transaction that its configuration forbids. Its
+// "query timeout" doesn't count, because that also means a dead link to the server.
+func isForbiddenByPooler(f Facts) bool {
+	messages := []string{"idle transaction timeout", "transaction timeout", "transaction blocks not allowed in statement pooling mode"}
+	return !f.Raised && slices.Contains(messages, f.Message)
+}
 
 // canReplan reports whether the statement can be run once more without losing
 // work: outside a transaction, or as its first statement.

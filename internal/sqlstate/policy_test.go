@@ -113,6 +113,10 @@ func TestClassify(t *testing.T) {
 		"08P01, the user's":                {Facts{Code: "08P01", Severity: "ERROR", Open: true}, users},
 		"08P01, an old pooler's":           {fail("08P01"), lost},
 		"08P01, a pooler's":                {fatal("08P01"), lost},
+		"PgBouncer's idle transaction":     {tx(with(fatal("08P01"), "idle transaction timeout")), Verdict{Kind: SessionEnded}},
+		"PgBouncer's long transaction":     {tx(with(fatal("08P01"), "transaction timeout")), Verdict{Kind: SessionEnded}},
+		"PgBouncer's statement mode":       {first(with(fatal("08P01"), "transaction blocks not allowed in statement pooling mode")), Verdict{Kind: SessionEnded}},
+		"PgBouncer's query timeout":        {with(fatal("08P01"), "query timeout"), lost},
 		"53300 at connect":                 {connect("53300"), Verdict{Kind: NodeFull, Effect: NothingSent, Node: NodeCrowded, Retry: RetryOtherNode}},
 		"53400 at connect":                 {connect("53400"), Verdict{Kind: NodeFull, Effect: NothingSent, Node: NodeCrowded, Retry: RetryOtherNode}},
 		"53100":                            {fail("53100"), resource},
@@ -179,7 +183,7 @@ func TestEveryRowIsReached(t *testing.T) {
 	for _, code := range codes {
 		for _, severity := range []string{"ERROR", "FATAL"} {
 			for _, phase := range []Phase{PhaseConnect, PhaseStatement, PhaseCommit} {
-				for _, message := range []string{"", "cached plan x", "x (OC000)", "server unavailable", "not online", "not online yet", "rejected", "interrupted", "undecided"} {
+				for _, message := range []string{"", "cached plan x", "x (OC000)", "server unavailable", "not online", "not online yet", "rejected", "interrupted", "undecided", "transaction timeout"} {
 					for bits := range 128 {
 						f := Facts{
 							Code: code, Severity: severity, Phase: phase, Message: message,

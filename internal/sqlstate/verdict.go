@@ -101,7 +101,7 @@ const (
 	// Resource is class 53, such as a full disk: the statement's own error. Where other servers take
 	// part in a commit, it is also a cancel (57014) that leaves the commit unknown.
 	Resource
-	// SessionEnded is 57P05, 25P03, 25P04: the server closed this session only.
+	// SessionEnded is 57P05, 25P03, 25P04, or PgBouncer's end of a transaction: only this session was closed.
 	SessionEnded
 	// NotWritable is 25006: the node refuses writes.
 	NotWritable

@@ -4,6 +4,7 @@ package client_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -504,6 +505,53 @@ func TestPoolerWaitTimeout(t *testing.T) {
 		})
 	}
 	assert.Equal(t, "0", drivertest.Control(t, server, "select count(*) from marks"))
+}
+
+// A transaction that PgBouncer's configuration forbids would end in the same way again.
+func TestTransactionThatBouncerEndsRunsOnce(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	for name, c := range map[string]struct {
+		key, value, message string
+		// last is the transaction's second statement. If it is "", the transaction is idle until the pooler ends it.
+		last string
+		runs int
+	}{
+		"idle":           {"idle_transaction_timeout", "0.1", "idle transaction timeout", "", 1},
+		"too long":       {"transaction_timeout", "0.1", "transaction timeout", "select pg_sleep(60)", 1},
+		"statement mode": {"pool_mode", "statement", "transaction blocks not allowed", "select 2", 1},
+		"a silent query": {"query_timeout", "0.1", "query timeout", "select pg_sleep(60)", 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction"}})
+			db := drivertest.OpenDSN(t, drivertest.WithParams(drivertest.Patient(b.DSN()), "probe_interval=1m"))
+			require.NoError(t, db.Ping())
+			_, err := b.Command(t.Context(), fmt.Sprintf("set %s = '%s'", c.key, c.value))
+			if err != nil && c.key == "transaction_timeout" {
+				return // older versions lack it
+			}
+			require.NoError(t, err)
+			runs := 0
+			err = driver.RunTx(t.Context(), db, &driver.TxOptions{MaxAttempts: 2}, func(ctx context.Context, tx *sql.Tx) error {
+				runs++
+				if _, err := tx.ExecContext(ctx, "select 1"); err != nil {
+					return err
+				}
+				if c.last == "" {
+					hasEnded := func() bool { return strings.Count(b.Log(), "pooler error: "+c.message) >= runs }
+					require.Eventually(t, hasEnded, time.Minute, 10*time.Millisecond)
+				}
+				return errorOnly(tx.ExecContext(ctx, cmp.Or(c.last, "select 2")))
+			})
+			require.ErrorContains(t, err, c.message)
+			require.Equal(t, c.runs, runs, "%v", err)
+			if c.runs == 1 {
+				require.False(t, driver.IsRetryable(err))
+				require.Equal(t, 1, strings.Count(b.Log(), "pooler error: "+c.message), "each one costs a login")
+			}
+		})
+	}
 }
 
 // After a failed login to the server, PgBouncer refuses statements at once.
