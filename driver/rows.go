@@ -26,6 +26,8 @@ type rows struct {
 	values  [][]byte // values is the current row as the server has sent it, or nil.
 	scratch *scratch
 	inUse   bool // inUse is set until Close.
+	// refusesTimestamps is set if GORM reads the rows, and would get a timestamp in the wrong zone.
+	refusesTimestamps bool
 }
 
 var (
@@ -83,6 +85,11 @@ func (r *rows) advance() error {
 		r.columns = r.scratch.plan(r.rows.TypeMap(), r.fields)
 	}
 	r.values = r.rows.Values()
+	for i := 0; r.refusesTimestamps && i < len(r.values); i++ {
+		if r.values[i] != nil && isTimestamp(r.fields[i]) {
+			return errZonedTimestamp
+		}
+	}
 	return nil
 }
 

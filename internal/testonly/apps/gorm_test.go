@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
@@ -121,10 +122,76 @@ func TestGORMWithTimeZone(t *testing.T) {
 		require.Equal(t, want, roundTrip(moved, own), dsn)
 		require.Equal(t, want, roundTrip(moved, moved), dsn)
 
-		bare, err := sql.Open("anywriter", dsn)
-		require.NoError(t, err)
-		defer bare.Close()
-		require.NotEqual(t, want, roundTrip(own, gormOn(t, bare)), "without the hook: %s", dsn)
+		require.ErrorContains(t, gormByName(t, dsn).First(&event{}).Error, needsHook, dsn)
+	}
+}
+
+// needsHook is part of the error for a timestamp that GORM would read in the wrong zone.
+const needsHook = "pgtype.TimestampCodec in Config.AfterConnect"
+
+func gormByName(t *testing.T, dsn string) *gorm.DB {
+	db, err := sql.Open("anywriter", dsn)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
+	return gormOn(t, db)
+}
+
+func TestGORMReadsNoTimestampInTheWrongZone(t *testing.T) {
+	type visit struct {
+		ID    uint
+		Local *time.Time `gorm:"type:timestamp"`
+		Zoned time.Time
+	}
+	url, ctx, noon := start(t), t.Context(), time.Date(2024, 3, 1, 12, 0, 0, 0, time.UTC)
+	zoned := url + "&TimeZone=Asia/Shanghai"
+	g := gormByName(t, zoned)
+	require.NoError(t, g.AutoMigrate(&visit{}))
+	require.NoError(t, g.Create([]visit{{ID: 1, Zoned: noon}, {ID: 2, Local: &noon, Zoned: noon}}).Error)
+
+	errorOf := func(rows *sql.Rows, err error) error {
+		if err == nil {
+			return rows.Close()
+		}
+		return err
+	}
+	for name, err := range map[string]error{
+		"Find":         g.Order("id").Find(&[]visit{}).Error,
+		"Scan":         g.Raw("select * from visits order by id").Scan(&[]visit{}).Error,
+		"Row":          g.Raw("select local from visits where id = 2").Row().Scan(new(time.Time)),
+		"Rows":         errorOf(g.Model(&visit{}).Rows()),
+		"generic Rows": errorOf(gorm.G[visit](g).Where("true").Rows(ctx)),
+	} {
+		assert.ErrorContains(t, err, needsHook, name)
+	}
+
+	require.NoError(t, g.AutoMigrate(&visit{}), "it only describes the rows")
+	var read visit
+	require.NoError(t, g.First(&read, 1).Error, "NULL and timestamptz")
+	require.True(t, noon.Equal(read.Zoned))
+	require.NoError(t, g.Raw("select * from visits where id = 1").Scan(&read).Error)
+	require.NoError(t, g.Transaction(func(tx *gorm.DB) error {
+		return tx.Statement.ConnPool.QueryRowContext(ctx, "select local from visits where id = 2").Scan(new(time.Time))
+	}), "the program's own query")
+
+	config, err := driver.ParseConfig(zoned)
+	require.NoError(t, err)
+	config.AfterConnect = func(_ context.Context, conn *pgx.Conn) error {
+		conn.TypeMap().RegisterType(&pgtype.Type{Name: "timestamp", OID: pgtype.TimestampOID, Codec: &pgtype.TimestampCodec{ScanLocation: time.UTC}})
+		return nil
+	}
+	hooked := sql.OpenDB(driver.NewConnector(config))
+	defer hooked.Close()
+	t.Setenv("PGTZ", "Asia/Shanghai")
+	for name, g := range map[string]*gorm.DB{
+		"a hook":      gormOn(t, hooked),
+		"PGTZ":        gormByName(t, url),
+		"UTC":         gormByName(t, url+"&TimeZone=UTC"),
+		"an alias":    gormByName(t, url+"&timezone=Etc/Universal&application_name=a"),
+		"it, escaped": gormByName(t, url+"&timezone=Etc%2FGMT"),
+	} {
+		var read visit
+		require.NoError(t, g.First(&read, 2).Error, name)
+		require.Equal(t, noon, *read.Local, name)
 	}
 }
 

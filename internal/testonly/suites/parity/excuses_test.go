@@ -314,7 +314,7 @@ func checkExcusesAreNeeded(t *testing.T, uses map[string]int) {
 // tests, or the tests of their subjects, cover them.
 var otherRows = []string{
 	"names of prepared statements", "Rollback", "error before the first row", "Exec that lacks its arguments",
-	"temporary table on the pool", "COPY … FROM STDIN as a statement", "an Exec without arguments, as operators see it",
+	"temporary table on the pool", "GORM with TimeZone", "COPY … FROM STDIN as a statement", "an Exec without arguments, as operators see it",
 	"traces", "BeforeConnect",
 }
 
