@@ -25,7 +25,7 @@ func beginLimitOf(ctx context.Context) beginLimit {
 
 // context returns a context with the time that Begin had. It ignores a cancellation of Begin's context, and a
 // deadline that has passed: programs often use a short context for Begin alone. It reports no deadline, because
-// that would also prolong the wait during an outage, and the program can't cancel this wait.
+// that would also prolong the wait beyond outage_wait, and the program can't cancel this wait.
 func (l beginLimit) context() (context.Context, context.CancelFunc) {
 	if !time.Now().Before(l.deadline) {
 		return context.Background(), func() {}

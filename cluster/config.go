@@ -338,7 +338,7 @@ func inherited(name, settings Settings) Settings {
 		return Settings{
 			Balancer: name.Balancer, WriterOrder: name.WriterOrder, FailoverDelay: name.FailoverDelay, MaxConnsPerNode: name.MaxConnsPerNode, MinIdle: name.MinIdle,
 			AcquireTimeout: name.AcquireTimeout, DialTimeout: name.DialTimeout, RetryMaxAttempts: name.RetryMaxAttempts,
-			FenceResolveTimeout: name.FenceResolveTimeout,
+			FenceResolveTimeout: name.FenceResolveTimeout, OutageWait: name.OutageWait,
 		}
 	}
 	name.MaxWriters, name.MaxLag, name.SessionReset = 0, 0, ResetAuto

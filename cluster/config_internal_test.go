@@ -36,7 +36,7 @@ func TestMinIdleZero(t *testing.T) {
 // driver falls back on while the key is unset.
 const everyKey = "postgres://u@a,b/db?balancer=zone&max_writers=1&max_lag=5s&weights=1,2&zone=x&zones=x,y&read_from=any&writer_order=listed&failover_delay=5s" +
 	"&max_conns_per_node=9&min_idle=2&pool_max_conn_lifetime=5m&pool_max_conn_lifetime_jitter=1m&pool_max_conn_idle_time=2m" +
-	"&acquire_timeout=1s&probe_interval=1s&dial_timeout=10s&discover=off&discover_interval=7s&discover_query=select" +
+	"&acquire_timeout=1s&outage_wait=150s&probe_interval=1s&dial_timeout=10s&discover=off&discover_interval=7s&discover_query=select" +
 	"&retry_max_attempts=30&retry_base=3ms&retry_cap=1s&key_queue=7&conflict_affinity=off&hedge=p95&prepare=lazy&errors=pgx" +
 	"&target_session_attrs=standby&load_balance_hosts=random&pooler_statements=named&cancel_grace=50ms" +
 	"&session_reset=strict&engine=postgres&commit_fence=xid&fence_table=a.b&fence_owner=o&fence_resolve_timeout=2s"
@@ -91,6 +91,7 @@ func TestZeroFailoverDelayNeedsItsName(t *testing.T) {
 // keysWithoutDefault are the fields that keep the value of the data source name if they are zero.
 var keysWithoutDefault = []string{
 	"Balancer", "WriterOrder", "FailoverDelay", "MaxConnsPerNode", "MinIdle", "AcquireTimeout", "DialTimeout", "RetryMaxAttempts", "FenceResolveTimeout",
+	"OutageWait",
 }
 
 // A field that is cleared after ParseConfig stays so if zero is valid.
@@ -173,6 +174,7 @@ func TestFieldWithTheFallbackValueSetsItsKey(t *testing.T) {
 		"max_conns_per_node=16":    {MaxConnsPerNode: 16},
 		"min_idle=2":               {MinIdle: 2},
 		"acquire_timeout=1s":       {AcquireTimeout: time.Second},
+		"outage_wait=150s":         {OutageWait: 150 * time.Second},
 		"dial_timeout=10s":         {DialTimeout: 10 * time.Second},
 		"retry_max_attempts=30":    {RetryMaxAttempts: 30},
 		"fence_resolve_timeout=2s": {FenceResolveTimeout: 2 * time.Second},

@@ -28,7 +28,7 @@ func publicError(err error) error {
 	case *topology.UnavailableError:
 		none := &NoNodeError{
 			Waited: e.Waited, Cause: e.Cause, Writes: e.Writes, Queue: e.Queue, Expected: e.Expected,
-			denied: e.Denied,
+			denied: e.Denied, limit: e.Limit,
 		}
 		for _, cause := range e.Causes {
 			none.causes = append(none.causes, publicError(cause))

@@ -239,6 +239,14 @@ func (e *events) RoleChanged(node string, to role.Role, why string) {
 	})
 }
 
+func (e *events) DrainChanged(node string, draining bool) {
+	message := "anywriter: node is no longer draining"
+	if draining {
+		message = "anywriter: node is draining"
+	}
+	e.log.Load().Info(message, "node", node)
+}
+
 func (e *events) WriterChanged(node, why string) {
 	e.log.Load().Info("anywriter: new writer", "node", node, "why", why)
 }

@@ -107,6 +107,9 @@ type NodeStats struct {
 	// Overtaken is true if the node is a reserve of a mesh that may keep older rows than the writer. It
 	// gets no writes until it is rebuilt, or anywriter mesh accept has compared its rows.
 	Overtaken bool
+	// Draining is true while the node gets no new work because an operator drains its server, as with
+	// anywriter drain. Its State and its Role stay as they are.
+	Draining bool
 	// Far is true if the driver prefers nearer nodes to this node, for reads or for writes. A far
 	// node still gets the work that needs this node, such as operations whose key of [WithKey]
 	// belongs to it, and the work that the nearer nodes can't take.
@@ -304,7 +307,7 @@ func (c *Cluster) Stats() Stats {
 			Version: n.Version, Zone: n.Zone, Pooler: n.Pooler, SameAs: n.SameAs,
 			GetsWrites: n.GetsWrites, GetsReads: n.GetsReads, Err: nodeError(n.Err),
 			Lag: n.Lag.Age, LagKnown: n.Lag.Known, ReplicationStopped: n.Lag.Stopped, Lagging: n.Lagging,
-			Reserve: n.Reserve, Overtaken: n.Overtaken, Far: n.Far, Coordinator: n.Coordinator,
+			Reserve: n.Reserve, Overtaken: n.Overtaken, Draining: n.Draining, Far: n.Far, Coordinator: n.Coordinator,
 		})
 	}
 	return out

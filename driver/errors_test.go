@@ -686,7 +686,7 @@ func TestCodeInJSON(t *testing.T) {
 }
 
 // varying are the parts of a text that aren't the same each time.
-var varying = regexp.MustCompile(`\d+(\.\d+)?(µs|ms|s)\b`)
+var varying = regexp.MustCompile(`(?:\d+m)?\d+(\.\d+)?(µs|ms|s)\b`)
 
 // TestErrorTexts provokes errors and compares their texts with testdata/errors.txt,
 // which is there to be read as a user reads it. After a change write it anew:

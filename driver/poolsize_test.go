@@ -368,16 +368,21 @@ func TestCallWithoutDeadlineOutlastsAStall(t *testing.T) {
 	}
 }
 
+// outageWait is the default of outage_wait.
+const outageWait = 150 * time.Second
+
 func TestCallWithoutDeadlineGivesUp(t *testing.T) {
+	const detection = 3 * time.Second // the outage begins when the node is found silent
+	onClosedPort := map[string]time.Duration{"Ping": time.Second, "Exec": outageWait}
 	for name, call := range callsWithoutDeadline {
 		for _, after := range []time.Duration{0, 3 * time.Second} {
-			took, err := callDuring(t, (*simnode.Node).Freeze, time.Minute, after, call)
+			took, err := callDuring(t, (*simnode.Node).Freeze, time.Hour, after, call)
 			assert.ErrorIs(t, err, driver.ErrNoNode)
-			assert.Equal(t, 30*time.Second, took.Round(time.Second), "%s after %v of a stall", name, after)
+			assert.InDelta(t, outageWait+detection/2, took, float64(detection/2), "%s after %v of a stall", name, after)
 		}
-		took, err := callDuring(t, (*simnode.Node).Kill, time.Minute, 3*time.Second, call)
+		took, err := callDuring(t, (*simnode.Node).Kill, time.Hour, 3*time.Second, call)
 		assert.ErrorIs(t, err, driver.ErrNoNode)
-		assert.Equal(t, time.Second, took.Round(100*time.Millisecond), "%s on a closed port", name)
+		assert.Equal(t, onClosedPort[name], took.Round(100*time.Millisecond), "%s on a closed port", name)
 	}
 }
 
@@ -395,7 +400,7 @@ func TestCallWithoutDeadlineGivesUpBesideABusySession(t *testing.T) {
 		time.Sleep(time.Second)
 		began := time.Now()
 		require.ErrorIs(t, db.Ping(), driver.ErrNoNode)
-		require.Equal(t, 30*time.Second, time.Since(began).Round(time.Second))
+		require.Equal(t, outageWait, time.Since(began).Round(time.Second))
 	})
 }
 

@@ -249,19 +249,19 @@ func TestRoles(t *testing.T) {
 
 func TestParseSettings(t *testing.T) {
 	clearEnv(t)
-	c, err := Parse("host=a balancer=round_robin weights=7 zone=x zones=x max_conns_per_node=5 min_idle=0 acquire_timeout=2 probe_interval=100ms " +
+	c, err := Parse("host=a balancer=round_robin weights=7 zone=x zones=x max_conns_per_node=5 min_idle=0 acquire_timeout=2 outage_wait=20s probe_interval=100ms " +
 		"dial_timeout=1m cancel_grace=50ms prepare=lazy pooler_statements=named errors=pgx retry_max_attempts=3 retry_base=1ms retry_cap=0.5 key_queue=9 conflict_affinity=on hedge=p95 session_reset=strict engine=mesh " +
 		"max_writers=2 writer_order=listed failover_delay=5s max_lag=3s read_from=any commit_fence=table fence_table=a.b fence_owner=ops fence_resolve_timeout=500ms")
 	require.NoError(t, err)
 	assert.Equal(t, Settings{
 		Discover: "auto", DiscoverInterval: 5 * time.Second,
 		Balancer: "round_robin", MaxWriters: 2, WriterOrder: "listed", FailoverDelay: 5 * time.Second, MaxLag: 3 * time.Second, ReadFrom: "any", Weights: []int{7}, Zone: "x", Zones: []string{"x"}, MaxConnsPerNode: 5, MinIdle: 0, AcquireTimeout: 2 * time.Second,
-		ProbeInterval: 100 * time.Millisecond, DialTimeout: time.Minute, RetryMaxAttempts: 3,
+		OutageWait: 20 * time.Second, ProbeInterval: 100 * time.Millisecond, DialTimeout: time.Minute, RetryMaxAttempts: 3,
 		RetryBase: time.Millisecond, RetryCap: 500 * time.Millisecond, KeyQueue: 9, ConflictAffinity: "on", Hedge: "p95", Prepare: "lazy", PoolerStatements: "named", CancelGrace: 50 * time.Millisecond, Errors: "pgx", SessionReset: ResetStrict, Engine: "mesh",
 		CommitFence: "table", FenceTable: "a.b", FenceOwner: "ops", FenceResolveTimeout: 500 * time.Millisecond,
 		explicit: explicitKeys{
 			balancer: true, writerOrder: true, failoverDelay: true, maxConnsPerNode: true, minIdle: true,
-			acquireTimeout: true, dialTimeout: true, retryMaxAttempts: true, fenceResolveTimeout: true,
+			acquireTimeout: true, outageWait: true, dialTimeout: true, retryMaxAttempts: true, fenceResolveTimeout: true,
 		},
 	}, c.Settings)
 	assert.Empty(t, c.Nodes[0].Conn.RuntimeParams, "our keys don't reach the server")
@@ -272,7 +272,7 @@ func TestParseSettings(t *testing.T) {
 	assert.Equal(t, Settings{
 		Discover: "auto", DiscoverInterval: 5 * time.Second,
 		Balancer: "p2c", WriterOrder: "identity", FailoverDelay: 3 * time.Second, ReadFrom: "writers", MaxConnsPerNode: 16, MinIdle: 2, AcquireTimeout: time.Second,
-		ProbeInterval: 250 * time.Millisecond, DialTimeout: 10 * time.Second, RetryMaxAttempts: 30,
+		OutageWait: 150 * time.Second, ProbeInterval: 250 * time.Millisecond, DialTimeout: 10 * time.Second, RetryMaxAttempts: 30,
 		RetryBase: 2 * time.Millisecond, RetryCap: 250 * time.Millisecond, KeyQueue: 1000, ConflictAffinity: "auto", Hedge: "off", Prepare: "eager", PoolerStatements: "unnamed", Errors: "wrapped", SessionReset: ResetAuto, Engine: "auto",
 		CommitFence: "off", FenceTable: "anywriter.fence", FenceResolveTimeout: 2 * time.Second,
 	}, c.Settings)

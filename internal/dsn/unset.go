@@ -10,6 +10,7 @@ import (
 type explicitKeys struct {
 	balancer, writerOrder, failoverDelay, maxConnsPerNode, minIdle     bool
 	acquireTimeout, dialTimeout, retryMaxAttempts, fenceResolveTimeout bool
+	outageWait                                                         bool
 	// preferStandby is the result of PrefersOneStandby. Applications see it as a value of ReadFrom.
 	preferStandby bool
 }
@@ -32,6 +33,9 @@ const (
 	// defaultAcquireTimeout is enough to move to another writer, and short enough to answer
 	// a user when no node is available.
 	defaultAcquireTimeout = time.Second
+	// defaultOutageWait outlasts the slowest usual failover: Amazon RDS needs up to two minutes, and a
+	// PgBouncer in front of it adds up to 30 s.
+	defaultOutageWait = 150 * time.Second
 	// defaultDialTimeout covers a dial with TLS and a password, which takes eight round trips and
 	// may lose a packet or two.
 	defaultDialTimeout = 10 * time.Second
@@ -51,6 +55,7 @@ func (s Settings) WithFallbacks() Settings {
 	s.MaxConnsPerNode, set.maxConnsPerNode = orFallback(s.MaxConnsPerNode, DefaultMaxConnsPerNode)
 	s.MinIdle, set.minIdle = orFallback(s.MinIdle, defaultMinIdle)
 	s.AcquireTimeout, set.acquireTimeout = orFallback(s.AcquireTimeout, defaultAcquireTimeout)
+	s.OutageWait, set.outageWait = orFallback(s.OutageWait, defaultOutageWait)
 	s.DialTimeout, set.dialTimeout = orFallback(s.DialTimeout, defaultDialTimeout)
 	s.RetryMaxAttempts, set.retryMaxAttempts = orFallback(s.RetryMaxAttempts, defaultRetryMaxAttempts)
 	s.FenceResolveTimeout, set.fenceResolveTimeout = orFallback(s.FenceResolveTimeout, defaultFenceResolveTimeout)
@@ -81,6 +86,7 @@ func (s Settings) WithoutFallbacks() Settings {
 	s.MaxConnsPerNode = ifSet(set.maxConnsPerNode, s.MaxConnsPerNode)
 	s.MinIdle = ifSet(set.minIdle, cmp.Or(s.MinIdle, None))
 	s.AcquireTimeout = ifSet(set.acquireTimeout, s.AcquireTimeout)
+	s.OutageWait = ifSet(set.outageWait, s.OutageWait)
 	s.DialTimeout = ifSet(set.dialTimeout, s.DialTimeout)
 	s.RetryMaxAttempts = ifSet(set.retryMaxAttempts, s.RetryMaxAttempts)
 	s.FenceResolveTimeout = ifSet(set.fenceResolveTimeout, s.FenceResolveTimeout)
@@ -116,6 +122,9 @@ func (s *Settings) KeepsWarm() bool { return s.explicit.minIdle && s.MinIdle > 0
 // AcquireLimited reports whether the application has set AcquireTimeout. If it hasn't,
 // an operation waits for a free connection for as long as its context allows.
 func (s *Settings) AcquireLimited() bool { return s.explicit.acquireTimeout }
+
+// OutageWaitNamed reports whether the application has set OutageWait, to whatever value.
+func (s *Settings) OutageWaitNamed() bool { return s.explicit.outageWait }
 
 // DialLimited reports whether the application has set DialTimeout. If it hasn't, a login may
 // take longer while an operation waits for it.

@@ -30,6 +30,7 @@ var probes = [...]struct {
 	{"select r, case when r then (select s.replica_lag_in_msec", NodeProbe},
 	{"select s.server_id from pg_catalog.aurora_replica_status()", NodeProbe},
 	{"select 1 as anywriter_probe", NodeProbe},
+	{"select slot_name as anywriter_probe", NodeProbe},
 	{"select pg_catalog.version() as anywriter_probe", NodeProbe},
 	{"select sys.dsql_major_version() as anywriter_probe", NodeProbe},
 	{"select pg_catalog.concat(pg_catalog.inet_client_port()", NodeProbe},

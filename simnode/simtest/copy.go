@@ -62,7 +62,7 @@ func (c *Copy) SQL() *sql.DB {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.sql == nil {
-		cfg, err := driver.ParseConfig(c.env.URL + shortLivedSettings)
+		cfg, err := driver.ParseConfig(c.env.URL + shortLivedSettings + shortOutageWait)
 		connector := driver.NewConnector(cfg)
 		if err == nil {
 			c.nodes, err = connector.Cluster()

@@ -94,6 +94,9 @@ func New(t testing.TB, schema *Schema, options ...Option) *DB {
 	return db
 }
 
+// shortOutageWait lets a test that has stopped its nodes for good fail long before the timeout of go test.
+const shortOutageWait = "&outage_wait=30s"
+
 // allWriters is the highest value of max_writers. With it the driver spreads plain transactions too.
 // A named balancer would do the same, but ignore the cluster's seed.
 const allWriters = 1000
@@ -193,6 +196,7 @@ func (db *DB) url() *url.URL {
 // driverURL is url for anywriter's own clients.
 func (db *DB) driverURL() string {
 	u := db.url()
+	u.RawQuery += shortOutageWait
 	if db.settings.cluster.Postgres != "" {
 		u.RawQuery += "&min_idle=0" // parallel tests share the server's max_connections
 	}

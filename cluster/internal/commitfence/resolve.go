@@ -58,6 +58,8 @@ type InDoubtTx struct {
 	Node *topology.Node
 	// Identity is that of the server that ran it, as far as it is known.
 	Identity nodestate.Identity
+	// Caller is the sql.DB that has run the transaction, or nil.
+	Caller topology.Caller
 	// LostAt is when the client stopped waiting for the response.
 	LostAt time.Time
 	// SyncCommitOverridden is set if the commit may have waited for standbys although its
@@ -94,7 +96,7 @@ func (f *Fence) Resolve(caller context.Context, t *topology.Topology, tx InDoubt
 // resolve queries the nodes until one decides the outcome. If the time runs out, it returns
 // the most informative error.
 func (f *Fence) resolve(caller context.Context, t *topology.Topology, tx InDoubtTx) (Resolution, error) {
-	limit := f.newLimit(caller, tx.Node.Profile().Reconfiguration, t.FarthestRoundTrips(attemptRoundTrips))
+	limit := f.newLimit(caller, tx.Node.Profile().Reconfiguration, t.FarthestRoundTrips(attemptRoundTrips), t.OutageWait())
 	ctx, cancel := f.resolveContext(caller, limit.latest)
 	defer cancel()
 	// Closing the topology ends the backoff, but lets a running query finish.
@@ -107,7 +109,7 @@ func (f *Fence) resolve(caller context.Context, t *topology.Topology, tx InDoubt
 	last := topology.ErrNoNode
 	queryTimeout := initialQueryTimeout
 	result, err := backoff.RetryWithData(func() (Resolution, error) {
-		if limit = limit.next(time.Now(), t.FailoverTimeLeft()); limit.expired() {
+		if limit = limit.next(time.Now(), t.OutageTimeLeft(tx.Caller)); limit.expired() {
 			return Resolution{}, backoff.Permanent(errUndecided)
 		}
 		n := t.PickWriter(&failed)
@@ -161,16 +163,16 @@ type resolveLimit struct {
 
 // newLimit returns a limit of fence_resolve_timeout. If the application hasn't set that key, a later
 // deadline of the caller extends it, because a failover takes longer than the default. Without a
-// deadline, the engine's reconfiguration does, and so does a failover that is in sight, and the
-// time of an attempt's round trips.
-func (f *Fence) newLimit(caller context.Context, reconfiguration, roundTrips time.Duration) resolveLimit {
+// deadline, the engine's reconfiguration does, and so do the time of an attempt's round trips, and an
+// outage for up to outageWait.
+func (f *Fence) newLimit(caller context.Context, reconfiguration, roundTrips, outageWait time.Duration) resolveLimit {
 	now, usual, longest := time.Now(), f.timeout, f.timeout
 	switch deadline, bounded := caller.Deadline(); {
 	case !f.usesCallerDeadline:
 	case bounded:
 		usual = max(usual, deadline.Sub(now))
 	default:
-		usual, longest = max(usual+roundTrips, reconfiguration), topology.FailoverTimeout
+		usual, longest = max(usual+roundTrips, reconfiguration), outageWait
 	}
 	return resolveLimit{end: now.Add(usual), latest: now.Add(max(usual, longest)), timeout: f.timeout}
 }

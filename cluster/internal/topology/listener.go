@@ -158,6 +158,7 @@ func (c *ListenerConn) AwaitMove(ctx context.Context) error {
 		switch r := c.notifyRoute(v); {
 		case !c.Node.state().Membership.Active():
 			return errNodeRemoved
+		case c.Node.state().OnlyDraining(): // a listener is no new work
 		case !c.named && r.firstGroup() != nil && !r.prefers(c.Node):
 			return errNotifyMoved
 		}

@@ -1,78 +1,141 @@
 package topology
 
 import (
-	"cmp"
+	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
-	"github.com/anywriter/anywriter/health"
 )
 
-// FailoverTimeout is how long after the beginning of an outage work without a deadline waits for a
-// failover. It is the default lifetime of Patroni's leader key, and Aurora typically needs less.
-const FailoverTimeout = 30 * time.Second
+// This file says which operations without a deadline are held through an outage, and for how long.
 
-// outages has, for each route of a view, the time since which it has had no node to pick. That time
-// is zero for a route with such a node. All operations share it, so that they don't pile up in an
-// outage that no failover ends.
-type outages [nodestate.NumScopes][nodestate.NumAccesses]time.Time
+// maxHeld is how many operations may wait in the queue during an outage before one without a deadline fails at
+// once. Each keeps a goroutine and its caller's memory, about 20 kB in a small service.
+const maxHeld = 10_000
 
-// recordOutages sets the outages of a view that has its routes.
-func (v *view) recordOutages(previous *view, now time.Time) {
-	for scope := range v.routes {
-		for access, r := range v.routes[scope] {
-			if r.firstGroup() == nil {
-				v.outages[scope][access] = cmp.Or(previous.outages[scope][access], now)
-			}
-		}
+// standbyOutageWait replaces the default of outage_wait with target_session_attrs=standby or read-only. No failover
+// brings a standby, and such a program usually falls back on the primary.
+const standbyOutageWait = time.Second
+
+// OutageWait returns how long after the beginning of an outage an operation without a deadline gives up.
+func (t *Topology) OutageWait() time.Duration {
+	if t.expectsFallback() {
+		return standbyOutageWait
 	}
+	return t.settings.OutageWait
 }
 
-// failoverInSight returns for how long a kind of request has had no node. ok is false if it has
-// one, or if nothing suggests that a failover will bring one.
-func (t *Topology) failoverInSight(kind nodestate.Request) (outage time.Duration, ok bool) {
-	since := t.view.Load().outages[kind.Scope][kind.Access]
-	switch {
-	case since.IsZero(), !t.worked.Load():
-		return 0, false
-	case kind.Scope == nodestate.Named:
-		return 0, false // no other node may take over
-	case t.Closing():
-		return 0, false // Close doesn't wait for a node to come back
-	}
-	members := t.Members()
-	isMissing := func(n *Node) bool { return !n.state().Reachable }
-	if !t.hadWriter.Load() && !slices.ContainsFunc(members, isMissing) {
-		return 0, false // the list has only standbys
-	}
-	return time.Since(since), slices.ContainsFunc(members, func(n *Node) bool { return mayTakeOver(n.state()) })
+// expectsFallback reports whether standbyOutageWait applies.
+func (t *Topology) expectsFallback() bool {
+	return t.settings.OnlyStandbys() && !t.settings.OutageWaitNamed()
 }
 
-// mayTakeOver reports whether a failover or a restart may soon bring a writer to a node's address.
-// That is so unless the address refuses connections, or leads to the wrong place.
-func mayTakeOver(s *nodestate.State) bool {
-	switch {
-	case s.Mismatch.Found():
-		return false
-	case s.Reachable, s.Stalled():
-		return true
+// mayRegainNode reports whether a pool without a node has had one to lose. That isn't so if all members answer
+// and none has ever taken writes, because the list then has only standbys by mistake.
+func (t *Topology) mayRegainNode() bool {
+	isMissing := func(n *Node) bool { return n.state().Membership.Active() && !n.state().Reachable }
+	return t.worked.Load() && (t.hadWriter.Load() || t.settings.OnlyStandbys() || t.findNode(isMissing) != nil)
+}
+
+// OutageTimeLeft returns how much longer work without a deadline may wait for a node that takes
+// writes. It isn't positive if there is such a node. caller may be nil.
+func (t *Topology) OutageTimeLeft(caller Caller) time.Duration {
+	if t.Writable() || !t.mayRegainNode() || t.isClosingFor(caller) {
+		return 0
 	}
-	switch health.KindOf(s.LastError) {
-	case health.EventNotReady, health.EventNoServer: // a server that starts or stops, or a pooler without one
-		return true
-	case health.EventReset: // a proxy without a server accepts a connection and closes it
-		return isUnreachable(s.LastError)
+	writes, now := nodestate.Request{Access: nodestate.Write}, t.clock.Nanos()
+	t.outages.begin(writes, t.view.Load(), now)
+	return t.OutageWait() - t.outages.age(writes, now)
+}
+
+// observeOutage is called before each wait. It begins an outage if the search has found no node, and reports
+// whether there is one.
+func (s *search) observeOutage(now int64) bool {
+	t := s.topology
+	if !s.skipsOutages() && s.foundNoNode() && t.mayRegainNode() && t.outages.begin(s.kind, s.view, now) {
+		t.WakeWaiters() // those that only lacked a slot have set no timer
+	}
+	return t.outages.isOpen(s.kind)
+}
+
+// outageLimit is for a search without a node. It returns the age of the outage, and the age at which the search
+// gives up. That limit is 0 if the search doesn't wait for this outage.
+func (s *search) outageLimit(now int64, hasDeadline bool) (age, limit time.Duration) {
+	t := s.topology
+	age = t.outages.age(s.kind, now)
+	switch {
+	case s.skipsOutages() && t.worked.Load() && !hasDeadline && s.stalled(): // as with pgx
+		return s.elapsed(), t.OutageWait()
+	case s.skipsOutages(), !t.mayRegainNode(), s.lastLoginsDenied():
+		return 0, 0
+	case t.expectsFallback() && s.awaitsDrainedNode():
+		return age, t.settings.OutageWait
+	case t.expectsFallback() && s.loginTimeout(hasDeadline) > 0: // a serverless standby may be resuming
+		return 0, 0
 	default:
-		return false
+		return age, t.OutageWait()
 	}
 }
 
-// FailoverTimeLeft returns how much longer work without a deadline may wait for a node that takes
-// writes. It isn't positive if there is such a node, or if no failover is in sight.
-func (t *Topology) FailoverTimeLeft() time.Duration {
-	if outage, ok := t.failoverInSight(nodestate.Request{Access: nodestate.Write}); ok {
-		return FailoverTimeout - outage
+// pauseInOutage is called when a node has failed the search, which still holds that node's slot. A pooler without a
+// server can be picked, and fails at once. Without the pause, its slots would race through all waiters again and again.
+// The pause grows to that between two trials, and prolongs an outage by a tenth at most.
+func (s *search) pauseInOutage(ctx context.Context) {
+	t := s.topology
+	if s.waiter == nil || !t.outages.isOpen(s.kind) || !s.foundNoNode() {
+		return
 	}
-	return 0
+	select {
+	case <-time.After(min(t.outages.age(s.kind, t.clock.Nanos())/10, trialInterval(&t.settings))):
+	case <-ctx.Done():
+	}
+}
+
+// foundNoNode reports whether each node that can be picked has failed in this round, and has no connection to
+// wait for. A node whose login is only slow hasn't failed.
+func (s *search) foundNoNode() bool {
+	return !s.anyAvailable(func(n *Node) bool {
+		if !s.failed.Has(n.index) {
+			return true
+		}
+		lockedOut := n.logins().ServerFull() && !n.hasConnToWaitFor() && !n.prober.connected.Load()
+		return !s.broken.Has(n.index) && !lockedOut
+	})
+}
+
+// skipsOutages reports whether the search asks about the present state, as Ping does, or names a node that no
+// other may replace. Such a search waits only for a silent node.
+func (s *search) skipsOutages() bool { return s.isPing() || s.SkipsFailover || s.Node != "" }
+
+// lastLoginsDenied reports whether each suitable node has denied its last login, as for a wrong password.
+// Usually the search's own login is denied too, and ends it. But PgBouncer asks its server only every
+// 15 s, and older versions don't tell other clients the answer.
+func (s *search) lastLoginsDenied() bool {
+	nodes := s.suitable()
+	return nodes != nil && !slices.ContainsFunc(nodes, func(n *Node) bool { return n.state().LoginRefusal == nil })
+}
+
+// checkRoomToHold returns an error if the search would wait for an outage's end beside maxHeld others.
+func (s *search) checkRoomToHold(ctx context.Context) error {
+	t := s.topology
+	if !t.outages.isOpen(s.kind) || t.admission.QueueLen() < maxHeld {
+		return nil
+	}
+	if _, hasDeadline := ctx.Deadline(); hasDeadline || t.settings.AcquireLimited() {
+		return nil
+	}
+	e := s.unavailable(ctx)
+	e.Limit = fmt.Sprintf("%d calls already wait for the outage to end, which is the limit for calls without a deadline", maxHeld)
+	return e
+}
+
+// gaveUp returns the error of a search whose waitLimit has ended.
+func (s *search) gaveUp(ctx context.Context) error {
+	e := s.unavailable(ctx)
+	if wait := s.limit.outageWait; wait > 0 {
+		e.Limit = fmt.Sprintf("a call without a deadline waits until outage_wait=%v after the outage began", wait)
+	}
+	return e
 }

@@ -2,23 +2,18 @@ package topology
 
 import "time"
 
-// serverFullTimeout is how long an operation without a deadline waits for a server that has no room
+// serverFullTimeout is how long a program that is starting waits for a server that has no room
 // for a single connection. A restart of other programs takes less; a connection limit that is too
 // low never ends.
 const serverFullTimeout = time.Minute
 
-const (
-	// stallTimeout is how long an operation without a deadline waits for a server that has worked and
-	// is now silent. pgx would wait for ever. A pause of a virtual machine or a disk takes some seconds.
-	stallTimeout = 30 * time.Second
-	// stallDetectionTime is how much of that may pass before the only node counts as silent.
-	stallDetectionTime = 3 * time.Second
-)
+// stallDetectionTime is how long the monitor may take to find a node silent.
+const stallDetectionTime = 3 * time.Second
 
 // waitLimit decides when a search gives up. An acquire_timeout that the application has set limits
 // all of it. The default limits only the time without an available node, and only if the context
-// has no deadline or no node has ever worked. A failover that is in sight extends it. The zero value
-// is that of a new search.
+// has no deadline or no node has ever worked. Usually that limit is outage_wait. The other limits are for
+// a search that doesn't wait for the outage, as at the program's start. The zero value is that of a new search.
 type waitLimit struct {
 	// noNodeSince is how long after the search's beginning the present period without an available
 	// node began.
@@ -29,9 +24,8 @@ type waitLimit struct {
 	// after the search's beginning the last such wait ended, or 0.
 	extended      bool
 	extendedUntil time.Duration
-	// awaitsFailover is set if a failover was in sight during the last wait, and the search had used up its
-	// own time at least once. The login of a trial may have renewed that time since.
-	awaitsFailover bool
+	// outageWait is the waitFacts.outageWait of the last wait, for the search's error.
+	outageWait time.Duration
 }
 
 // waitFacts is what a search knows when it begins or ends a wait.
@@ -54,14 +48,11 @@ type waitFacts struct {
 
 	// The remaining facts are needed only without such a node.
 
+	// outageWait is how long after the beginning of the outage the search gives up. It is 0 if the search
+	// doesn't wait for this outage. outage is how long ago the outage began.
+	outageWait, outage time.Duration
 	// serverFull is set if a suitable node refuses even the prober for lack of room.
 	serverFull bool
-	// stalled is set if a suitable node is silent, and has refused no connection.
-	stalled bool
-	// failoverInSight is set if a failover may bring a suitable node. outage is how long the pool
-	// has been without one then.
-	failoverInSight bool
-	outage          time.Duration
 	// failoverDelay is how long a silent one writer may keep the work from another writer, or 0.
 	failoverDelay time.Duration
 	// reconfiguration is how long a suitable node that is offline may take to come back, or 0.
@@ -72,37 +63,10 @@ type waitFacts struct {
 	trialInterval time.Duration
 }
 
-// waitsForStall reports whether an operation waits up to stallTimeout for a silent node: that has
-// worked, and the application has set no limit of its own.
-func (f waitFacts) waitsForStall() bool {
-	return f.stalled && f.everWorked && !f.hasDeadline && !f.timeoutSet
-}
-
-// waitsForFailover reports whether an operation waits until FailoverTimeout after the outage began.
-// The outage of a silent node has begun before it was noticed, and stallTimeout allows for that.
-func (f waitFacts) waitsForFailover() bool {
-	return f.failoverInSight && !f.ping && !f.timeoutSet && !f.waitsForStall()
-}
-
 // next returns the limit after some facts, and how long the search may wait before it must ask
 // again. The search gives up if left isn't positive. limited is false if only the context limits
 // the wait.
 func (l waitLimit) next(f waitFacts) (_ waitLimit, left time.Duration, limited bool) {
-	if l.awaitsFailover && !f.failoverInSight {
-		l.extendedUntil = f.elapsed // the default time follows, because the failover may just have ended
-	}
-	l, left, limited = l.nextOwn(f)
-	l.awaitsFailover = limited && f.waitsForFailover() && (left <= 0 || f.elapsed >= f.timeout)
-	if l.awaitsFailover && left <= 0 {
-		// A node that comes and goes begins new outages, so the search's own wait counts too.
-		left = FailoverTimeout - max(f.outage, f.elapsed-l.noNodeSince)
-		left = min(left, f.trialInterval) // no view is published if a node begins to refuse connections
-	}
-	return l, left, limited
-}
-
-// nextOwn is next for the time that each search has for itself, whenever the outage began.
-func (l waitLimit) nextOwn(f waitFacts) (_ waitLimit, left time.Duration, limited bool) {
 	switch {
 	case f.timeoutSet:
 		return l, f.timeout - f.elapsed, true
@@ -116,17 +80,20 @@ func (l waitLimit) nextOwn(f waitFacts) (_ waitLimit, left time.Duration, limite
 	}
 	waited, login := f.elapsed-l.noNodeSince, f.loginTimeout-f.elapsed
 	l.hadNode, l.extended = f.hasNode, !f.hasNode
+	l.outageWait = f.outageWait
 	switch {
 	case f.hasNode:
 		return l, 0, f.deadlocked
+	case f.outageWait > 0:
+		// A node that comes and goes begins new outages, so the search's own wait counts too. A search that
+		// begins late in the outage has the default time, in which a trial can find a node that has recovered.
+		return l, max(f.outageWait-max(f.outage, waited), f.timeout-waited), true
 	case f.serverFull: // its logins aren't slow, so a pending one extends nothing
 		return l, serverFullTimeout - waited, true
 	case f.reconfiguration > 0 && !f.ping:
 		return l, f.reconfiguration - waited, true
 	case waited < f.failoverDelay:
 		return l, f.failoverDelay - waited, true
-	case f.waitsForStall() && login <= stallTimeout-waited:
-		return l, stallTimeout - min(f.elapsed, waited+stallDetectionTime), true
 	}
 	// A node that has just recovered may not be available yet, so it gets the default time.
 	l.extended, left = false, f.timeout-min(waited, f.elapsed-l.extendedUntil)

@@ -67,13 +67,3 @@ func TestRequestMayNameAnAlias(t *testing.T) {
 		}
 	})
 }
-
-// A trial's login renews the search's own time, which may then end together with the failover.
-func TestDefaultTimeFollowsAFailoverThatEndsWithIt(t *testing.T) {
-	limit := waitLimit{noNodeSince: 9 * time.Second}
-	facts := waitFacts{elapsed: 9500 * time.Millisecond, timeout: time.Second, everWorked: true, failoverInSight: true}
-	limit, _, _ = limit.next(facts)
-	facts.elapsed, facts.failoverInSight = 10*time.Second, false
-	_, left, _ := limit.next(facts)
-	require.Equal(t, time.Second, left)
-}

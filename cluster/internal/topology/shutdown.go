@@ -48,7 +48,7 @@ func (t *Topology) Shutdown(ctx context.Context) error {
 func (t *Topology) drain() {
 	s := &t.shutdown
 	s.stopAccepting()
-	t.publish() // operations that wait for a node look again
+	t.WakeWaiters()
 	for t.Busy() && !s.aborted {
 		t.cutReplaced()
 		select {

@@ -92,7 +92,7 @@ func (r *Ranker) chooseStandby() string {
 	}
 	candidates := r.filter(r.standbys(), func(s *State) bool {
 		aboutToAnswer := isUnprobed(s) && (p.Starting || s.Identified)
-		return isFit(s) || aboutToAnswer
+		return isFit(s) && !s.Draining || aboutToAnswer
 	})
 	switch {
 	case len(candidates) == 0:

@@ -80,7 +80,7 @@ func TestWaitForAConnectionInUse(t *testing.T) {
 		require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
 
 		done := make(chan error, 1)
-		go func() { // ends a second after the last node's end
+		go func() { // ends outage_wait after the last node's end
 			_, err := db.ExecContext(t.Context(), "select 1")
 			done <- err
 		}()
@@ -93,7 +93,7 @@ func TestWaitForAConnectionInUse(t *testing.T) {
 		down := time.Now()
 		err = <-done
 		require.ErrorIs(t, err, driver.ErrNoNode)
-		require.InDelta(t, time.Second, time.Since(down), float64(100*time.Millisecond))
+		require.InDelta(t, 150*time.Second, time.Since(down), float64(100*time.Millisecond))
 	})
 }
 

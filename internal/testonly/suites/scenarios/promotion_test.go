@@ -583,3 +583,34 @@ func TestFirstWriteWaitsForTheLoginOfAPromotedServer(t *testing.T) {
 		})
 	}
 }
+
+// HAProxy's check lets a standby pass just before its promotion. Each session that has seen the standby's
+// timeline must ask again, or the new primary looks like its own old primary.
+func TestAddressLeadsToAStandbyThatIsPromoted(t *testing.T) {
+	t.Parallel()
+	old, promoted := pair(t)
+	drivertest.WithRealServers(t, func(t *testing.T, outside func(func() error)) {
+		var e endpoints
+		e.lead("rw", old)
+		db := e.open(t, "rw:1", "probe_interval=1s") // so a trial sees the promotion before the prober does
+		db.SetMaxIdleConns(8)
+		insert(t, db, 1)
+		outside(old.Stop)
+		e.lead("rw", promoted)
+		virtualtime.Sleep(time.Millisecond) // the pool trusts a connection that has only just answered
+		var callers sync.WaitGroup
+		for i := range 8 {
+			callers.Go(func() { // ends after the promotion
+				for range 20 {
+					_, err := db.Exec("insert into ledger values ($1)", i)
+					assert.NoError(t, err)
+					virtualtime.Sleep(100 * time.Millisecond)
+				}
+			})
+		}
+		virtualtime.Sleep(7 * time.Second)
+		outside(promoted.Promote)
+		callers.Wait()
+		require.Zero(t, drivertest.ClusterOf(t, db).Stats().Nodes[0].Cuts)
+	})
+}

@@ -1,0 +1,91 @@
+package topology
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
+	"github.com/anywriter/anywriter/internal/engine"
+)
+
+// This file asks a server whether an operator drains it; see nodestate.DrainChecked.
+//
+// A name with several addresses is one node, and so is a proxy with several servers. All its work waits while
+// the server that was last asked is draining.
+
+// drainNotice is how old the last answer about a drain may be, beyond probe_interval, before an operation
+// asks itself. So no operation begins later than that after the drain, even if the probes have no session.
+const drainNotice = time.Second
+
+// drainingNote describes a draining node in errors and in Stats.
+const drainingNote = "draining: it gets no new work while it has the replication slot " + engine.DrainSlot
+
+var errDraining = errors.New("its server is draining")
+
+// recordDrain applies the result of engine.DrainQuery, which was sent at sentAt. A server that refuses the
+// query counts as not draining.
+func (n *Node) recordDrain(q *optionalQuery, sentAt time.Time) {
+	t := n.topology
+	draining := len(q.row) == 1 && string(q.row[0]) == engine.DrainSlot
+	n.apply(nodestate.DrainChecked{Draining: draining, SentAt: sentAt})
+	n.drainKnownUntil.Store(t.clock.At(sentAt.Add(drainNotice + t.settings.ProbeInterval)))
+}
+
+// checkDrain returns an error if a new lease's server is draining. Usually the probes have found that out. The
+// operation asks at the program's start, after a rest, and while transactions leave the probes no session.
+func (l *Lease) checkDrain(ctx context.Context) error {
+	n := l.Node
+	if l.Ready >= n.drainKnownUntil.Load() && n.Profile().CanDrain() {
+		c, sentAt := inspectorOf(l.Conn.PG), time.Now()
+		if err := c.queryDrain(ctx); err != nil {
+			return fmt.Errorf("%w: %w", errSessionEnded, err)
+		}
+		n.recordDrain(&c.known.drain, sentAt)
+		l.Ready = n.topology.clock.Nanos() // the round trip isn't the statement's
+	}
+	if n.state().Draining {
+		return errDraining
+	}
+	return nil
+}
+
+// queryDrain runs engine.DrainQuery by itself, and keeps the result in c.known. While the query is postponed
+// after a refusal, it sends an empty one.
+func (c *inspector) queryDrain(ctx context.Context) error {
+	q := &c.known.drain
+	q.row = nil
+	if time.Now().Before(q.next) {
+		return c.execEmpty(ctx)
+	}
+	results, err := c.exec(ctx, engine.DrainQuery)
+	switch {
+	case c.refused(err):
+		q.postpone(err)
+		return nil
+	case err == nil:
+		q.recordRow(onlyRow(results, 0))
+	}
+	return err
+}
+
+// drainingWriter returns a node that would get the writes if it weren't draining, or nil.
+func (v *view) drainingWriter() *Node {
+	for _, n := range v.writeRoute().groups[0].nodes {
+		if n.state().OnlyDraining() {
+			return n
+		}
+	}
+	return nil
+}
+
+// awaitsDrainedNode reports whether a suitable node is draining, or was when its server stopped a short while ago.
+func (s *search) awaitsDrainedNode() bool {
+	for _, n := range s.suitable() {
+		if state := n.state(); state.Draining && time.Since(state.DrainCheckedAt) < s.topology.settings.OutageWait {
+			return true
+		}
+	}
+	return false
+}
