@@ -15,7 +15,7 @@ func TestContentOf(t *testing.T) {
 		facts  ContentFacts
 		want   Content
 	}{
-		"the usual probe is empty":          {nil, ContentFacts{ReportsRole: true, SinceDetails: DetailsInterval - 1}, Content{}},
+		"the usual probe":                   {nil, ContentFacts{ReportsRole: true, SinceDetails: DetailsInterval - 1}, Content{}},
 		"PostgreSQL 13 is asked":            {nil, ContentFacts{}, Content{Role: true}},
 		"so is another engine":              {[]Event{citus}, ContentFacts{ReportsRole: true}, Content{Role: true}},
 		"the details are due":               {nil, ContentFacts{ReportsRole: true, SinceDetails: DetailsInterval}, all},
@@ -24,8 +24,9 @@ func TestContentOf(t *testing.T) {
 		"a trial":                           {nil, ContentFacts{ReportsRole: true, Thorough: true}, all},
 		"a member is unreachable":           {nil, ContentFacts{ReportsRole: true, MemberUnreachable: true}, Content{Role: true, Timeline: true}},
 		"the lag decides":                   {nil, ContentFacts{ReportsRole: true, NeedsProgress: true}, Content{Role: true, Progress: true}},
-		"a pooler may change its server":    {nil, ContentFacts{ReportsRole: true, Alone: true, Pooler: true}, Content{Role: true, Timeline: true, Run: true}},
-		"an only primary has only its role": {nil, ContentFacts{Alone: true, Changed: true}, Content{Role: true, Details: true}},
+		"a pooler may change its server":    {nil, ContentFacts{ReportsRole: true, Alone: true, WasWriter: true, Pooler: true}, Content{Role: true, Timeline: true, Run: true}},
+		"an only primary has only its role": {nil, ContentFacts{Alone: true, WasWriter: true, Changed: true}, Content{Role: true, Details: true}},
+		"unless it was a standby":           {nil, ContentFacts{Alone: true, Changed: true}, all},
 	} {
 		require.Equal(t, c.want, ContentOf(stateAfter(t, c.events), c.facts), name)
 	}

@@ -39,6 +39,8 @@ type fakeServer struct {
 	scriptedLag func() (lag time.Duration, streaming bool)
 	// readOnlyDefault is default_transaction_read_only in the server's configuration.
 	readOnlyDefault bool
+	// drained is set while the server has the slot of a drain.
+	drained bool
 	// position, if set, is the end of the server's log, and received that of what a standby has received.
 	position, received string
 	// workloadError, if set, is the SQLSTATE with which each statement of the workload fails at once.

@@ -186,6 +186,13 @@ func profileStatement(sql string) *fakeStatement {
 		return command("SET", func(*fakeSession) {})
 	case sql == profile.Probe:
 		return query(1, func(s *fakeSession) []any { return []any{s.role()} })
+	case sql == engine.DrainQuery:
+		return query(1, func(s *fakeSession) []any {
+			if s.server.drained {
+				return []any{engine.DrainSlot}
+			}
+			return nil
+		})
 	case sql == profile.History, sql == profile.Timeline:
 		return query(1, func(s *fakeSession) []any { return []any{s.server.timeline} })
 	case sql == profile.Progress:
