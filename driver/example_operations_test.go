@@ -65,21 +65,26 @@ func ExampleFromDB_expvar() {
 	// Output: true
 }
 
-// The program is ready if a node takes writes. Whether it is alive doesn't depend on
-// the database, because a restart of the program wouldn't help.
+// The program waits for the database at its start. Afterwards neither endpoint asks the database, because
+// a Ping fails during a failover, while the driver holds the program's calls.
 func Example_healthEndpoints() {
 	_, db, stop := openBank(context.Background())
 	defer stop()
 	mux := http.NewServeMux()
 
-	mux.HandleFunc("/livez", func(http.ResponseWriter, *http.Request) {})
-	mux.HandleFunc("/readyz", func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
-		defer cancel()
-		if err := db.PingContext(ctx); err != nil {
-			http.Error(w, "no database node takes writes", http.StatusServiceUnavailable)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+	defer cancel()
+	for err := db.PingContext(ctx); err != nil; err = db.PingContext(ctx) {
+		log.Print("waiting for the database: ", err)
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			log.Fatal("no database")
 		}
-	})
+	}
+
+	mux.HandleFunc("/livez", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("/readyz", func(http.ResponseWriter, *http.Request) {})
 
 	fmt.Printf("%q\n", get(mux, "/readyz"))
 	// Output: ""
