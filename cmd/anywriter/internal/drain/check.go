@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/mesh"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/pgpool"
 )
 
@@ -39,7 +40,7 @@ func (f facts) obstacle(wantsPrimary bool) string {
 	case f.Holder != 0:
 		return fmt.Sprintf("is already draining, for the session with the process ID %d; wait until that drain has ended", f.Holder)
 	case f.HasPermanentSlot:
-		return fmt.Sprintf("has a permanent replication slot named %s, which is no drain; drop it with pg_drop_replication_slot", slotName)
+		return fmt.Sprintf("has a permanent replication slot named %s, which is no drain; drop it with pg_drop_replication_slot", engine.DrainSlot)
 	case f.WALLevel == "minimal":
 		return "has wal_level = minimal, which allows no replication slot; set it to replica, which takes a restart"
 	case f.UsedSlots >= f.MaxSlots:
@@ -64,7 +65,7 @@ func check(ctx context.Context, s *mesh.Server, wantsPrimary bool) error {
 	case mode.IsPgpool():
 		return fmt.Errorf("%s is the pooler Pgpool-II, whose session would keep the slot; list the servers' own addresses", s)
 	}
-	f, err := mesh.Value[facts](ctx, s, factsSQL, slotName)
+	f, err := mesh.Value[facts](ctx, s, factsSQL, engine.DrainSlot)
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func choose(nodes []status.Node, host string) (string, error) {
 		switch {
 		case !status.Usable(n.Stats):
 			others = append(others, n.Addr+": "+n.Note)
-		case !canDrain(profile):
+		case !profile.CanDrain():
 			return "", fmt.Errorf("the engine of %s is %s, but the driver looks for a drain only on PostgreSQL and its meshes", n.Addr, n.Engine)
 		case n.Addr == host, host == "" && isPrimary:
 			candidates = append(candidates, n.Addr)
@@ -69,7 +69,3 @@ func choose(nodes []status.Node, host string) (string, error) {
 		return "", fmt.Errorf("found no primary (to drain another server, name it with --host): %s", strings.Join(others, "; "))
 	}
 }
-
-const slotName = "anywriter_drain"
-
-func canDrain(p engine.Profile) bool { return p.IsPlainPostgres() || p.Mesh }

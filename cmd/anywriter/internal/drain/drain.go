@@ -12,6 +12,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/mesh"
+	"github.com/anywriter/anywriter/internal/engine"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -116,7 +117,7 @@ func (d *Drain) begin(ctx context.Context) error {
 	c := d.config
 	d.deadline = time.Now().Add(c.Limit)
 	err := d.step(ctx, func(ctx context.Context) error {
-		return d.server.Exec(ctx, "select pg_create_physical_replication_slot($1, immediately_reserve => false, temporary => true)", slotName)
+		return d.server.Exec(ctx, "select pg_create_physical_replication_slot($1, immediately_reserve => false, temporary => true)", engine.DrainSlot)
 	})
 	if err != nil {
 		return err
@@ -172,14 +173,14 @@ func (d *Drain) awaitTransactions(ctx context.Context) error {
 }
 
 // ownSlotSQL ends a query that has a row if the session has the slot.
-const ownSlotSQL = " from pg_replication_slots where slot_name = '" + slotName + "' and active_pid = pg_backend_pid()"
+const ownSlotSQL = " from pg_replication_slots where slot_name = '" + engine.DrainSlot + "' and active_pid = pg_backend_pid()"
 
 // checkSlot fails if the session has lost the slot.
 func (d *Drain) checkSlot(ctx context.Context) error {
 	return d.step(ctx, func(ctx context.Context) error {
 		hasSlot, err := mesh.Value[bool](ctx, d.server, "select count(*) > 0"+ownSlotSQL)
 		if err == nil && !hasSlot {
-			err = fmt.Errorf("%s has dropped the slot %s", d.server, slotName)
+			err = fmt.Errorf("%s has dropped the slot %s", d.server, engine.DrainSlot)
 		}
 		return err
 	})
