@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,10 @@ type fenceFlags struct {
 
 // fencePatience bounds a fence command: a purge goes through a whole table.
 const fencePatience = 10 * time.Minute
+
+// fenceOutageWait is how long a fence command waits for a server that has gone away. It outlasts a restart, and
+// a command that fails can be repeated.
+const fenceOutageWait = 30 * time.Second
 
 func parseFence(args []string, stderr io.Writer) (action string, f fenceFlags, err error) {
 	flags := newFlagSet("fence", fenceUsage)
@@ -71,8 +76,20 @@ func runFence(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 		return err
 	}
 	cfg.Settings.CommitFence = "table"
-	ctx, cancel := context.WithTimeout(ctx, flags.timeout)
+	cfg.Settings.OutageWait = cmp.Or(cfg.Settings.OutageWait, fenceOutageWait)
+	// The timeout is no deadline, because a call waits for a node until its deadline.
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	timer := time.AfterFunc(flags.timeout, cancel)
+	err = flags.run(ctx, action, cfg, stdout, stderr)
+	if timedOut := !timer.Stop(); timedOut && err != nil {
+		return fmt.Errorf("--timeout (%v) has ended: %w", flags.timeout, err)
+	}
+	return err
+}
+
+// run carries out an action of the command line.
+func (f fenceFlags) run(ctx context.Context, action string, cfg cluster.Config, stdout, stderr io.Writer) error {
 	if err := checkCommits(ctx, cfg, stderr); err != nil {
 		return err
 	}
@@ -87,9 +104,9 @@ func runFence(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 	}
 	defer c.Close()
 	if action == "purge" {
-		deleted, err := c.PurgeFence(ctx, flags.olderThan)
+		deleted, err := c.PurgeFence(ctx, f.olderThan)
 		if err == nil || deleted > 0 {
-			_, _ = fmt.Fprintf(stdout, "deleted %d rows older than %v\n", deleted, flags.olderThan)
+			_, _ = fmt.Fprintf(stdout, "deleted %d rows older than %v\n", deleted, f.olderThan)
 		}
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
@@ -109,4 +110,40 @@ func TestFailedPurgePrintsOnlyTheCause(t *testing.T) {
 	require.Equal(t, exitFailed, status)
 	require.Empty(t, stdout)
 	require.Contains(t, stderr, "no node")
+}
+
+func TestFenceDoesntWaitItsTimeoutForAServerThatIsGone(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	expectOf(t, []string{"fence install"}, drivertest.Patient(server.DSN()), exitOK, "0 rows")
+	holder, err := pgconn.Connect(t.Context(), server.DSN())
+	require.NoError(t, err)
+	defer holder.Close(t.Context())
+	runScript(t, server, "insert into anywriter.fence values (gen_random_uuid(), false, '2000-01-01')")
+	require.NoError(t, holder.Exec(t.Context(), "begin; select from anywriter.fence for update").Close())
+
+	var output runningCommand
+	ended := make(chan int, 1)
+	go func() { // ends with the test's context, which has no deadline
+		ended <- run(t.Context(), []string{"fence", "purge", server.DSN() + "&outage_wait=1s"}, &output, &output)
+	}()
+	isBlocked := func() bool {
+		waiters, _ := drivertest.TryControl(server, "select count(*) > 0 from pg_locks where not granted")
+		return waiters == "true"
+	}
+	require.Eventually(t, isBlocked, time.Minute, 20*time.Millisecond)
+	require.NoError(t, server.Kill())
+	select {
+	case status := <-ended:
+		require.Equal(t, exitFailed, status)
+		require.Contains(t, output.String(), "refused")
+	case <-time.After(time.Minute):
+		require.Fail(t, "the command still waits")
+	}
+
+	require.NoError(t, server.Restart())
+	status, _, stderr := command(t, "fence", "purge", "--timeout", "1ns", server.DSN())
+	require.Equal(t, exitFailed, status)
+	require.Contains(t, stderr, "--timeout (1ns) has ended")
 }
