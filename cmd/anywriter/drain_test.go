@@ -1,9 +1,15 @@
 package main
 
 import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -51,6 +57,21 @@ func newDrainSite(t *testing.T) drainSite {
 // line returns the shell's command for a drain. Its program finds the server in DATABASE_URL.
 func (s drainSite) line(rest string) string {
 	return "export DATABASE_URL=" + shellWord(s.server.DSN()) + `; exec anywriter drain "$DATABASE_URL" ` + rest
+}
+
+// whileDrained calls f in place of a drain's program.
+func (s drainSite) whileDrained(f func()) {
+	var out runningCommand
+	cmd := s.shell(s.line("--wait 30s --limit 2m -- sh -c 'echo drained; cat'"))
+	cmd.Stdout, cmd.Stderr = &out, &out
+	input, err := cmd.StdinPipe()
+	require.NoError(s.t, err)
+	require.NoError(s.t, cmd.Start())
+	require.Eventually(s.t, func() bool { return strings.Contains(out.String(), "drained\n") }, time.Minute, 10*time.Millisecond, &out)
+	f()
+	require.NoError(s.t, input.Close())
+	require.NoError(s.t, cmd.Wait(), &out)
+	require.NotContains(s.t, out.String(), "warning")
 }
 
 // signalAt starts a drain, and sends the command a signal when its output has a text.
@@ -112,4 +133,96 @@ func TestDrainAndSignals(t *testing.T) {
 	require.Equal(t, 9, status, output)
 	require.Contains(t, output, "slots: 1")
 	require.Equal(t, "0", drivertest.Control(t, s.server, countDrains))
+}
+
+func TestStatusAndDoctorSayDraining(t *testing.T) {
+	s := newDrainSite(t)
+	dsn := drivertest.Patient(s.server.DSN())
+	s.whileDrained(func() {
+		_, stdout, _ := command(t, "status", dsn)
+		require.Regexp(t, `Up +Writer .* nothing \(draining\)\n`, stdout)
+		require.Contains(t, stdout, "A write would wait: "+s.server.Addr()+" is draining.")
+		_, stdout, _ = command(t, "status", "--json", dsn)
+		require.Contains(t, stdout, `"draining":true`)
+		_, stdout, _ = command(t, "doctor", dsn)
+		require.Contains(t, stdout, "It is draining")
+		require.Contains(t, stdout, "Calls wait until the drain")
+		require.NotContains(t, stdout, "Promote")
+	})
+	expectOf(t, []string{"status --json"}, dsn, exitOK, `"draining":false`)
+}
+
+func TestDrainFindsTheWriterOfAMesh(t *testing.T) {
+	m := startShop(t, 2)
+	m.succeeds("mesh handover")
+	w := newWorkplace(t, nil)
+	status, stdout, stderr := w.run("export ANYWRITER_DSN=" + shellWord(m.dsn()) + "; anywriter drain -- anywriter status")
+	require.Equal(t, exitFailed, status, "no node takes writes")
+	require.Contains(t, stderr, m.servers[1].Addr()+" is draining")
+	require.Contains(t, stdout, "A write would wait: "+m.servers[1].Addr()+" is draining.")
+	require.NotRegexp(t, "Problem|Warning", stdout)
+	require.Equal(t, "reserve read-only, writer", m.states())
+}
+
+// insertSlowly is a transaction that a shutdown would almost always find open.
+func insertSlowly(db *sql.DB) error {
+	tx, err := db.Begin()
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if _, err := tx.Exec("insert into calls select from pg_sleep(0.02)"); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+func TestNoCallFailsInADrainedSwitchover(t *testing.T) {
+	s := newDrainSite(t)
+	runScript(t, s.server, "create table calls ()")
+	standby := s.server.Standby(t)
+	db := drivertest.OpenDSN(t, drivertest.Listed([]*pgtest.Server{s.server, standby}, "password=secret"))
+	insertAtOnce := func(db *sql.DB) error {
+		_, err := db.Exec("insert into calls select from pg_sleep(0.02)")
+		return err
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var callers sync.WaitGroup
+	defer callers.Wait()
+	defer stop()
+	var stored atomic.Int64
+	calls := []func(*sql.DB) error{insertSlowly, insertSlowly, insertAtOnce, insertAtOnce}
+	errs := make([]error, len(calls))
+	for i, call := range calls {
+		callers.Go(func() { // ends with ctx
+			for ctx.Err() == nil {
+				if err := call(db); err != nil {
+					errs[i] = err
+				} else {
+					stored.Add(1)
+				}
+			}
+		})
+	}
+	awaitCalls := func() {
+		enough := stored.Load() + 20
+		require.Eventually(t, func() bool { return stored.Load() >= enough }, time.Minute, 10*time.Millisecond)
+	}
+
+	awaitCalls()
+	s.whileDrained(func() {
+		require.NoError(t, s.server.Stop())
+		require.NoError(t, s.server.Restart())
+	})
+	awaitCalls()
+	s.whileDrained(func() {
+		drivertest.Replicated(t, standby, "select count(*) >= "+fmt.Sprint(stored.Load())+" from calls", "true")
+		require.NoError(t, s.server.Stop())
+		require.NoError(t, standby.Promote())
+	})
+	awaitCalls()
+	stop()
+	callers.Wait()
+	require.NoError(t, errors.Join(errs...))
+	require.Equal(t, fmt.Sprint(stored.Load()), drivertest.Control(t, standby, "select count(*) from calls"))
 }

@@ -209,12 +209,20 @@ const promotion = "Promote a standby only if the primary is certainly stopped, a
 
 const standbysRemedy = "If the list is meant for standbys, set target_session_attrs=standby. "
 
+// awaitsDrain is the finding for calls that have no other node than one that is draining.
+func awaitsDrain(addr string) Finding {
+	return problem("Calls wait until the drain of "+addr+" has ended, or another node takes over.",
+		"If no switchover is under way, end the session that has the slot "+engine.DrainSlot+". Its active_pid is in pg_replication_slots.")
+}
+
 // whole returns the findings about the cluster.
 func (e *examination) whole(r status.Report) []Finding {
 	var out []Finding
 	switch target := e.config.Settings.TargetSessionAttrs; {
 	case target != "" && len(r.Reads) > 0:
 		out = append(out, Finding{Level: OK, What: fmt.Sprintf("With target_session_attrs=%s, all work goes to %d of %d nodes.", target, readersInUse(r), len(r.Nodes))})
+	case target != "" && r.DrainingNode() != "":
+		out = append(out, awaitsDrain(r.DrainingNode()))
 	case target != "":
 		out = append(out, problem("No usable node matches target_session_attrs="+target+".",
 			"Bring a standby back or add it to the list. To fall back on the primary, use prefer-standby."))
@@ -222,6 +230,8 @@ func (e *examination) whole(r status.Report) []Finding {
 		out = append(out, Finding{Level: Note, What: "The writes go to " + strings.Join(r.Writes, ", ") + ", despite the problems above."})
 	case len(r.Writes) > 0:
 		out = append(out, Finding{Level: OK, What: fmt.Sprintf("Writes can go to %d of %d nodes, reads to %d.", writersInUse(r), len(r.Nodes), readersInUse(r))})
+	case r.DrainingWriter() != "":
+		out = append(out, awaitsDrain(r.DrainingWriter()))
 	case slices.ContainsFunc(r.Nodes, func(n status.Node) bool { return errors.As(n.Stats.Err, new(*cluster.FenceError)) }):
 		out = append(out, problem("No node gets writes.", "Solve the problem of the commit fence above."))
 	case slices.ContainsFunc(r.Nodes, isUnchecked):
@@ -279,6 +289,8 @@ func (e *examination) node(ctx context.Context, n status.Node) []Finding {
 	case n.Role == cluster.RoleSuperseded:
 		return append(out, problem("It "+n.Note+".", "Stop this server and back it up: it may have commits that the new primary lacks. "+
 			"Then let your failover manager make it a standby, or do so with pg_rewind, which discards these commits."))
+	case n.Draining:
+		return append(out, Finding{Level: Note, What: "It is " + n.Note + "."})
 	case !n.Askable():
 		return append(out, e.replication(ctx, n)...)
 	case n.Stats.Reserve, n.Stats.Far && n.Role == cluster.RoleWriter:

@@ -80,12 +80,37 @@ func (o *Observer) Settle(ctx context.Context, limit time.Duration) (pending []s
 		pending = o.unsettled(o.cluster.Stats().Nodes)
 		now := len(pending) == 0
 		if was && now { // twice, because the routing follows the nodes' health
+			o.askOnlyNodeForDrain(ctx)
 			return nil
 		}
 		was = now
 		select {
 		case <-ctx.Done():
 			return pending
+		case <-time.After(settlePoll):
+		}
+	}
+}
+
+// askOnlyNodeForDrain makes the driver find out whether its only node is draining. The first probe of such a node
+// leaves that to the first call. If the node is draining, the call waits, and is canceled.
+func (o *Observer) askOnlyNodeForDrain(ctx context.Context) {
+	nodes := Of(o.cluster.Stats(), time.Now()).Nodes
+	if len(nodes) != 1 || !nodes[0].Askable() {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var call sync.WaitGroup
+	defer call.Wait()
+	defer cancel()
+	call.Go(func() { // ends with ctx at the latest
+		defer cancel()
+		_, _ = o.Ask(ctx, nodes[0].Addr, "select 1")
+	})
+	isDraining := func(n cluster.NodeStats) bool { return n.Draining }
+	for ctx.Err() == nil && !slices.ContainsFunc(o.cluster.Stats().Nodes, isDraining) {
+		select {
+		case <-ctx.Done():
 		case <-time.After(settlePoll):
 		}
 	}
@@ -115,7 +140,7 @@ func (o *Observer) unsettled(nodes []cluster.NodeStats) (addrs []string) {
 	usesWriters := o.settings.TargetSessionAttrs == ""
 	mixed := slices.ContainsFunc(nodes, func(n cluster.NodeStats) bool { return errors.As(n.Err, new(*cluster.IdentityError)) })
 	for _, n := range nodes {
-		if full(n) {
+		if full(n) || n.Draining {
 			continue
 		}
 		unrouted := Usable(n) && n.Role == cluster.RoleWriter && n.SameAs == "" && !n.GetsWrites && !n.Reserve && !n.Far && !n.Lagging && !mixed
@@ -222,7 +247,8 @@ func (o *Observer) reportOf(ctx context.Context, stats cluster.Stats, limit time
 
 // Askable reports whether the driver would send a read to a node if that were named.
 func (n Node) Askable() bool {
-	return Usable(n.Stats) && n.Stats.SameAs == "" && (n.Stats.GetsWrites || n.Stats.Reserve || n.Stats.Far || n.Role == cluster.RoleReadOnly)
+	isRouted := n.Stats.GetsWrites || n.Stats.Reserve || n.Stats.Far || n.Role == cluster.RoleReadOnly
+	return Usable(n.Stats) && n.Stats.SameAs == "" && isRouted && !n.Draining
 }
 
 // addFigures leaves out those that the server doesn't tell.

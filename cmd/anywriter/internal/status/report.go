@@ -48,6 +48,7 @@ type Node struct {
 	Engine          string       `json:"engine"`
 	Version         string       `json:"version"`
 	Pooler          bool         `json:"pooler"`
+	Draining        bool         `json:"draining"`
 	RoundTripMillis float64      `json:"round_trip_ms"`
 	Gets            string       `json:"gets"`
 	Note            string       `json:"note"`
@@ -99,7 +100,7 @@ func nodeOf(s cluster.NodeStats, getsWrites bool) Node {
 	version, _, _ := strings.Cut(s.Version, " ")
 	n := Node{
 		Addr: s.Addr, State: s.State.String(), Role: s.Role, Zone: s.Zone, Engine: s.Engine, Version: version,
-		Pooler: s.Pooler, Gets: "nothing", Note: s.Note, Stats: s, ReplicationStopped: s.ReplicationStopped,
+		Pooler: s.Pooler, Draining: s.Draining, Gets: "nothing", Note: s.Note, Stats: s, ReplicationStopped: s.ReplicationStopped,
 	}
 	if seconds := s.Lag.Seconds(); s.LagKnown {
 		n.LagSeconds = &seconds
@@ -119,6 +120,8 @@ func nodeOf(s cluster.NodeStats, getsWrites bool) Node {
 		n.Note = s.Reason.String()
 	}
 	switch {
+	case s.Draining:
+		n.Gets = "nothing (draining)"
 	case getsWrites && s.GetsReads:
 		n.Gets = "reads, writes"
 	case getsWrites:
@@ -188,11 +191,11 @@ func (r Report) String() string {
 		notes.WriteString(Printable("Warning: "+w.What+" "+w.Remedy) + "\n")
 	}
 	notes.WriteString(r.Findings().String())
-	routes := r.route("write", r.Writes)
+	routes := r.route("write", r.Writes, r.DrainingWriter())
 	if cause := r.Placement.WaitsFor; cause != "" {
 		routes = "A write would wait: " + Printable(cause) + ".\n"
 	}
-	routes += r.route("read", r.Reads)
+	routes += r.route("read", r.Reads, r.DrainingNode())
 	if placement := r.Placement.String(); placement != "" {
 		routes += Printable(placement) + "\n"
 	}
@@ -202,12 +205,33 @@ func (r Report) String() string {
 	return b.String() + "\n" + notes.String() + routes
 }
 
-func (r Report) route(work string, nodes []string) string {
+// DrainingWriter returns the address of a node that would get the writes if it weren't draining, or "".
+func (r Report) DrainingWriter() string {
+	for _, n := range r.Nodes {
+		if n.Draining && n.Role == cluster.RoleWriter && !n.Stats.Reserve {
+			return n.Addr
+		}
+	}
+	return ""
+}
+
+// DrainingNode returns the address of a node that is draining, or "".
+func (r Report) DrainingNode() string {
+	if i := slices.IndexFunc(r.Nodes, func(n Node) bool { return n.Draining }); i >= 0 {
+		return r.Nodes[i].Addr
+	}
+	return ""
+}
+
+// route says where a kind of work would go. draining is the node for which it would wait otherwise, or "".
+func (r Report) route(work string, nodes []string, draining string) string {
 	list := Printable(strings.Join(nodes, ", "))
-	switch len(nodes) {
-	case 0:
+	switch {
+	case len(nodes) == 0 && draining != "":
+		return fmt.Sprintf("A %s would wait: %s is draining.\n", work, Printable(draining))
+	case len(nodes) == 0:
 		return fmt.Sprintf("A %s would find no node.\n", work)
-	case 1:
+	case len(nodes) == 1:
 		return fmt.Sprintf("A %s would go to %s.\n", work, list)
 	default:
 		return fmt.Sprintf("A %s would go to one of %s, chosen by %s.\n", work, list, r.Balancer)
