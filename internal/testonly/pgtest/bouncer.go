@@ -1,6 +1,7 @@
 package pgtest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,11 +32,14 @@ type BouncerOptions struct {
 	Backend string
 	// ConnectQuery, if set, runs in each new server session. It must contain no single quote.
 	ConnectQuery string
+	// Host is where PgBouncer listens. The zero value is the loopback of this process.
+	Host Host
 }
 
 // Bouncer is a running PgBouncer. Its methods may be called from any goroutine.
 type Bouncer struct {
 	root string
+	host Host
 	port int
 	cmd  *exec.Cmd // the shell that ends PgBouncer when pipe is closed
 	pipe *os.File
@@ -49,6 +53,13 @@ type Bouncer struct {
 func (s *Server) Bouncer(t testing.TB, opts BouncerOptions) *Bouncer {
 	t.Helper()
 	b, err := s.OpenBouncer(opts)
+	return lend(t, "PgBouncer", b, err)
+}
+
+// StartBouncer is [Server.Bouncer] for opts.Backend, which needn't be a Server and asks for no password.
+func StartBouncer(t testing.TB, opts BouncerOptions) *Bouncer {
+	t.Helper()
+	b, err := openBouncer(opts, "")
 	return lend(t, "PgBouncer", b, err)
 }
 
@@ -67,17 +78,26 @@ cd / && rm -rf "$2"
 // OpenBouncer is Bouncer for callers without a test; they must call Close. The error
 // wraps ErrNoProgram if PgBouncer isn't installed.
 func (s *Server) OpenBouncer(opts BouncerOptions) (*Bouncer, error) {
+	opts.Backend = cmp.Or(opts.Backend, s.Addr())
+	return openBouncer(opts, s.opts.Password)
+}
+
+func openBouncer(opts BouncerOptions, password string) (*Bouncer, error) {
 	program, err := findBouncer()
 	if err != nil {
 		return nil, err
 	}
+	owner, err := serverAccount()
+	if err != nil {
+		return nil, err
+	}
 	for range portAttempts - 1 {
-		b, err := s.tryBouncer(program, opts)
+		b, err := tryBouncer(program, owner, opts, password)
 		if !errors.Is(err, errPortTaken) {
 			return b, err
 		}
 	}
-	return s.tryBouncer(program, opts)
+	return tryBouncer(program, owner, opts, password)
 }
 
 // BouncerEnv is the environment variable that names another PgBouncer program than the installed one.
@@ -113,8 +133,8 @@ func BouncerTracksStatements(t testing.TB) bool {
 // since it was chosen.
 var errPortTaken = errors.New("the port is taken")
 
-func (s *Server) tryBouncer(program string, opts BouncerOptions) (*Bouncer, error) {
-	root, err := makeRoot(s.tmpl.owner)
+func tryBouncer(program string, owner *account, opts BouncerOptions, password string) (*Bouncer, error) {
+	root, err := makeRoot(owner)
 	if err != nil {
 		return nil, err
 	}
@@ -122,10 +142,10 @@ func (s *Server) tryBouncer(program string, opts BouncerOptions) (*Bouncer, erro
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(root))
 	}
-	b := &Bouncer{root: root, port: port, releasePort: release}
-	err = s.configure(b, opts)
+	b := &Bouncer{root: root, host: opts.Host, port: port, releasePort: release}
+	err = b.configure(owner, opts, password)
 	if err == nil {
-		err = b.launch(program, s.tmpl.owner)
+		err = b.launch(program, owner)
 	}
 	if err != nil {
 		return nil, errors.Join(err, b.Close())
@@ -134,16 +154,13 @@ func (s *Server) tryBouncer(program string, opts BouncerOptions) (*Bouncer, erro
 }
 
 // configure writes PgBouncer's configuration and its list of users.
-func (s *Server) configure(b *Bouncer, opts BouncerOptions) error {
-	host, port, err := net.SplitHostPort(s.Addr())
-	if opts.Backend != "" {
-		host, port, err = net.SplitHostPort(opts.Backend)
-	}
+func (b *Bouncer) configure(owner *account, opts BouncerOptions, password string) error {
+	host, port, err := net.SplitHostPort(opts.Backend)
 	if err != nil {
 		return err
 	}
 	settings := map[string]string{
-		"listen_addr": "127.0.0.1", "listen_port": strconv.Itoa(b.port), "unix_socket_dir": "",
+		"listen_addr": b.host.ip(), "listen_port": strconv.Itoa(b.port), "unix_socket_dir": "",
 		"auth_type": "trust", "auth_file": b.path("users"), "admin_users": "postgres",
 		"logfile": b.path("log"), "pidfile": b.path("pid"),
 	}
@@ -158,13 +175,13 @@ func (s *Server) configure(b *Bouncer, opts BouncerOptions) error {
 		fmt.Fprintf(&ini, "%s = %s\n", name, settings[name])
 	}
 	for _, user := range append([]string{"postgres"}, opts.Users...) {
-		fmt.Fprintf(&users, "%q %q\n", user, s.opts.Password)
+		fmt.Fprintf(&users, "%q %q\n", user, password)
 	}
 	for name, text := range map[string]string{"pgbouncer.ini": ini.String(), "users": users.String()} {
 		if err := os.WriteFile(b.path(name), []byte(text), 0o600); err != nil {
 			return err
 		}
-		if err := s.tmpl.owner.own(b.path(name)); err != nil {
+		if err := owner.own(b.path(name)); err != nil {
 			return err
 		}
 	}
@@ -176,9 +193,8 @@ func (b *Bouncer) launch(program string, owner *account) error {
 	if err != nil {
 		return err
 	}
-	b.cmd = exec.Command("/bin/sh", "-c", bouncerScript, "pgtest-bouncer", program, b.root)
+	b.cmd = b.host.command(owner, "/bin/sh", "-c", bouncerScript, "pgtest-bouncer", program, b.root)
 	b.cmd.Stdin, b.cmd.Env, b.cmd.Dir = read, serverEnv(), b.root
-	owner.apply(b.cmd)
 	err = errors.Join(b.cmd.Start(), read.Close())
 	if err != nil {
 		b.cmd = nil
@@ -208,8 +224,8 @@ func (b *Bouncer) waitReady() error {
 	return nil
 }
 
-// Addr is host:port on the loopback interface.
-func (b *Bouncer) Addr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(b.port)) }
+// Addr is PgBouncer's ip:port.
+func (b *Bouncer) Addr() string { return net.JoinHostPort(b.host.ip(), strconv.Itoa(b.port)) }
 
 // DSN is a URL that connects as postgres to database postgres through PgBouncer.
 func (b *Bouncer) DSN() string {

@@ -35,17 +35,17 @@ type daemon struct {
 	pipe *os.File // the end of the script's input that only this process holds
 }
 
-// startDaemon runs a program in the folder root, and appends its output to root/log.
-func startDaemon(owner *account, root, name string, args ...string) (*daemon, error) {
+// startDaemon runs a program on a host, in the folder root, and appends its output to root/log.
+func startDaemon(host Host, owner *account, root, name string, args ...string) (*daemon, error) {
 	program, err := findProgram(name)
 	if err != nil {
 		return nil, err
 	}
-	return startScript(owner, root, name, daemonScript, append([]string{program}, args...)...)
+	return startScript(host, owner, root, name, daemonScript, append([]string{program}, args...)...)
 }
 
 // startScript is startDaemon for a shell script, which must end its program at the end of its input.
-func startScript(owner *account, root, name, script string, args ...string) (*daemon, error) {
+func startScript(host Host, owner *account, root, name, script string, args ...string) (*daemon, error) {
 	log, err := os.OpenFile(filepath.Join(root, "log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, err
@@ -56,10 +56,9 @@ func startScript(owner *account, root, name, script string, args ...string) (*da
 		return nil, err
 	}
 	defer read.Close()
-	cmd := exec.Command("/bin/sh", append([]string{"-c", script, "pgtest-" + name}, args...)...)
+	cmd := host.command(owner, "/bin/sh", append([]string{"-c", script, "pgtest-" + name}, args...)...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = read, log, log
 	cmd.Env, cmd.Dir = append(serverEnv(), "HOME="+root), root
-	owner.apply(cmd)
 	if err := cmd.Start(); err != nil {
 		return nil, errors.Join(err, write.Close())
 	}

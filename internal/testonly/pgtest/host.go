@@ -2,14 +2,17 @@ package pgtest
 
 import (
 	"cmp"
+	"net"
 	"os/exec"
 	"slices"
+	"strings"
+	"testing"
 )
 
 // defaultPort is the port of a server that has a Host to itself.
 const defaultPort = 5432
 
-// Host is a network namespace of Linux for one server, which admits the clients of its subnet. Entering
+// Host is a network namespace of Linux for one machine, whose server admits the clients of its subnet. Entering
 // the namespace takes root and nsenter. The zero value is the loopback of this process.
 type Host struct {
 	// Namespace is the file to which the namespace is bound.
@@ -21,6 +24,12 @@ type Host struct {
 func (h Host) isRemote() bool { return h.Namespace != "" }
 
 func (h Host) ip() string { return cmp.Or(h.IP, "127.0.0.1") }
+
+// reserveAddr is ReserveAddr for a program on the host.
+func (h Host) reserveAddr(t testing.TB) string {
+	_, port, _ := strings.Cut(ReserveAddr(t), ":")
+	return net.JoinHostPort(h.ip(), port)
+}
 
 // clients returns the addresses that may log in, in the syntax of pg_hba.conf.
 func (h Host) clients() string {

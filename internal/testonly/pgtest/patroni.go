@@ -17,21 +17,21 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// settleTimeout bounds the wait for a leader or for its standbys. An election takes ten
+// settleTimeout bounds the wait for a leader or for its standbys. An election takes up to 40
 // seconds, and a member that returns may have to be copied again.
 const settleTimeout = 2 * time.Minute
 
-// Patroni is three servers that Patroni manages with one etcd, and an HAProxy that leads
-// to their leader. Replication is synchronous, so no failover loses an acknowledged commit.
-// Its methods and those of its members fail the test on an error.
+// Patroni is three servers that Patroni manages with one etcd. Its methods and those of its members fail the
+// test on an error.
 type Patroni struct {
-	// Members are the servers. All of them trust user postgres.
+	// Members are the servers. They trust every user.
 	Members []*Member
-	// Proxy is the address of HAProxy.
-	Proxy string
 
-	bin   Binaries
-	owner *account
+	// etcd is host:port of its API.
+	etcd    string
+	profile patroniProfile
+	bin     Binaries
+	owner   *account
 }
 
 // Member is one machine of a Patroni cluster: Patroni and its PostgreSQL server.
@@ -40,54 +40,78 @@ type Member struct {
 	Addr string
 
 	name, api, root string
+	host            Host
 	owner           *account
 	patroni         *daemon
 	frozen          []int
 }
 
-// StartPatroni starts a cluster on the loopback, waits until it has settled, and has t.Cleanup
-// end it. It skips the test with one line if a program is missing (or fails it if
-// ANYWRITER_PG_REQUIRE is set).
+// patroniProfile has the settings in which the two kinds of clusters differ.
+type patroniProfile struct {
+	// dcs has settings of Patroni, and parameters those of its servers, as the items of a YAML mapping.
+	dcs, parameters string
+	// successorCheck is the health check that a standby passes if it may take over.
+	successorCheck string
+	// haproxyChecks has HAProxy's settings for finding the leader.
+	haproxyChecks string
+}
+
+// quickProfile has a lease of 8 s in place of Patroni's 30, so that a test takes less time. Like a DNS name or a
+// Kubernetes service, its HAProxy leads to an old leader for some seconds, and leaves the open connections to it alone.
+var quickProfile = patroniProfile{
+	dcs:            "ttl: 8, loop_wait: 1, retry_timeout: 3, synchronous_mode: true, synchronous_mode_strict: true,",
+	parameters:     "wal_retrieve_retry_interval: 500ms,",
+	successorCheck: "/sync",
+	haproxyChecks:  "timeout check 2s\n  default-server inter 1s fall 3 rise 2",
+}
+
+// stockProfile has Patroni's defaults, and the timers that Patroni's documentation gives for HAProxy.
+var stockProfile = patroniProfile{
+	successorCheck: "/replica",
+	haproxyChecks:  "timeout check 5s\n  retries 2\n  default-server inter 3s fall 3 rise 2 on-marked-down shutdown-sessions",
+}
+
+// StartPatroni starts a cluster on the loopback, waits until it has settled, and has t.Cleanup end it. Its ttl is
+// 8 s. Replication is synchronous, so no failover loses an acknowledged commit. It skips the test with one line if
+// a program is missing (or fails it if ANYWRITER_PG_REQUIRE is set).
 func StartPatroni(t testing.TB) *Patroni {
 	t.Helper()
-	p := &Patroni{}
+	return startPatroni(t, quickProfile, Host{}, [3]Host{})
+}
+
+// StartStockPatroni is StartPatroni with Patroni's default timers and asynchronous replication, and with a host
+// for etcd and for each member. This process must be able to reach them.
+func StartStockPatroni(t testing.TB, etcd Host, members [3]Host) *Patroni {
+	t.Helper()
+	return startPatroni(t, stockProfile, etcd, members)
+}
+
+func startPatroni(t testing.TB, profile patroniProfile, etcdHost Host, hosts [3]Host) *Patroni {
+	t.Helper()
+	p := &Patroni{profile: profile}
 	need(t, "Patroni", p.find())
 
-	addrs := make([]string, 9)
-	for i := range addrs {
-		addrs[i] = ReserveAddr(t)
-	}
-	etcd, peer := addrs[0], "http://"+addrs[1]
-	p.run(t, p.folder(t, "etcd"), "etcd", "--name=etcd", "--data-dir=etcd",
+	etcd, peer := etcdHost.reserveAddr(t), "http://"+etcdHost.reserveAddr(t)
+	p.etcd = etcd
+	p.run(t, etcdHost, p.folder(t, "etcd"), "etcd", "--name=etcd", "--data-dir=etcd",
 		"--listen-client-urls=http://"+etcd, "--advertise-client-urls=http://"+etcd, "--enable-v2",
 		"--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=etcd="+peer)
 	await(t, "etcd", func() bool { return answers("http://" + etcd + "/health") })
 
-	for i := range 3 {
-		m := &Member{name: fmt.Sprint("member", i), Addr: addrs[2+2*i], api: addrs[3+2*i], owner: p.owner}
+	for i, host := range hosts {
+		m := &Member{name: fmt.Sprint("member", i), Addr: host.reserveAddr(t), api: host.reserveAddr(t), host: host, owner: p.owner}
 		m.root = p.folder(t, m.name)
-		p.write(t, m.root, "patroni.yml", fmt.Sprintf(patroniConfig, m.name, m.api, etcd, m.Addr, m.root, p.bin.Dir))
+		p.write(t, m.root, "patroni.yml",
+			fmt.Sprintf(patroniConfig, m.name, m.api, etcd, m.Addr, m.root, p.bin.Dir, host.clients(), profile.dcs, profile.parameters))
 		m.Start(t)
 		t.Cleanup(func() { check(t, m.patroni.Close()) }) // the folder's watchdog then ends the server
 		p.Members = append(p.Members, m)
 	}
-
-	p.Proxy = addrs[8]
-	var config strings.Builder
-	config.WriteString(fmt.Sprintf(haproxyConfig, p.Proxy))
-	for _, m := range p.Members {
-		_, port, _ := strings.Cut(m.api, ":")
-		config.WriteString(fmt.Sprintf("  server %s %s check port %s\n", m.name, m.Addr, port))
-	}
 	p.Settle(t)
-	root := p.folder(t, "haproxy")
-	p.write(t, root, "haproxy.cfg", config.String())
-	p.run(t, root, "haproxy", "-db", "-f", "haproxy.cfg")
 	return p
 }
 
-// patroniConfig has a lease of 8 s in place of Patroni's 30, so that a test takes less time.
-// It uses etcd's API v2: with v3, Patroni 3.0.2 renews the leader key without comparing it, so a
+// patroniConfig uses etcd's API v2: with v3, Patroni 3.0.2 renews the leader key without comparing it, so a
 // thawed leader can take the key back from its successor, whose commits are then lost.
 const patroniConfig = `
 scope: test
@@ -97,13 +121,7 @@ etcd: {hosts: "%[3]s"}
 watchdog: {mode: "off"}
 bootstrap:
   initdb: [no-sync, data-checksums, {locale: C}, {encoding: UTF8}, {wal-segsize: "1"}]
-  dcs:
-    ttl: 8
-    loop_wait: 1
-    retry_timeout: 3
-    synchronous_mode: true
-    synchronous_mode_strict: true
-    postgresql: {use_pg_rewind: true, parameters: {max_connections: 200}}
+  dcs: {%[8]s postgresql: {use_pg_rewind: true, parameters: {max_connections: 200}}}
 postgresql:
   listen: "%[4]s"
   connect_address: "%[4]s"
@@ -111,33 +129,41 @@ postgresql:
   pgpass: "%[5]s/pgpass"
   bin_dir: "%[6]s"
   authentication: {superuser: {username: postgres}, replication: {username: replicator, password: replicator}}
-  pg_hba: [local all all trust, host all all 127.0.0.1/32 trust, host replication all 127.0.0.1/32 trust]
+  pg_hba: [local all all trust, host all all %[7]s trust, host replication all %[7]s trust]
   basebackup: [no-sync, {checkpoint: fast}]
   remove_data_directory_on_rewind_failure: true
   remove_data_directory_on_diverged_timelines: true
-  parameters:
-    unix_socket_directories: "%[5]s"
-    fsync: "off"
-    jit: "off"
-    shared_buffers: 16MB
-    dynamic_shared_memory_type: mmap
-    wal_retrieve_retry_interval: 500ms
+  parameters: {%[9]s unix_socket_directories: "%[5]s", fsync: "off", jit: "off", shared_buffers: 16MB, dynamic_shared_memory_type: mmap}
 `
 
-// haproxyConfig asks Patroni for the leader. Like a DNS name or a Kubernetes service, it leads to
-// an old leader for some seconds, and leaves the open connections to it alone.
+// StartHAProxy starts an HAProxy on the loopback that asks Patroni for the leader, and returns its address
+// once it has found the standbys.
+func (p *Patroni) StartHAProxy(t testing.TB) (addr string) {
+	t.Helper()
+	addr = ReserveAddr(t)
+	config := fmt.Sprintf(haproxyConfig, addr, p.profile.haproxyChecks)
+	for _, m := range p.Members {
+		_, port, _ := strings.Cut(m.api, ":")
+		config += fmt.Sprintf("  server %s %s check port %s\n", m.name, m.Addr, port)
+	}
+	root := p.folder(t, "haproxy")
+	p.write(t, root, "haproxy.cfg", config)
+	p.run(t, Host{}, root, "haproxy", "-db", "-f", "haproxy.cfg")
+	await(t, "checks of HAProxy", func() bool { return strings.Count(readLog(filepath.Join(root, "log")), " is DOWN") >= len(p.Members)-1 })
+	return addr
+}
+
 const haproxyConfig = `
 global
-  maxconn 200
+  maxconn 100
 listen primary
   bind %s
   mode tcp
   timeout connect 4s
-  timeout check 2s
   timeout client 30m
   timeout server 30m
   option httpchk GET /primary
-  default-server inter 1s fall 3 rise 2
+  %s
 `
 
 func (p *Patroni) find() (err error) {
@@ -173,8 +199,8 @@ func (p *Patroni) write(t testing.TB, root, name, text string) {
 	check(t, errors.Join(os.WriteFile(path, []byte(text), 0o600), p.owner.own(path)))
 }
 
-func (p *Patroni) run(t testing.TB, root, name string, args ...string) {
-	d, err := startDaemon(p.owner, root, name, args...)
+func (p *Patroni) run(t testing.TB, host Host, root, name string, args ...string) {
+	d, err := startDaemon(host, p.owner, root, name, args...)
 	lend(t, name, d, err)
 }
 
@@ -207,9 +233,16 @@ func (p *Patroni) Settle(t testing.TB) (leader *Member) {
 				streaming++
 			}
 		}
-		return streaming == len(p.Members)-1 && p.with("/sync", leader) != nil
+		return streaming == len(p.Members)-1 && p.with(p.profile.successorCheck, leader) != nil
 	})
 	return leader
+}
+
+// AwaitRenewal waits until the leader renews its lease. A failover then takes the whole ttl.
+func (p *Patroni) AwaitRenewal(t testing.TB) {
+	t.Helper()
+	_, err := request(http.MethodGet, "http://"+p.etcd+"/v2/keys/service/test/leader?wait=true", "", settleTimeout)
+	check(t, err)
 }
 
 // with returns a member other than except that passes one of Patroni's health checks, or nil.
@@ -222,7 +255,7 @@ func (p *Patroni) with(healthCheck string, except *Member) *Member {
 	return nil
 }
 
-// Switchover has the leader hand over to its synchronous standby, and waits for the new leader.
+// Switchover has the leader hand over to a standby, and waits for the new leader.
 func (p *Patroni) Switchover(t testing.TB, leader *Member) {
 	t.Helper()
 	// Patroni refuses while it can't reach the standby, and reports a slow switchover as failed.
@@ -232,10 +265,16 @@ func (p *Patroni) Switchover(t testing.TB, leader *Member) {
 	})
 }
 
+// SocketDSN connects as postgres through the server's unix socket, which no fault of the network affects.
+func (m *Member) SocketDSN() string {
+	_, port, _ := strings.Cut(m.Addr, ":")
+	return fmt.Sprintf("host=%s port=%s user=postgres dbname=postgres", m.root, port)
+}
+
 // Start starts the Patroni of a member that was killed. Patroni starts the server.
 func (m *Member) Start(t testing.TB) {
 	t.Helper()
-	d, err := startDaemon(m.owner, m.root, "patroni", "patroni.yml")
+	d, err := startDaemon(m.host, m.owner, m.root, "patroni", "patroni.yml")
 	check(t, err)
 	m.patroni = d
 }

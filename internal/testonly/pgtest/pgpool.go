@@ -76,7 +76,7 @@ func openPgpool(opts PgpoolOptions, servers []*Server) (*Pgpool, error) {
 	p := &Pgpool{root: root, port: port, releasePort: release}
 	err = p.configure(opts, servers)
 	if err == nil {
-		p.daemon, err = startScript(owner, root, "pgpool", pgpoolScript, program, root)
+		p.daemon, err = startScript(Host{}, owner, root, "pgpool", pgpoolScript, program, root)
 	}
 	if err == nil {
 		err = p.waitReady()

@@ -43,13 +43,12 @@ func pgx(name, hosts string) program {
 	return program{name, "pgx", dsn(hosts, "&target_session_attrs=read-write&connect_timeout=2")}
 }
 
-// programs are the driver without and with each fence, and pgx.
-func programs(hosts string) []program {
+// fences are the driver without and with each fence.
+func fences(hosts string) []program {
 	return []program{
 		ours("no keys", hosts, ""),
 		ours("commit_fence=xid", hosts, "&commit_fence=xid"),
 		ours("commit_fence=table", hosts, "&commit_fence=table"),
-		pgx("pgx", hosts),
 	}
 }
 

@@ -8,9 +8,9 @@ import (
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 )
 
-// TestPatroni takes the leader away in three ways, and lets it return as a standby.
-// It logs the failed and the unknown transfers beside those of pgx. Patroni's ttl is 8 s; its default
-// of 30 s makes a failover longer.
+// TestPatroni checks RunTx and the commit fences with synchronous replication. It takes the leader away in three
+// ways, twice during commits, and lets it return as a standby. Patroni's ttl is 8 s. TestStockDeployments in
+// sqltest/internal/network has the default timers.
 //
 //	go test ./sqltest/internal/failover -run TestPatroni -v
 func TestPatroni(t *testing.T) {
@@ -20,8 +20,8 @@ func TestPatroni(t *testing.T) {
 	for _, m := range p.Members {
 		addrs = append(addrs, m.Addr)
 	}
-	programs := append(programs(strings.Join(addrs, ",")),
-		ours("HAProxy, no keys", p.Proxy, ""), ours("HAProxy, table", p.Proxy, "&commit_fence=table"), pgx("HAProxy, pgx", p.Proxy))
+	proxy := p.StartHAProxy(t)
+	programs := append(fences(strings.Join(addrs, ",")), ours("HAProxy, no keys", proxy, ""), ours("HAProxy, table", proxy, "&commit_fence=table"))
 	installFence(t, direct(t, p.Settle(t).Addr))
 
 	for _, fault := range []struct {
@@ -37,7 +37,7 @@ func TestPatroni(t *testing.T) {
 		{"freeze", func(t *testing.T, all banks, leader *pgtest.Member) {
 			duringCommits(t, p, leader, all, leader.Freeze)
 			p.Leader(t, leader)
-			all.ours().progress(t) // pgx may wait for the frozen server until the deadline
+			all.progress(t)
 			leader.Thaw(t)
 		}},
 	} {

@@ -55,7 +55,7 @@ func TestOneServer(t *testing.T) {
 			s := pgtest.Start(t, pgtest.Options{})
 			db := direct(t, s.Addr())
 			installFence(t, db)
-			all := openBanks(t, programs(s.Addr()), db)
+			all := openBanks(t, append(fences(s.Addr()), pgx("pgx", s.Addr())), db)
 			all.run(t, func() { fault.play(t, s, all, func() { longtest.Elapse(t, outage) }) })
 			all.judge(t, db)
 		})
