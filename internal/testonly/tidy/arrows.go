@@ -27,6 +27,9 @@ const virtualTime = "internal/testonly/virtualtime"
 // pgxSuite runs pgx's own tests, and is for tests only.
 const pgxSuite = "internal/testonly/pgxsuite"
 
+// stockMatrix has the load and the oracle of the stock deployments, and is for tests only.
+const stockMatrix = "internal/testonly/stock"
+
 // forbidden says what the files of a package may not import, tests apart. A
 // pattern that ends in "/..." covers the package and everything below it.
 var forbidden = []struct {
@@ -122,9 +125,9 @@ func forbiddenImport(from, path string) string {
 	}
 	local = strings.TrimPrefix(local, "/")
 	switch {
-	case from == fixtures, from == simFixtures, from == virtualTime, from == pgxSuite:
+	case from == fixtures, from == simFixtures, from == virtualTime, from == pgxSuite, from == stockMatrix:
 		return ""
-	case local == fixtures, local == simFixtures, local == virtualTime, local == pgxSuite, local == "internal/testonly/longtest", local == "internal/testonly/repeater":
+	case local == fixtures, local == simFixtures, local == virtualTime, local == pgxSuite, local == stockMatrix, local == "internal/testonly/longtest", local == "internal/testonly/repeater":
 		return "only tests may"
 	case from == testPackage && (local == "driver" || local == "cluster" || local == "cluster/pgxpool"), local == seam && covers("simnode/...", from):
 		return ""

@@ -11,13 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
-	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 const (
 	callInterval = 50 * time.Millisecond
-	// callDeadline outlasts a failover of Patroni, but not the outage.
+	// callDeadline outlasts a failover, but not the outage.
 	callDeadline = 15 * time.Second
 	outageLength = 20 * time.Second
 	// calmLength is how long the calls run before the outage, and after it.
@@ -33,7 +32,7 @@ type outageTarget struct {
 	faults map[string]func() (end func())
 }
 
-// BenchmarkOutage kills or freezes one server of three, while pgx and the driver insert rows through database/sql.
+// BenchmarkOutage kills or freezes one writer of three, while pgx and the driver insert rows through database/sql.
 // It reports each one's failed calls, and its longest time without a success. The meshes need PostgreSQL 16 or newer.
 //
 //	ANYWRITER_PG_BIN=… go test ./sqltest/internal/failover -run '^$' -bench Outage -benchtime 1x -count 3 -timeout 30m
@@ -42,7 +41,6 @@ func BenchmarkOutage(b *testing.B) {
 		name, keys string
 		start      func(*testing.B) outageTarget
 	}{
-		{"Patroni", "", patroniTarget},
 		{"mesh", "", meshTarget},
 		{"mesh with failover_delay", "&failover_delay=3s", meshTarget},
 		{"simulator", "", simulatorTarget},
@@ -97,22 +95,6 @@ func insertSteadily(ctx context.Context, db *sql.DB, name string) (failed int, p
 	}
 	calls.Wait()
 	return failed, max(pause, time.Since(succeededAt))
-}
-
-func patroniTarget(b *testing.B) outageTarget {
-	p := pgtest.StartPatroni(b)
-	leader := p.Settle(b)
-	hosts := []string{leader.Addr}
-	for _, m := range p.Members {
-		if m != leader {
-			hosts = append(hosts, m.Addr)
-		}
-	}
-	exec(b, direct(b, leader.Addr), callsSchema)
-	return outageTarget{strings.Join(hosts, ","), map[string]func() func(){
-		"kill":   func() func() { leader.Kill(b); return func() { leader.Start(b) } },
-		"freeze": func() func() { leader.Freeze(b); return func() { leader.Thaw(b) } },
-	}}
 }
 
 func meshTarget(b *testing.B) outageTarget {

@@ -24,4 +24,6 @@
 //   - If the first DNS query for a mesh's writer is lost, the first write goes to that server, and Close doesn't
 //     wait for the resolver.
 //   - If the name server is silent while all sessions wait for a lock, no statement is cut.
+//   - The stock deployments pass the oracle of package internal/testonly/stock. Three cells run at the depth full,
+//     and all at the depth long. They also need Patroni, etcd, HAProxy and PgBouncer.
 package network

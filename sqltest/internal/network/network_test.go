@@ -25,6 +25,12 @@ const subnet = "192.0.2."
 // domain ends all names. It is reserved for tests (RFC 2606).
 const domain = "test"
 
+// endpointName is a name that can move from host to host.
+const endpointName = "endpoint." + domain
+
+// serviceIP is the address of a Service. No host has it.
+const serviceIP = subnet + "200"
+
 // resolverTimeout is how long the client's resolver waits for an answer. The usual 5 s would be hard to
 // tell from the delays of a busy machine.
 const resolverTimeout = 30 * time.Second
@@ -56,6 +62,8 @@ type network struct {
 	dnsmasq            *os.Process
 	// servers counts the hosts with PostgreSQL.
 	servers int
+	// endpoint, if set, is the host to which endpointName leads.
+	endpoint *host
 }
 
 // host is a namespace with one link. The bridge's port has the host's name.
@@ -143,6 +151,9 @@ func (n *network) hostsFile() string {
 			fmt.Fprintln(&lines, h.IP, h.fullName())
 		}
 	}
+	if n.endpoint != nil {
+		fmt.Fprintln(&lines, n.endpoint.IP, endpointName)
+	}
 	return lines.String()
 }
 
@@ -171,6 +182,31 @@ func (n *network) awaitNames() {
 func (n *network) removeName(h *host) {
 	h.unnamed = true
 	n.publishNames()
+}
+
+// moveEndpoint lets endpointName lead to a host.
+func (n *network) moveEndpoint(to *host) {
+	n.endpoint = to
+	n.publishNames()
+}
+
+// serviceRules do on the client what kube-proxy does on a node. A new connection goes to the Service's endpoint, or
+// is refused if there is none. An open connection keeps its destination, because the rule with ct keeps its tracking on.
+const serviceRules = `
+table ip service
+delete table ip service
+table ip service {
+	chain translate { type nat hook output priority -100; %s }
+	chain refuse { type filter hook output priority 0; ip daddr ` + serviceIP + ` reject; ct state invalid counter; }
+}`
+
+// routeService lets serviceIP lead to a host, or with nil to none.
+func (n *network) routeService(to *host) {
+	rule := ""
+	if to != nil {
+		rule = fmt.Sprintf("ip daddr %s dnat to %s;", serviceIP, to.IP)
+	}
+	run(n.t, "nft", fmt.Sprintf(serviceRules, rule))
 }
 
 // awaitAcknowledgments waits until the client has acknowledged all that a host has sent. Otherwise the host would

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -30,8 +31,8 @@ var unshareFlags = []string{"--net", "--mount", "--propagation=private", "--pid"
 // hangTimeout bounds each wait. It is generous, because other tests share the machine.
 const hangTimeout = time.Minute
 
-// sandboxTimeout bounds a whole test, of which the longest takes less than a minute.
-const sandboxTimeout = 3 * time.Minute
+// sandboxTimeout bounds a whole test, of which the longest takes about four minutes.
+const sandboxTimeout = 10 * time.Minute
 
 func TestMain(m *testing.M) {
 	// A user's PATH may lack the folders of ip, nft and dnsmasq.
@@ -52,19 +53,28 @@ func isSandbox() bool { return os.Getenv(sandboxEnv) != "" && os.Getpid() == 1 }
 // onNetwork runs the body of a top-level test in a sandbox, which is the client of a new network.
 func onNetwork(t *testing.T, body func(*testing.T, *network)) {
 	longtest.SkipBelow(t, longtest.Full)
+	if !isSandbox() {
+		t.Parallel()
+	}
+	inSandbox(t, body)
+}
+
+// inSandbox is onNetwork for a test or a subtest that chooses its own depth, and when it runs. The sandbox gets
+// the further variables of env.
+func inSandbox(t *testing.T, body func(*testing.T, *network), env ...string) {
 	if isSandbox() {
 		body(t, newNetwork(t, os.Getenv(sandboxEnv)))
 		return
 	}
-	t.Parallel()
 	needNamespaces(t)
 	dir, err := os.MkdirTemp("", "awnet-") // the path of t.TempDir is too long for a unix socket
 	require.NoError(t, err)
 	defer func() { assert.NoError(t, os.Remove(dir), "the folder stays empty outside the sandbox") }()
 
-	child := unshared(t, os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$", "-test.timeout="+sandboxTimeout.String())
+	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
+	child := unshared(t, os.Args[0], "-test.v", "-test.run="+pattern, "-test.timeout="+sandboxTimeout.String())
 	// The C library's resolver might ask a daemon of the machine.
-	child.Env = append(os.Environ(), sandboxEnv+"="+dir, "TMPDIR="+dir, "GODEBUG=netdns=go")
+	child.Env = slices.Concat(os.Environ(), env, []string{sandboxEnv + "=" + dir, "TMPDIR=" + dir, "GODEBUG=netdns=go"})
 	_, err = child.StdinPipe()
 	require.NoError(t, err)
 	out, err := child.CombinedOutput()

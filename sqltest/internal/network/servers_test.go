@@ -94,8 +94,12 @@ func (s *server) subscribe(t *testing.T, provider *server) {
 	})
 }
 
+func (s *server) socketDSN() string {
+	return fmt.Sprintf("host=%s port=%d user=postgres dbname=postgres", s.SocketDir(), s.Port())
+}
+
 func (s *server) connect(ctx context.Context, t require.TestingT) *pgx.Conn {
-	conn, err := pgx.Connect(ctx, fmt.Sprintf("host=%s port=%d user=postgres dbname=postgres", s.SocketDir(), s.Port()))
+	conn, err := pgx.Connect(ctx, s.socketDSN())
 	require.NoError(t, err)
 	return conn
 }

@@ -36,6 +36,8 @@
 // TestVanishingNames, in names_test.go, plays a schedule of faults with lasting host names, and again with
 // names that vanish and addresses that change. It compares the driver's two runs.
 //
+// TestStockInVirtualTime, in stock_test.go, runs the matrix of package stock on the fake servers, without pgx.
+//
 // excuses_test.go has the table of what these tests excuse, and the ceilings on its use.
 //
 // The other tests each cover one situation, most of them on real servers.

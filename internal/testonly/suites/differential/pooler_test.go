@@ -93,7 +93,12 @@ func (h mixedSetHandling) rewrite(m message) message {
 	return encode(&pgproto3.Query{String: text})
 }
 
-var errQueryWaitTimeout = errors.New("query_wait_timeout")
+// poolerError is an error with which PgBouncer disconnects a client.
+type poolerError string
+
+func (e poolerError) Error() string { return string(e) }
+
+const errQueryWaitTimeout poolerError = "query_wait_timeout"
 
 // exhaustPool lets no further client have a server connection until ctx ends.
 func (p *pooler) exhaustPool(ctx context.Context, queryWaitTimeout time.Duration) {
@@ -187,7 +192,7 @@ func (p *pooler) serveLogin(conn net.Conn, startup *pgproto3.StartupMessage) {
 			return
 		}
 		switch err := c.forward(request); {
-		case errors.Is(err, errQueryWaitTimeout):
+		case errors.As(err, new(poolerError)):
 			sendFatal(conn, "08P01", err.Error())
 			return
 		case err != nil:
