@@ -2,6 +2,7 @@ package nodestate
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -39,6 +40,34 @@ func TestOnlyACutoverIsFollowed(t *testing.T) {
 			})
 			require.Equal(t, c.follows, effects.Move)
 			require.Equal(t, !c.follows, nodes.nodes[0].Diverted.Found())
+		})
+	}
+}
+
+// The address has led to a primary on timeline 1, and now shows another server.
+func TestServerLeftBehind(t *testing.T) {
+	const silence = wait(time.Minute)
+	for name, c := range map[string]struct {
+		gap       wait
+		cluster   string
+		theirs    role.SelfReport
+		oneOfMany bool
+		stranded  bool
+	}{
+		"a promotion":                    {cluster: "x", theirs: primary(2), stranded: true},
+		"a restart after a silence":      {gap: silence, cluster: "x", theirs: primary(1), stranded: true},
+		"a standby after a silence":      {gap: silence, cluster: "x", theirs: readOnly(role.ReasonRecovery), stranded: true},
+		"two servers answer in turn":     {cluster: "x", theirs: primary(1)},
+		"a cutover to another cluster":   {gap: silence, cluster: "y", theirs: role.SelfReport{Role: role.Writer, System: "other", Timeline: 1}},
+		"the name has several addresses": {gap: silence, cluster: "x", theirs: primary(2), oneOfMany: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodes := newCluster(t, 1)
+			nodes.join(t, 0, "x", "1", primary(1))
+			other := identified(t, c.cluster, "2")
+			other.Server.OneOfMany = c.oneOfMany
+			require.Equal(t, c.stranded, nodes.apply(0, c.gap, other, Probed{SelfReport: c.theirs}).WatchStranded)
+			require.False(t, nodes.apply(0, silence, Probed{SelfReport: c.theirs}).WatchStranded, "the same server answers again")
 		})
 	}
 }
