@@ -21,12 +21,22 @@ select length(to_tsvector('simple', string_agg(w, ' ') filter (where g % 2 = 0))
 
 select string_agg(w, ' ') @@ 'a'::tsquery from words
 
-select to_tsvector('simple', word(2047) || ' a'), length(to_tsvector('simple', word(2046))), length(word(2046)::tsvector)
+select to_tsvector('simple', word(2048) || ' a'), length(to_tsvector('simple', word(2046))), length(word(2046)::tsvector)
 
+select word(2048)::tsvector
+
+select numnode(word(2046)::tsquery), plainto_tsquery('simple', word(2048) || ' a')
+
+select word(2048)::tsquery
+
+-- before 15.19
+-- Like the simulator, these versions also refuse a word of exactly 2,047 bytes. 15.20 accepts it.
+select to_tsvector('simple', word(2047) || ' a'), plainto_tsquery('simple', word(2047) || ' a')
+
+-- before 15.19
 select word(2047)::tsvector
 
-select numnode(word(2046)::tsquery), plainto_tsquery('simple', word(2047) || ' a')
-
+-- before 15.19
 select word(2047)::tsquery
 
 select numnode(string_agg(w, ' | ')::tsquery) from words
