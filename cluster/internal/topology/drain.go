@@ -33,16 +33,24 @@ func (n *Node) recordDrain(q *optionalQuery, sentAt time.Time) {
 	n.drainKnownUntil.Store(t.clock.At(sentAt.Add(drainNotice + t.settings.ProbeInterval)))
 }
 
+// askForDrain asks a connection's server about a drain in a round trip of its own, and records the answer.
+func (n *Node) askForDrain(ctx context.Context, c *inspector) error {
+	sentAt := time.Now()
+	err := c.queryDrain(ctx)
+	if err == nil {
+		n.recordDrain(&c.known.drain, sentAt)
+	}
+	return err
+}
+
 // checkDrain returns an error if a new lease's server is draining. Usually the probes have found that out. The
-// operation asks at the program's start, after a rest, and while transactions leave the probes no session.
+// operation asks after a rest, and while transactions leave the probes no session.
 func (l *Lease) checkDrain(ctx context.Context) error {
 	n := l.Node
 	if l.Ready >= n.drainKnownUntil.Load() && n.Profile().CanDrain() {
-		c, sentAt := inspectorOf(l.Conn.PG), time.Now()
-		if err := c.queryDrain(ctx); err != nil {
+		if err := n.askForDrain(ctx, inspectorOf(l.Conn.PG)); err != nil {
 			return fmt.Errorf("%w: %w", errSessionEnded, err)
 		}
-		n.recordDrain(&c.known.drain, sentAt)
 		l.Ready = n.topology.clock.Nanos() // the round trip isn't the statement's
 	}
 	if n.state().Draining {

@@ -80,37 +80,12 @@ func (o *Observer) Settle(ctx context.Context, limit time.Duration) (pending []s
 		pending = o.unsettled(o.cluster.Stats().Nodes)
 		now := len(pending) == 0
 		if was && now { // twice, because the routing follows the nodes' health
-			o.askOnlyNodeForDrain(ctx)
 			return nil
 		}
 		was = now
 		select {
 		case <-ctx.Done():
 			return pending
-		case <-time.After(settlePoll):
-		}
-	}
-}
-
-// askOnlyNodeForDrain makes the driver find out whether its only node is draining. The first probe of such a node
-// leaves that to the first call. If the node is draining, the call waits, and is canceled.
-func (o *Observer) askOnlyNodeForDrain(ctx context.Context) {
-	nodes := Of(o.cluster.Stats(), time.Now()).Nodes
-	if len(nodes) != 1 || !nodes[0].Askable() {
-		return
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var call sync.WaitGroup
-	defer call.Wait()
-	defer cancel()
-	call.Go(func() { // ends with ctx at the latest
-		defer cancel()
-		_, _ = o.Ask(ctx, nodes[0].Addr, "select 1")
-	})
-	isDraining := func(n cluster.NodeStats) bool { return n.Draining }
-	for ctx.Err() == nil && !slices.ContainsFunc(o.cluster.Stats().Nodes, isDraining) {
-		select {
-		case <-ctx.Done():
 		case <-time.After(settlePoll):
 		}
 	}
