@@ -6,7 +6,7 @@ import "time"
 // that server, and shows commits that the failover has discarded. Its position is the highest of all, so
 // it seems to lack nothing. This file recognises such a standby.
 //
-// That takes about three probes, and needs the promoted server in the list, and an address for each standby.
+// That takes three to five probes, and needs the promoted server in the list, and an address for each standby.
 // If the promoted server's own log passes the standby's position before then, the standby looks like any that
 // is behind, and may return the discarded commits for as long as max_lag.
 

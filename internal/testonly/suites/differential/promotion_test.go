@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
@@ -65,6 +66,9 @@ func readsByServer(t *testing.T, env *environment, p *cluster.Cluster, sql strin
 
 func TestStandbyBeyondThePromotionLags(t *testing.T) {
 	const atPromotion, later = "0/1000101", "0/1000901"
+	// The proof takes five probes at most: the promoted server's, the standby's, two more of the
+	// promoted server, and another of the standby. Each may just have missed the one before.
+	const proofTime = 5*health.DefaultProbeInterval + 10*roundTripTime
 	for name, c := range map[string]struct {
 		replayed, received string
 		lags               bool
@@ -84,7 +88,7 @@ func TestStandbyBeyondThePromotionLags(t *testing.T) {
 					e.servers[0].stop(true)
 					promoteSecond(e)
 				})
-				virtualtime.Sleep(time.Second)
+				virtualtime.Sleep(proofTime)
 				if !c.lags {
 					require.Equal(t, [3]int{0, 0, 100}, readsByServer(t, env, p, slowReadSQL, 100))
 					return
