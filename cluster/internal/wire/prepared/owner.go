@@ -96,18 +96,22 @@ func (p *Preparer) sendOwnerQuery(pipe *pgconn.Pipeline) {
 var errOwnerTxAborted = errors.New("prepare: the query for the process ID has aborted its transaction")
 
 // readOwner reads the results of sendOwnerQuery. A server's error, such as that for an unknown
-// function, isn't returned.
+// function, isn't returned unless it has ended the session.
 func (p *Preparer) readOwner(pipe *pgconn.Pipeline) error {
 	for {
 		res, err := pipe.GetResults()
-		if _, ok := errors.AsType[*pgconn.PgError](err); ok {
+		if _, ok := errors.AsType[*pgconn.PgError](err); ok && !p.conn.IsClosed() {
 			p.setOwner(&pgconn.Result{Err: err})
 		} else if err != nil {
 			return err
 		}
 		switch res := res.(type) {
 		case *pgconn.ResultReader:
-			if result := res.Read(); result.Err != nil || !isTxCommand(result.CommandTag) {
+			result := res.Read()
+			if result.Err != nil && p.conn.IsClosed() {
+				return result.Err
+			}
+			if result.Err != nil || !isTxCommand(result.CommandTag) {
 				p.setOwner(result)
 			}
 		case *pgconn.PipelineSync:

@@ -520,7 +520,6 @@ func TestTransactionThatBouncerEndsRunsOnce(t *testing.T) {
 	}{
 		"idle":           {"idle_transaction_timeout", "0.1", "idle transaction timeout", "", 1},
 		"too long":       {"transaction_timeout", "0.1", "transaction timeout", "select pg_sleep(60)", 1},
-		"statement mode": {"pool_mode", "statement", "transaction blocks not allowed", "select 2", 1},
 		"a silent query": {"query_timeout", "0.1", "query timeout", "select pg_sleep(60)", 2},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -546,11 +545,26 @@ func TestTransactionThatBouncerEndsRunsOnce(t *testing.T) {
 			})
 			require.ErrorContains(t, err, c.message)
 			require.Equal(t, c.runs, runs, "%v", err)
-			if c.runs == 1 {
-				require.False(t, driver.IsRetryable(err))
-				require.Equal(t, 1, strings.Count(b.Log(), "pooler error: "+c.message), "each one costs a login")
-			}
 		})
+	}
+}
+
+// The refusal often replaces the response to the query for the process ID, which precedes BEGIN in its flush.
+func TestStatementModeRefusesATransactionOnce(t *testing.T) {
+	longtest.SkipBelow(t, longtest.Full)
+	const message, transactions = "transaction blocks not allowed", 40
+	b := startBouncer(t, "statement")
+	for _, key := range []string{"", namedStatementsKey, "default_query_exec_mode=exec"} {
+		db := drivertest.OpenDSN(t, drivertest.WithParams(drivertest.Patient(b.DSN()), "probe_interval=1m", key))
+		for range transactions {
+			before := strings.Count(b.Log(), "pooler error: "+message)
+			err := driver.RunTx(t.Context(), db, nil, func(ctx context.Context, tx *sql.Tx) error {
+				return errorOnly(tx.ExecContext(ctx, "select $1::int", 1))
+			})
+			require.ErrorContains(t, err, message, key)
+			require.False(t, driver.IsRetryable(err), key)
+			require.Equal(t, before+1, strings.Count(b.Log(), "pooler error: "+message), "each refusal costs a login: %q: %v", key, err)
+		}
 	}
 }
 
