@@ -30,8 +30,8 @@ If a check fails, nothing is changed, and the program doesn't run.
 ` + targetUsage
 
 const (
-	// leastNotice covers the age that the driver allows its knowledge of the slot, which is 1 s plus the
-	// default probe_interval of 250 ms, and leaves as much again for a call to reach the server.
+	// leastNotice is the time in which the driver notices the slot, which is 1 s plus the default
+	// probe_interval of 250 ms, and another 250 ms for the last call to reach the server.
 	leastNotice = 1500 * time.Millisecond
 	// drainWait is enough for the transactions of requests. New calls wait meanwhile, so a batch job isn't worth more.
 	drainWait = 4 * time.Second

@@ -29,7 +29,7 @@ func serveSim(ctx context.Context, http httpFlag, sim *simnode.Sim, stderr io.Wr
 	}, nil
 }
 
-// failsPromptly lets the page show an outage. By default a write would wait 30 s for a failover. And the 40001 of
+// failsPromptly lets the page show an outage. By default a write would wait for outage_wait. And the 40001 of
 // a lost majority would look like a hot row, whose writers queue and then fail one at a time.
 const failsPromptly = "&acquire_timeout=1s&conflict_affinity=off"
 

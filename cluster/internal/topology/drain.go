@@ -15,8 +15,8 @@ import (
 // A name with several addresses is one node, and so is a proxy with several servers. All its work waits while
 // the server that was last asked is draining.
 
-// drainNotice is how old the last answer about a drain may be, beyond probe_interval, before an operation
-// asks itself. So no operation begins later than that after the drain, even if the probes have no session.
+// drainNotice plus probe_interval is how long an answer about a drain stays valid. After that an operation asks
+// the server first. So a draining server gets no new work after that time, even if the probes have no session.
 const drainNotice = time.Second
 
 // drainingNote describes a draining node in errors and in Stats.
@@ -59,8 +59,8 @@ func (l *Lease) checkDrain(ctx context.Context) error {
 	return nil
 }
 
-// queryDrain runs engine.DrainQuery by itself, and keeps the result in c.known. While the query is postponed
-// after a refusal, it sends an empty one.
+// queryDrain runs engine.DrainQuery in a round trip of its own, and keeps the result in c.known. If the server
+// has recently refused that query, queryDrain sends an empty query, which still shows that the server is alive.
 func (c *inspector) queryDrain(ctx context.Context) error {
 	q := &c.known.drain
 	q.row = nil

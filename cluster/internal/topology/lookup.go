@@ -17,7 +17,7 @@ import (
 //
 // A mistyped name looks the same. As the only name, it fails a call after about a second, but RunTx and Retry
 // with a deadline try until that ends. A mistyped primary beside a standby delays a write until its deadline,
-// or by up to 30 s if it has none.
+// or for outage_wait if it has none.
 
 // lookupError is an error of a node's LookupFunc. A program's own resolver may return errors of any type.
 type lookupError struct{ error }

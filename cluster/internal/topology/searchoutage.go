@@ -32,8 +32,9 @@ func (t *Topology) expectsFallback() bool {
 	return t.settings.OnlyStandbys() && !t.settings.OutageWaitNamed()
 }
 
-// mayRegainNode reports whether a pool without a node has had one to lose. That isn't so if all members answer
-// and none has ever taken writes, because the list then has only standbys by mistake.
+// mayRegainNode reports whether a lack of nodes counts as an outage, which is worth waiting for. It doesn't if
+// no node has ever worked. Nor does it if all members answer and none has ever taken writes, because the list
+// then has only standbys by mistake.
 func (t *Topology) mayRegainNode() bool {
 	isMissing := func(n *Node) bool { return n.state().Membership.Active() && !n.state().Reachable }
 	return t.worked.Load() && (t.hadWriter.Load() || t.settings.OnlyStandbys() || t.findNode(isMissing) != nil)
@@ -55,7 +56,7 @@ func (t *Topology) OutageTimeLeft(caller Caller) time.Duration {
 func (s *search) observeOutage(now int64) bool {
 	t := s.topology
 	if !s.skipsOutages() && s.foundNoNode() && t.mayRegainNode() && t.outages.begin(s.kind, s.view, now) {
-		t.WakeWaiters() // those that only lacked a slot have set no timer
+		t.WakeWaiters() // searches that only wait for a slot have no timer for outage_wait yet
 	}
 	return t.outages.isOpen(s.kind)
 }
@@ -79,9 +80,9 @@ func (s *search) outageLimit(now int64, hasDeadline bool) (age, limit time.Durat
 	}
 }
 
-// pauseInOutage is called when a node has failed the search, which still holds that node's slot. A pooler without a
-// server can be picked, and fails at once. Without the pause, its slots would race through all waiters again and again.
-// The pause grows to that between two trials, and prolongs an outage by a tenth at most.
+// pauseInOutage delays a queued search that has just failed on a node during an outage, before it releases the
+// node's slot. A pooler without a server can be picked, and fails at once, so the waiters would otherwise dial it
+// in a busy loop. The pause is a tenth of the outage's age, and at most the interval between two trials.
 func (s *search) pauseInOutage(ctx context.Context) {
 	t := s.topology
 	if s.waiter == nil || !t.outages.isOpen(s.kind) || !s.foundNoNode() {
@@ -93,8 +94,8 @@ func (s *search) pauseInOutage(ctx context.Context) {
 	}
 }
 
-// foundNoNode reports whether each node that can be picked has failed in this round, and has no connection to
-// wait for. A node whose login is only slow hasn't failed.
+// foundNoNode reports whether each node that can be picked has failed the search in this round. A node counts as
+// failed if it is broken, or if its server is full and has no connection to wait for. A slow login doesn't count.
 func (s *search) foundNoNode() bool {
 	return !s.anyAvailable(func(n *Node) bool {
 		if !s.failed.Has(n.index) {
@@ -111,7 +112,7 @@ func (s *search) skipsOutages() bool { return s.isPing() || s.SkipsFailover || s
 
 // lastLoginsDenied reports whether each suitable node has denied its last login, as for a wrong password.
 // Usually the search's own login is denied too, and ends it. But PgBouncer asks its server only every
-// 15 s, and older versions don't tell other clients the answer.
+// 15 s, and its older versions don't pass the server's denial on to the clients that log in meanwhile.
 func (s *search) lastLoginsDenied() bool {
 	nodes := s.suitable()
 	return nodes != nil && !slices.ContainsFunc(nodes, func(n *Node) bool { return n.state().LoginRefusal == nil })

@@ -2,9 +2,9 @@ package topology
 
 import "time"
 
-// serverFullTimeout is how long a program that is starting waits for a server that has no room
-// for a single connection. A restart of other programs takes less; a connection limit that is too
-// low never ends.
+// serverFullTimeout is how long a search waits for a server that has no room for a single connection,
+// if outage_wait doesn't apply, as at the program's start. A restart of other programs takes less; a
+// connection limit that is too low never ends. search.deadlocked uses the same time.
 const serverFullTimeout = time.Minute
 
 // stallDetectionTime is how long the monitor may take to find a node silent.

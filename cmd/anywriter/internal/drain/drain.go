@@ -86,7 +86,7 @@ func (d *Drain) connect(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d.config.Timeout)
 	defer cancel()
 	d.server, err = mesh.Connect(ctx, a, d.config.Timeout)
-	if unreachable, ok := errors.AsType[*mesh.UnreachableError](err); ok { // its text asks for all servers
+	if unreachable, ok := errors.AsType[*mesh.UnreachableError](err); ok { // that error's text is meant for the mesh commands
 		return fmt.Errorf("%s: %w", a.Name, unreachable.Err)
 	} else if err != nil {
 		return err
@@ -148,8 +148,8 @@ func (d *Drain) step(ctx context.Context, queries func(context.Context) error) e
 	return queries(ctx)
 }
 
-// oldestTransactionsSQL selects as many sessions as a line can name. With track_activities off, a transaction shows
-// only by its ID or its snapshot.
+// oldestTransactionsSQL selects the sessions with the five oldest transactions, which fit in a line of progress. With
+// track_activities off, a transaction shows only by its ID or its snapshot.
 const oldestTransactionsSQL = `select pid from pg_stat_activity where backend_type = 'client backend' and pid <> pg_backend_pid()
 	and (xact_start is not null or backend_xid is not null or backend_xmin is not null) order by xact_start limit 5`
 

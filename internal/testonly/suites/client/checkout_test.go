@@ -380,7 +380,7 @@ func openFullPool(t *testing.T) (*cluster.Cluster, *cluster.Conn) {
 	return pool, held
 }
 
-// A deadline would make the call wait for a failover until then, and nothing can cancel Conn.
+// Nothing can cancel Conn, so outage_wait ends its wait even if the deadline of Begin is later.
 func TestTxConnDoesNotWaitOutAnOutageForALongDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
