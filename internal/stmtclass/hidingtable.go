@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// LeavesHidingTable reports whether a text leaves a temporary table that is made from a table of the same name, which
-// it then hides. A query of another schema than public doesn't count, because such a text usually stages rows.
+// LeavesHidingTable reports whether a text leaves a temporary table that hides the table from which it was made, as
+// "create temp table docs (like docs)" does. A copy that is selected from a schema other than public doesn't count,
+// because such a text usually only stages rows.
 func LeavesHidingTable(sql string) bool {
 	hiding, committed := map[string]bool{}, map[string]bool{}
 	for command := range Commands(sql) {
@@ -22,7 +23,7 @@ func LeavesHidingTable(sql string) bool {
 			for _, name := range ChangedRelations(command) {
 				delete(hiding, strings.TrimPrefix(name, "pg_temp."))
 			}
-		case info.Dirt&DirtTemp != 0: // it has no ON COMMIT DROP
+		case info.Dirt&DirtTemp != 0: // a table with ON COMMIT DROP has no such dirt
 			if name := createdTempTable(command); name != "" && copiesTable(command, name) {
 				hiding[name] = true
 			}
@@ -61,31 +62,38 @@ func (l *lexer) followsSelectInto() bool {
 type queryLevel struct {
 	// clause is the keyword of the present clause if that is "with", "select" or "from", or else "".
 	clause string
-	// definesCTE is set once a CTE with the table's name has begun, and seesCTE once the name means that CTE.
-	definesCTE, seesCTE bool
+	// definesCTE is set from the start of a CTE that has the table's name.
+	definesCTE bool
+	// seesCTE is set where the name means that CTE: after its body, and within it if it is recursive.
+	seesCTE bool
 }
 
-// copiesTable reports whether a command has LIKE with a table of some name in any schema, or selects from a table
-// of that name in public or without a schema.
+// copiesTable reports whether a command is made from the table with the given name. After LIKE, that table may be in
+// any schema. In a query, it must be in public or have no schema.
 func copiesTable(command, name string) bool {
 	l := lexer{text: command}
 	var level queryLevel
 	var outer []queryLevel
+	precedesSource := false // precedesSource is set if a table's name may follow the token
 	for previous, t := (token{}), l.next(); t.kind != tokenEnd && t.kind != tokenInvalid; previous, t = t, l.next() {
-		isComma, precedesSource := t.kind == tokenComma, false
+		isComma, beginsSource := t.kind == tokenComma, precedesSource
+		precedesSource = false
 		if isComma || l.isOne(t, "select", "table") { // the body of the CTE has ended
 			level.seesCTE = level.seesCTE || level.definesCTE
 		}
 		switch {
 		case t.kind == tokenOpen:
 			outer, level = append(outer, level), queryLevel{seesCTE: level.seesCTE}
+			if beginsSource { // it is a join, unless a query's keyword follows
+				level.clause, precedesSource = "from", true
+			}
 		case t.kind == tokenClose && len(outer) > 0:
 			outer, level = outer[:len(outer)-1], outer[len(outer)-1]
 		case l.isOne(t, "like") && (previous.kind == tokenOpen || previous.kind == tokenComma):
 			if source, _ := l.peekRelation(); source == name || strings.HasSuffix(source, "."+name) {
 				return true
 			}
-		case l.isOne(t, "with") && level.clause != "select" && level.clause != "from", isComma && level.clause == "with":
+		case l.isOne(t, "with") && (beginsSource || level.clause != "select" && level.clause != "from"), isComma && level.clause == "with":
 			isRecursive := l.skipWord("recursive")
 			cte, _ := l.peekRelation()
 			level = queryLevel{clause: "with", definesCTE: cte == name, seesCTE: level.seesCTE || isRecursive && cte == name}
@@ -96,7 +104,7 @@ func copiesTable(command, name string) bool {
 		case l.isOne(t, "table"):
 			precedesSource = !l.isOne(previous, "temp", "temporary")
 		case level.clause != "from":
-		case l.isOne(t, "where", "group", "order", "window", "for", "returning"):
+		case l.isOne(t, "where", "group", "order", "window", "for", "returning", "values"):
 			level.clause = ""
 		default:
 			precedesSource = isComma || l.isOne(t, "join")

@@ -1,6 +1,7 @@
 package stmtclass
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -21,6 +22,9 @@ func TestLeavesHidingTable(t *testing.T) {
 		as + "select d.* from tenants t join docs d using (id)",
 		as + "select d.* from tenants t, docs d",
 		as + "select * from (select * from docs) d",
+		as + "select d.* from (docs d join tenants t using (id))",
+		as + "select d.* from ((tenants t join users u on (true)) join public.docs d on (true))",
+		as + "select d.* from tenants t left join (users u cross join docs d) on true",
 		as + "with docs (n) as (select n from docs) select * from docs",
 		as + "with docs as (select 1) select * from public.docs",
 		as + "select * from (with docs as (select 1) table docs) d, docs",
@@ -43,6 +47,10 @@ func TestLeavesHidingTable(t *testing.T) {
 		as + "select * from app.docs",
 		as + "select * from docs(1)",
 		as + "select n, docs from other order by n, docs",
+		as + "select * from a (docs, n) join b using (docs) join c on (docs), f((docs), docs), (select n, docs from d) e",
+		as + "select * from (with docs as (select 1) select * from (docs join other on true)) d",
+		as + "select * from (values (1), (docs)) v",
+		"create temp table docs with (fillfactor = 70) as with docs as (select 1) select * from docs",
 		as + "select extract(year from docs), n is distinct from docs from other where title like docs",
 		as + "with docs as (select 1) select * from docs",
 		as + "with docs (n) as (values (1)), b as (table docs) select * from b join (select * from docs) d on true",
@@ -53,6 +61,7 @@ func TestLeavesHidingTable(t *testing.T) {
 		like + "; discard temp",
 		"begin; " + like + "; rollback",
 		as + `)) select from "`,
+		as + "select * from " + strings.Repeat("a.", 1<<20) + "docs", // it hangs if a name takes quadratic time
 		"",
 	} {
 		assert.False(t, LeavesHidingTable(sql), sql)
