@@ -13,7 +13,7 @@ import (
 )
 
 // If GORM opens pgx itself, it finds the time zone in the text of the data source name, and has pgx read timestamp
-// columns in that zone. It can't do so for this driver, which would read them as UTC. So such a read fails.
+// columns in that zone. GORM can't configure this driver, which would read them as UTC. So such a read fails.
 
 var errZonedTimestamp = errors.New("anywriter: GORM reads a timestamp in the TimeZone of the data source name only if it opens pgx itself; " +
 	"register a pgtype.TimestampCodec in Config.AfterConnect, with that zone or time.UTC as its ScanLocation")
@@ -31,7 +31,8 @@ const (
 // utcNames are the names of UTC in the time zone database, which also has them below Etc.
 var utcNames = []string{"utc", "uct", "universal", "zulu", "gmt", "gmt0", "gmt+0", "gmt-0", "greenwich"}
 
-// zoneOf finds the zone by the two spellings of its key that both GORM and PostgreSQL accept.
+// zoneOf returns the kind of zone in the texts of some data source names. It looks only for "TimeZone=" and "timezone=",
+// because GORM ignores other spellings, and PostgreSQL refuses GORM's "time_zone=".
 func zoneOf(names []string) dsnZone {
 	for _, name := range names {
 		_, zone, found := strings.Cut(name, "TimeZone=")
@@ -49,8 +50,8 @@ func zoneOf(names []string) dsnZone {
 	return zoneUTC
 }
 
-// guardTimestamps keeps GORM from reading a timestamp of a query's rows in the wrong zone. If it returns an error, it
-// has closed the rows.
+// guardTimestamps is called when a query has returned its rows. If GORM would read their timestamps in the wrong zone,
+// it makes each row with a timestamp fail. For a program's call of Rows, it closes the rows and returns the error.
 func (c *conn) guardTimestamps(r *rows) error {
 	if c.zone == zoneUnknown {
 		c.zone = zoneOf(c.connector.config.DSNs)
@@ -78,15 +79,25 @@ func choosesZone(types *pgtype.Map) bool {
 	return !isPgx || codec.ScanLocation != nil
 }
 
-// calledByGORM reads the call stack of a query. byGORM is set if GORM sends the query, and forProgram if GORM's method
-// Rows then gives the rows to the program.
+// gormCallbacks begins the names of the functions in which GORM sends its queries, and calls a model's hooks.
+const gormCallbacks = "gorm.io/gorm/callbacks."
+
+// isModelHook reports whether a function is one in which GORM calls a model's hook, such as AfterFind.
+func isModelHook(name string) bool {
+	return strings.HasPrefix(name, gormCallbacks+"Before") || strings.HasPrefix(name, gormCallbacks+"After")
+}
+
+// calledByGORM reads the call stack of a query. byGORM is set if GORM sends the query. forProgram is also set if the
+// program has called GORM's method Rows, and so reads the rows itself.
 func calledByGORM() (byGORM, forProgram bool) {
 	var pcs [64]uintptr
 	for _, pc := range pcs[:runtime.Callers(2, pcs[:])] {
 		name := runtime.FuncForPC(pc - 1).Name()
 		switch {
+		case !byGORM && isModelHook(name): // the program's hook has called database/sql itself
+			return false, false
 		case !byGORM:
-			byGORM = strings.HasPrefix(name, "gorm.io/gorm/callbacks.")
+			byGORM = strings.HasPrefix(name, gormCallbacks)
 		case !strings.HasPrefix(name, "gorm.io/"):
 			return true, forProgram
 		default:

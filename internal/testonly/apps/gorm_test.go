@@ -136,6 +136,20 @@ func gormByName(t *testing.T, dsn string) *gorm.DB {
 	return gormOn(t, db)
 }
 
+// hookedVisit reads a timestamp in its hook, through GORM or through database/sql.
+type hookedVisit struct {
+	ID       uint
+	usesGORM bool
+}
+
+func (v *hookedVisit) AfterFind(tx *gorm.DB) error {
+	const query = "select local from visits where id = 2"
+	if v.usesGORM {
+		return tx.Raw(query).Scan(new(time.Time)).Error
+	}
+	return tx.Statement.ConnPool.QueryRowContext(tx.Statement.Context, query).Scan(new(time.Time))
+}
+
 func TestGORMReadsNoTimestampInTheWrongZone(t *testing.T) {
 	type visit struct {
 		ID    uint
@@ -160,6 +174,7 @@ func TestGORMReadsNoTimestampInTheWrongZone(t *testing.T) {
 		"Row":          g.Raw("select local from visits where id = 2").Row().Scan(new(time.Time)),
 		"Rows":         errorOf(g.Model(&visit{}).Rows()),
 		"generic Rows": errorOf(gorm.G[visit](g).Where("true").Rows(ctx)),
+		"in a hook":    g.Table("visits").First(&hookedVisit{usesGORM: true}).Error,
 	} {
 		assert.ErrorContains(t, err, needsHook, name)
 	}
@@ -172,6 +187,7 @@ func TestGORMReadsNoTimestampInTheWrongZone(t *testing.T) {
 	require.NoError(t, g.Transaction(func(tx *gorm.DB) error {
 		return tx.Statement.ConnPool.QueryRowContext(ctx, "select local from visits where id = 2").Scan(new(time.Time))
 	}), "the program's own query")
+	assert.NoError(t, g.Table("visits").First(&hookedVisit{}).Error, "the program's own query in a model's hook")
 
 	config, err := driver.ParseConfig(zoned)
 	require.NoError(t, err)
