@@ -549,7 +549,8 @@ func TestTransactionThatBouncerEndsRunsOnce(t *testing.T) {
 	}
 }
 
-// The refusal often replaces the response to the query for the process ID, which precedes BEGIN in its flush.
+// The driver sends its query for the process ID and BEGIN in one flush. PgBouncer's refusal of BEGIN often arrives in
+// place of that query's response.
 func TestStatementModeRefusesATransactionOnce(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	const message, transactions = "transaction blocks not allowed", 40
