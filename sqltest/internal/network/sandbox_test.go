@@ -86,8 +86,11 @@ func inSandbox(t *testing.T, body func(*testing.T, *network), env ...string) {
 	require.Contains(t, string(out), "--- PASS: "+t.Name()+" ")
 }
 
+// unshared returns a command in new namespaces, and in a session of its own. Linux shares the processors among
+// sessions, and each process of PostgreSQL has one. In one session, all sandboxes together would get as much as one
+// such process.
 func unshared(t *testing.T, command ...string) *exec.Cmd {
-	return exec.CommandContext(t.Context(), "unshare", slices.Concat(unshareFlags, command)...)
+	return exec.CommandContext(t.Context(), "setsid", slices.Concat([]string{"unshare"}, unshareFlags, command)...)
 }
 
 // needNamespaces skips a test that lacks the privileges or the kernel for a network, also in CI. The
