@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
@@ -24,13 +25,36 @@ const drainingNote = "draining: it gets no new work while it has the replication
 
 var errDraining = errors.New("its server is draining")
 
+// drainRenewalRoundTrips is how long before an answer becomes too old one operation asks again. The probes of a
+// distant node give way to its work, so otherwise all operations of a round trip would ask each time.
+const drainRenewalRoundTrips = 3
+
+// drainAnswer says how long the last answer about a drain holds. Its times are by the topology's clock. It is safe
+// for concurrent use.
+type drainAnswer struct {
+	// renewAt is never after expiresAt.
+	renewAt, expiresAt atomic.Int64
+}
+
+// mustAsk reports whether an operation has to ask: the answer has expired, or the operation is the first since renewAt.
+func (a *drainAnswer) mustAsk(now int64) bool {
+	renewAt := a.renewAt.Load()
+	if now < renewAt {
+		return false
+	}
+	expiresAt := a.expiresAt.Load()
+	return now >= expiresAt || a.renewAt.CompareAndSwap(renewAt, expiresAt)
+}
+
 // recordDrain applies the result of engine.DrainQuery, which was sent at sentAt. A server that refuses the
 // query counts as not draining.
 func (n *Node) recordDrain(q *optionalQuery, sentAt time.Time) {
 	t := n.topology
 	draining := len(q.row) == 1 && string(q.row[0]) == engine.DrainSlot
 	n.apply(nodestate.DrainChecked{Draining: draining, SentAt: sentAt})
-	n.drainKnownUntil.Store(t.clock.At(sentAt.Add(drainNotice + t.settings.ProbeInterval)))
+	expiresAt := t.clock.At(sentAt.Add(drainNotice + t.settings.ProbeInterval))
+	n.drain.expiresAt.Store(expiresAt)
+	n.drain.renewAt.Store(expiresAt - int64(n.RoundTrips(drainRenewalRoundTrips)))
 }
 
 // askForDrain asks a connection's server about a drain in a round trip of its own, and records the answer.
@@ -47,7 +71,7 @@ func (n *Node) askForDrain(ctx context.Context, c *inspector) error {
 // operation asks after a rest, and while transactions leave the probes no session.
 func (l *Lease) checkDrain(ctx context.Context) error {
 	n := l.Node
-	if l.Ready >= n.drainKnownUntil.Load() && n.Profile().CanDrain() {
+	if n.drain.mustAsk(l.Ready) && n.Profile().CanDrain() {
 		if err := n.askForDrain(ctx, inspectorOf(l.Conn.PG)); err != nil {
 			return fmt.Errorf("%w: %w", errSessionEnded, err)
 		}

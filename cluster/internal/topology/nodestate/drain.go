@@ -30,3 +30,6 @@ func (r *Ranker) awaitingDrain(writers []int) []int {
 	}
 	return writers
 }
+
+// SpreadsMeshByKey reports whether the program's keys choose among several writers of a mesh.
+func (r *Ranker) SpreadsMeshByKey() bool { return r.mesh && r.policy.MaxWriters > 1 }

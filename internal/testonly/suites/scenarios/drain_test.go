@@ -15,6 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/testonly/drivertest"
+	"github.com/anywriter/anywriter/internal/testonly/longtest"
 	"github.com/anywriter/anywriter/internal/testonly/pgtest"
 	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
@@ -22,11 +23,13 @@ import (
 // drainNotice is how long an operator waits until all programs with the default probe_interval know of a drain.
 const drainNotice = 1500 * time.Millisecond
 
+const createDrainSlot = "select pg_create_physical_replication_slot('anywriter_drain', false, true)"
+
 // drainFor drains a server for some virtual time, and returns when all programs must know of it.
 func drainFor(t *testing.T, server *pgtest.Server, length time.Duration) (endsAt time.Time) {
 	operator, err := pgconn.Connect(t.Context(), server.DSN())
 	require.NoError(t, err)
-	require.NoError(t, operator.Exec(t.Context(), "select pg_create_physical_replication_slot('anywriter_drain', false, true)").Close())
+	require.NoError(t, operator.Exec(t.Context(), createDrainSlot).Close())
 	end := sync.OnceFunc(func() {
 		assert.NoError(t, operator.Exec(context.Background(), "select pg_drop_replication_slot('anywriter_drain')").Close())
 		assert.NoError(t, operator.Close(context.Background()))
@@ -71,21 +74,19 @@ func TestDrain(t *testing.T) {
 			require.NoError(t, err)
 			_, err = held.ExecContext(t.Context(), "select 1")
 			require.NoError(t, err)
-			listening := drivertest.StartListener(t.Context(), t, db)
 
 			endsAt := drainFor(t, primary, length)
 			require.NoError(t, tx.Commit())
 			_, err = held.ExecContext(t.Context(), "insert into ledger values (2)")
 			require.NoError(t, err)
 			require.NoError(t, held.Close())
-			node := drivertest.ClusterOf(t, db).Stats().Nodes[0]
-			require.True(t, node.Draining)
-			require.Equal(t, "Writer", node.Role.String())
 			_, err = db.ExecContext(within(t, time.Second), "insert into ledger values (3)")
 			require.ErrorIs(t, err, driver.ErrNoNode)
 			require.ErrorContains(t, err, "draining")
+			node := drivertest.ClusterOf(t, db).Stats().Nodes[0]
+			require.True(t, node.Draining)
+			require.Equal(t, "Writer", node.Role.String())
 			requireHeld(t, endsAt, write(db))
-			listening.Hears(t, db, "after the drain")
 			require.NoError(t, db.Close())
 			require.Contains(t, log.String(), "node is draining")
 		},
@@ -137,7 +138,8 @@ func TestDrain(t *testing.T) {
 			insert(t, openAsIs(t, primary.DSN()), 1)
 		},
 		"a role may not read the slots": func(t *testing.T) {
-			drivertest.Control(t, primary, "create role blind login; revoke select on pg_replication_slots from public")
+			drivertest.Control(t, primary, "create role blind login")
+			drivertest.Control(t, primary, "revoke select on pg_replication_slots from public")
 			defer drivertest.Control(t, primary, "grant select on pg_replication_slots to public")
 			db := openAsIs(t, drivertest.WithParams(primary.DSN(), "user=blind"))
 			for range 3 {
@@ -153,13 +155,32 @@ func TestDrain(t *testing.T) {
 	}
 }
 
+// A listener always waits for its socket, so virtual time would stand still.
+func TestListenerOutlastsADrain(t *testing.T) {
+	longtest.NeedsRealTime(t)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	db := drivertest.OpenDSN(t, server.DSN())
+	listening := drivertest.StartListener(t.Context(), t, db)
+	require.Equal(t, "connected", listening.Next(t))
+	operator := drivertest.OpenDSN(t, server.DSN())
+	session, err := operator.Conn(t.Context())
+	require.NoError(t, err)
+	defer session.Close()
+	_, err = session.ExecContext(t.Context(), createDrainSlot)
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return drivertest.ClusterOf(t, db).Stats().Nodes[0].Draining }, time.Minute, 10*time.Millisecond)
+	drivertest.Control(t, server, "select pg_notify('news', 'during')")
+	require.Equal(t, "during", listening.Next(t))
+}
+
 // Each server of a mesh commits by itself, so a write that left a draining one could lose an update.
 func TestDrainMovesNoWritesOfAMesh(t *testing.T) {
 	t.Parallel()
 	first, second := pair(t)
 	require.NoError(t, second.Promote())
 	servers := map[int]*pgtest.Server{first.Port(): first, second.Port(): second}
-	for _, params := range []string{"failover_delay=1s", "max_writers=2"} {
+	for _, params := range []string{"failover_delay=1s", "max_writers=2", "max_writers=2&balancer=p2c"} {
 		t.Run(params, func(t *testing.T) {
 			drivertest.WithRealServers(t, func(t *testing.T, _ func(func() error)) {
 				db := openAsIs(t, drivertest.Listed([]*pgtest.Server{first, second}, "engine=mesh", "writer_order=listed", params))

@@ -30,7 +30,7 @@ func TestWhatProbesAsk(t *testing.T) {
 	const (
 		period                         = 20 * time.Second
 		rarely, always                 = 4, 80 // every 5 s, and every 250 ms at least
-		timeline, progress, unprepared = "received_tli", "pg_replication_slots", "execute <unnamed>"
+		timeline, progress, unprepared = "received_tli", "confirmed_flush_lsn", "execute <unnamed>"
 	)
 	asked := func() func(string) int {
 		pass(period)
