@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
+	"github.com/anywriter/anywriter/health"
 )
 
 // This file says which operations without a deadline are held through an outage, and for how long.
@@ -43,22 +44,21 @@ func (t *Topology) mayRegainNode() bool {
 // OutageTimeLeft returns how much longer work without a deadline may wait for a node that takes
 // writes. It isn't positive if there is such a node. caller may be nil.
 func (t *Topology) OutageTimeLeft(caller Caller) time.Duration {
-	if t.Writable() || !t.mayRegainNode() || t.isClosingFor(caller) {
+	writes, now := nodestate.Request{Access: nodestate.Write}, t.clock.Nanos()
+	hasWriter := t.Writable() && !t.outages.isOpen(writes) // a pooler without a server can be picked
+	if hasWriter || !t.mayRegainNode() || t.isClosingFor(caller) {
 		return 0
 	}
-	writes, now := nodestate.Request{Access: nodestate.Write}, t.clock.Nanos()
 	t.outages.begin(writes, t.view.Load(), now)
 	return t.OutageWait() - t.outages.age(writes, now)
 }
 
-// observeOutage is called before each wait. It begins an outage if the search has found no node, and reports
-// whether there is one.
-func (s *search) observeOutage(now int64) bool {
+// observeOutage is called before each wait. It begins an outage if the search has found no node.
+func (s *search) observeOutage(now int64) {
 	t := s.topology
 	if !s.skipsOutages() && s.foundNoNode() && t.mayRegainNode() && t.outages.begin(s.kind, s.view, now) {
 		t.WakeWaiters() // searches that only wait for a slot have no timer for outage_wait yet
 	}
-	return t.outages.isOpen(s.kind)
 }
 
 // outageLimit is for a search without a node. It returns the age of the outage, and the age at which the search
@@ -115,7 +115,11 @@ func (s *search) skipsOutages() bool { return s.isPing() || s.SkipsFailover || s
 // 15 s, and its older versions don't pass the server's denial on to the clients that log in meanwhile.
 func (s *search) lastLoginsDenied() bool {
 	nodes := s.suitable()
-	return nodes != nil && !slices.ContainsFunc(nodes, func(n *Node) bool { return n.state().LoginRefusal == nil })
+	return nodes != nil && !slices.ContainsFunc(nodes, func(n *Node) bool {
+		state := n.state()
+		mayStillDeny := isDenial(state.LastError) || health.KindOf(state.LastError) == health.EventNoServer
+		return state.LoginRefusal == nil || !mayStillDeny
+	})
 }
 
 // checkRoomToHold returns an error if the search would wait for an outage's end beside maxHeld others.

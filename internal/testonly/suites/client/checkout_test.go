@@ -381,7 +381,7 @@ func openFullPool(t *testing.T) (*cluster.Cluster, *cluster.Conn) {
 }
 
 // Nothing can cancel Conn, so outage_wait ends its wait even if the deadline of Begin is later.
-func TestTxConnDoesNotWaitOutAnOutageForALongDeadline(t *testing.T) {
+func TestTxConnWaitsForOutageWaitAtMost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 		db := drivertest.OpenSim(t, sim, true)
@@ -395,7 +395,7 @@ func TestTxConnDoesNotWaitOutAnOutageForALongDeadline(t *testing.T) {
 		defer tx.Rollback(t.Context())
 		began := time.Now()
 		require.True(t, tx.Conn().IsClosed())
-		require.Less(t, time.Since(began), outageWait+time.Second)
+		require.InDelta(t, outageWait, time.Since(began), float64(time.Second))
 		require.ErrorIs(t, tx.Commit(t.Context()), cluster.ErrNoNode)
 	})
 }

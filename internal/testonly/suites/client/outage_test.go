@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"database/sql"
+	"fmt"
 	"net"
 	"strings"
 	"sync"
@@ -244,6 +245,14 @@ func TestCallsThatDoNotWaitForAFailover(t *testing.T) {
 			b.kill(1)
 			b.takes(time.Second, driver.ErrNoNode, b.write)
 		}},
+		"Ping of a silent node, with a deadline": {test: func(b *failoverBed) {
+			b.db = b.openOn(1)
+			require.NoError(b, b.write())
+			symptoms["silent"](b)
+			ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
+			defer cancel()
+			b.takes(time.Second, driver.ErrNoNode, func() error { return b.db.PingContext(ctx) })
+		}},
 		"WithNode": {test: func(b *failoverBed) {
 			b.kill(1)
 			ctx := driver.WithNode(b.Context(), b.sim.Node(1).Addr())
@@ -311,6 +320,11 @@ func TestCloseEndsTheWaitForAnOutage(t *testing.T) {
 			defer cancel()
 			return errorOnly(b.db.ExecContext(ctx, addItem))
 		},
+		"the Pool's Close": func(b *failoverBed) error {
+			pool := drivertest.ClusterOf(b.T, b.db)
+			time.AfterFunc(closeAfter-time.Millisecond, pool.Close)
+			return errorOnly(pool.Exec(b.Context(), addItem))
+		},
 		"a DB on a Pool": func(b *failoverBed) error {
 			db := driver.OpenDBFromPool(drivertest.ClusterOf(b.T, b.db))
 			time.AfterFunc(closeAfter/2, func() { assert.NoError(b, db.Close()) })
@@ -320,7 +334,7 @@ func TestCloseEndsTheWaitForAnOutage(t *testing.T) {
 			return err
 		},
 	}
-	for _, symptom := range []string{"refused", "silent"} {
+	for symptom := range symptoms {
 		for name, call := range calls {
 			t.Run(symptom+"/"+name, func(t *testing.T) { closeDuring(t, symptom, closeAfter, call) })
 		}
@@ -364,6 +378,20 @@ func TestDenialEndsTheWaitForAnOutage(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestOutdatedDenialEndsNoWait(t *testing.T) {
+	const outage = 10 * time.Second
+	withReplica(t, noPromotion, "", func(b *failoverBed) {
+		b.db = b.openOn(1)
+		require.NoError(b, b.write())
+		b.refuseWith("28P01", "password authentication failed")
+		require.ErrorContains(b, b.write(), "28P01")
+		symptoms["starting"](b)
+		time.AfterFunc(outage, func() { b.refusal.Store(nil) })
+		b.restartAfter(outage, 1)
+		b.isHeld(outage, b.write)
+	})
 }
 
 // No call sees the first outage end. The probes do, unless the pool has stopped them.
@@ -423,24 +451,33 @@ func TestHeldCallsAreLimited(t *testing.T) {
 	})
 }
 
-// The queue's estimate of its wait comes from the outage, in which no call had its turn.
-func TestShortCallsAfterAPromotionAreNotShed(t *testing.T) {
-	const outage = 20 * time.Second
-	withReplica(t, outage, "acquire_timeout=60s&max_conns_per_node=2", func(b *failoverBed) {
+// Just after an outage the queue moves slowly, so its estimate of the wait is far too high.
+func TestShortCallAfterAnOutageIsNotShed(t *testing.T) {
+	const conns, coldTime = 2, 1200 * time.Millisecond // the first statement of each connection takes that long
+	withReplica(t, noPromotion, "", func(b *failoverBed) {
+		b.db = b.openOn(1, "acquire_timeout=60s", fmt.Sprint("max_conns_per_node=", conns))
+		require.NoError(b, b.write())
 		b.kill(1)
+		b.restartAfter(10*time.Second, 1)
 		var callers sync.WaitGroup
-		for range 20 {
-			callers.Go(func() { assert.NoError(b, errorOnly(b.db.Exec("insert into items select 1 from pg_sleep(0.01)"))) }) // ends with the outage
-		}
-		virtualtime.Sleep(outage - time.Second/2)
-		for range 100 {
-			callers.Go(func() { // ends with its deadline
-				ctx, cancel := context.WithTimeout(b.Context(), 2*time.Second)
-				defer cancel()
-				assert.NoError(b, errorOnly(b.db.ExecContext(ctx, addItem)))
+		recovered := make(chan struct{})
+		markRecovered := sync.OnceFunc(func() { close(recovered) })
+		for i := range 100 {
+			takes := time.Millisecond
+			if i < conns {
+				takes += coldTime
+			}
+			callers.Go(func() { // ends with the outage
+				defer markRecovered()
+				assert.NoError(b, errorOnly(b.db.Exec("select pg_sleep($1)", takes.Seconds())))
 			})
-			virtualtime.Sleep(10 * time.Millisecond)
+			synctest.Wait()
 		}
+		<-recovered
+		virtualtime.Sleep(5 * time.Millisecond) // the next calls have had their turn
+		ctx, cancel := context.WithTimeout(b.Context(), 2*time.Second)
+		defer cancel()
+		assert.NoError(b, errorOnly(b.db.ExecContext(ctx, addItem)))
 		callers.Wait()
 	})
 }

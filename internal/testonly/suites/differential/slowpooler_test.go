@@ -25,17 +25,19 @@ func TestFailoverKeepsNewConnectionToPooler(t *testing.T) {
 }
 
 // A transaction holds the pooler's last server connection, while the program writes without a deadline.
-func TestWaitForCrowdedPoolerEndsAsWithPgx(t *testing.T) {
+func TestWaitForCrowdedPoolerEnds(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	const never = 10 * time.Minute
+	// The pooler looks as it does when its sessions wait for a lost server, so the write is held for outage_wait.
+	const afterOutageWait = 152 * time.Second
 	for name, c := range map[string]struct {
 		queryWaitTimeout, crowdedFor time.Duration
 		// failsWithin is 0 if the write must succeed.
 		failsWithin time.Duration
 	}{
-		"short timeout":                   {300 * time.Millisecond, never, 62 * time.Second},
+		"short timeout":                   {300 * time.Millisecond, never, afterOutageWait},
 		"short timeout, early release":    {300 * time.Millisecond, 40 * time.Second, 0},
-		"default timeout":                 {2*time.Minute + 300*time.Millisecond, never, 122 * time.Second},
+		"default timeout":                 {2*time.Minute + 300*time.Millisecond, never, afterOutageWait},
 		"default timeout, timely release": {2 * time.Minute, 110 * time.Second, 0},
 		"no timeout, late release":        {never, 5 * time.Minute, 0},
 	} {
