@@ -79,13 +79,19 @@ func (h history) needlessFailures() (needless []call) {
 			if c.began > h.fault.ended+closeTime {
 				needless = append(needless, c)
 			}
-		case silentSessions > 0:
+		case silentSessions > 0 && !h.beganAfterRecovery(c):
 			silentSessions--
 		default:
 			needless = append(needless, c)
 		}
 	}
 	return needless
+}
+
+// beganAfterRecovery reports whether the call's client was already writing on the new primary when the call began.
+func (h history) beganAfterRecovery(c call) bool {
+	recovered, ok := firstWriteSince(h.calls, c.client, h.fault.ended)
+	return ok && c.began > recovered
 }
 
 // hasFoundNoServer reports whether a call has given up its wait, or was refused by a standby or by PgBouncer.

@@ -73,6 +73,8 @@ func TestOracleAllowsOneFailureForEachSilentSession(t *testing.T) {
 	assert.Len(t, h.judge(), 1)
 	h.fault.silentSessions = 1
 	assert.Empty(t, h.judge())
+	h.calls[3].began, h.calls[3].ended = 41*time.Second, 42*time.Second
+	assert.Len(t, h.judge(), 1, "the call began after the recovery")
 }
 
 func TestOracleNeedsWritesAfterTheFault(t *testing.T) {
