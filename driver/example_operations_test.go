@@ -90,6 +90,25 @@ func Example_healthEndpoints() {
 	// Output: ""
 }
 
+// A call without a deadline waits through a failover. The renewal of a lease must not, because its holder
+// has to stop working before the lease runs out.
+func Example_leaseRenewal() {
+	ctx := context.Background()
+	_, db, stop := openBank(ctx)
+	defer stop()
+	const leaseTime, holder = 30 * time.Second, "worker-1"
+	if _, err := db.ExecContext(ctx, "create table leases (holder text primary key, renewed_at timestamptz)"); err != nil {
+		log.Fatal(err)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, leaseTime/3)
+	defer cancel()
+	_, err := db.ExecContext(ctx, "update leases set renewed_at = now() where holder = $1", holder)
+
+	fmt.Println(err)
+	// Output: <nil>
+}
+
 // State changes of nodes and warnings go to the application's logger.
 func ExampleFromDB_logger() {
 	ctx := context.Background()

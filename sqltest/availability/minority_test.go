@@ -61,12 +61,13 @@ type outage struct {
 	rest func() // brings back those that back hasn't
 }
 
-// TestAllDown kills all nodes: operations end with ErrNoNode once acquire_timeout
+// TestAllDown kills all nodes: operations end with ErrNoNode once outage_wait
 // is over, and the first succeeds within a second of a node's return.
 func TestAllDown(t *testing.T) {
+	const briefWait = "&outage_wait=1s"
 	t.Run("virtual", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			g := simTarget(t, true, "")
+			g := simTarget(t, true, briefWait)
 			var undo []simnode.Undo
 			allDown(t, g, outage{
 				kill: func() {
@@ -88,7 +89,7 @@ func TestAllDown(t *testing.T) {
 	t.Run("PostgreSQL", func(t *testing.T) {
 		skipUnlessThorough(t)
 		g := postgresTarget(t, postgresServers(t), false)
-		g.patience = "" // acquire_timeout is the default
+		g.patience = briefWait // and no acquire_timeout
 		allDown(t, g, outage{
 			kill: func() {
 				for _, s := range g.server {
@@ -149,7 +150,7 @@ func (g *target) outlast(t *testing.T, who subject, o outage) (longest, took tim
 		}
 		require.ErrorIs(t, err, driver.ErrNoNode)
 		longest = max(longest, time.Since(began))
-		assert.GreaterOrEqual(t, time.Since(began), 900*time.Millisecond, "acquire_timeout is a second")
+		assert.GreaterOrEqual(t, time.Since(began), 900*time.Millisecond, "outage_wait is a second")
 		if g.virtual {
 			assert.LessOrEqual(t, time.Since(began), 1100*time.Millisecond)
 		}

@@ -818,7 +818,7 @@ func TestRunTxOnLostConn(t *testing.T) {
 }
 
 // While no node is there RunTx goes on trying for as long as the caller has
-// given it; whoever has set no limit waits for acquire_timeout.
+// given it. Without a limit it waits for outage_wait.
 func TestRunTxWithoutNodes(t *testing.T) {
 	longtest.SkipBelow(t, longtest.Full)
 	for name, c := range map[string]struct {
@@ -829,13 +829,13 @@ func TestRunTxWithoutNodes(t *testing.T) {
 		tries  int // at least
 		took   [2]time.Duration
 	}{
-		"shorter than acquire_timeout": {outage: 300 * time.Millisecond, runs: 1, took: [2]time.Duration{300 * time.Millisecond, 1200 * time.Millisecond}},
-		"no limit":                     {outage: time.Minute, tries: 1, took: [2]time.Duration{time.Second, 1100 * time.Millisecond}},
-		"deadline":                     {limit: time.Minute, outage: 5 * time.Second, runs: 1, took: [2]time.Duration{5 * time.Second, 7 * time.Second}},
-		"deadline is over":             {limit: 5 * time.Second, outage: time.Minute, tries: 4, took: [2]time.Duration{4 * time.Second, 5 * time.Second}},
-		"MaxElapsed":                   {opts: driver.TxOptions{MaxElapsed: time.Minute}, outage: 5 * time.Second, runs: 1, took: [2]time.Duration{5 * time.Second, 7 * time.Second}},
-		"MaxElapsed is over":           {opts: driver.TxOptions{MaxElapsed: 3 * time.Second}, outage: time.Minute, tries: 3, took: [2]time.Duration{2 * time.Second, 4 * time.Second}},
-		"MaxAttempts":                  {opts: driver.TxOptions{MaxAttempts: 4}, outage: time.Minute, tries: 4, took: [2]time.Duration{4 * time.Second, 5 * time.Second}},
+		"shorter than outage_wait": {outage: 300 * time.Millisecond, runs: 1, took: [2]time.Duration{300 * time.Millisecond, 1200 * time.Millisecond}},
+		"no limit":                 {outage: time.Minute, tries: 1, took: [2]time.Duration{time.Second, 1100 * time.Millisecond}},
+		"deadline":                 {limit: time.Minute, outage: 5 * time.Second, runs: 1, took: [2]time.Duration{5 * time.Second, 7 * time.Second}},
+		"deadline is over":         {limit: 5 * time.Second, outage: time.Minute, tries: 4, took: [2]time.Duration{4 * time.Second, 5 * time.Second}},
+		"MaxElapsed":               {opts: driver.TxOptions{MaxElapsed: time.Minute}, outage: 5 * time.Second, runs: 1, took: [2]time.Duration{5 * time.Second, 7 * time.Second}},
+		"MaxElapsed is over":       {opts: driver.TxOptions{MaxElapsed: 3 * time.Second}, outage: time.Minute, tries: 3, took: [2]time.Duration{2 * time.Second, 4 * time.Second}},
+		"MaxAttempts":              {opts: driver.TxOptions{MaxAttempts: 4}, outage: time.Minute, tries: 4, took: [2]time.Duration{4 * time.Second, 5 * time.Second}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, l *ledger) {
@@ -882,7 +882,7 @@ func TestRunTxWithoutNodes(t *testing.T) {
 					}
 				}
 				require.NoError(t, l.sim.WaitReady(t.Context()))
-			})
+			}, "outage_wait=1s")
 		})
 	}
 }

@@ -94,6 +94,37 @@ func (p *meshProgram) records() (records []string) {
 	return records
 }
 
+// The write has no deadline, and the program no key that would let the writes move.
+func TestMeshWaitsForItsWriter(t *testing.T) {
+	const away = time.Minute
+	for name, setAway := range map[string]func(writer *fakeServer, isAway bool){
+		"a drain": func(writer *fakeServer, isAway bool) { writer.drained = isAway },
+		"a reboot": func(writer *fakeServer, isAway bool) {
+			if isAway {
+				writer.stop(true)
+				return
+			}
+			writer.running = true
+			writer.starts++
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onMesh(t, "", func(p *meshProgram) {
+				p.writesGoTo(0, p.db)
+				p.env.apply(func(e *environment) { setAway(e.servers[0], true) })
+				time.AfterFunc(away, func() { p.env.apply(func(e *environment) { setAway(e.servers[0], false) }) })
+				backAt := time.Now().Add(away)
+				virtualtime.Sleep(drainNotice)
+				p.lastID++
+				_, err := p.db.Exec(insertSQL, p.lastID)
+				require.NoError(t, err)
+				require.WithinRange(t, time.Now(), backAt, backAt.Add(2*electionTime))
+				require.Zero(t, p.env.sessionOf(p.lastID).serverNumber)
+			})
+		})
+	}
+}
+
 func TestHeldConnFollowsTheElectedWriter(t *testing.T) {
 	for _, keys := range []string{"", "max_writers=1"} {
 		t.Run(keys, func(t *testing.T) {
