@@ -16,7 +16,8 @@ import (
 // columns in that zone. GORM can't configure this driver, which would read them as UTC. So such a read fails.
 
 var errZonedTimestamp = errors.New("anywriter: GORM reads a timestamp in the TimeZone of the data source name only if it opens pgx itself; " +
-	"register a pgtype.TimestampCodec in Config.AfterConnect, with that zone or time.UTC as its ScanLocation")
+	"register a pgtype.TimestampCodec in Config.AfterConnect, with that zone or time.UTC as its ScanLocation; " +
+	"the statement has run, so don't repeat a write")
 
 // dsnZone is the kind of time zone in a data source name.
 type dsnZone uint8

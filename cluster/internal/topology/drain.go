@@ -18,6 +18,7 @@ import (
 
 // drainNotice plus probe_interval is how long an answer about a drain stays valid. After that an operation asks
 // the server first. So a draining server gets no new work after that time, even if the probes have no session.
+// The exception is a busy pooler; see noteQueuedQuestion.
 const drainNotice = time.Second
 
 // drainingNote describes a draining node in errors and in Stats.
@@ -28,6 +29,10 @@ var errDraining = errors.New("its server is draining")
 // drainRenewalRoundTrips is how long before an answer becomes too old one operation asks again. The probes of a
 // distant node give way to its work, so otherwise all operations of a round trip would ask each time.
 const drainRenewalRoundTrips = 3
+
+// busyPoolerPause is how long no operation asks after a question has queued in a pooler. The next quick answer to a
+// probe ends it early.
+const busyPoolerPause = 10 * time.Second
 
 // drainAnswer says how long the last answer about a drain holds. Its times are by the topology's clock. It is safe
 // for concurrent use.
@@ -52,7 +57,23 @@ func (n *Node) recordDrain(q *optionalQuery, sentAt time.Time) {
 	t := n.topology
 	draining := len(q.row) == 1 && string(q.row[0]) == engine.DrainSlot
 	n.apply(nodestate.DrainChecked{Draining: draining, SentAt: sentAt})
-	expiresAt := t.clock.At(sentAt.Add(drainNotice + t.settings.ProbeInterval))
+	if !n.noteQueuedQuestion(sentAt) {
+		n.trustDrainAnswer(sentAt.Add(drainNotice + t.settings.ProbeInterval))
+	}
+}
+
+// noteQueuedQuestion reports whether a question about a drain, which has just ended, has waited in a pooler's queue. The
+// next question would wait there too, and so double its operation's time. So the probes alone ask for busyPoolerPause.
+func (n *Node) noteQueuedQuestion(sentAt time.Time) bool {
+	queued := n.Pooled() && time.Since(sentAt) > quietTime+n.RoundTrips(QueryRoundTrips)
+	if queued {
+		n.trustDrainAnswer(time.Now().Add(busyPoolerPause + n.topology.settings.ProbeInterval))
+	}
+	return queued
+}
+
+func (n *Node) trustDrainAnswer(until time.Time) {
+	expiresAt := n.topology.clock.At(until)
 	n.drain.expiresAt.Store(expiresAt)
 	n.drain.renewAt.Store(expiresAt - int64(n.RoundTrips(drainRenewalRoundTrips)))
 }
@@ -63,6 +84,8 @@ func (n *Node) askForDrain(ctx context.Context, c *inspector) error {
 	err := c.queryDrain(ctx)
 	if err == nil {
 		n.recordDrain(&c.known.drain, sentAt)
+	} else if ctx.Err() != nil {
+		n.noteQueuedQuestion(sentAt)
 	}
 	return err
 }

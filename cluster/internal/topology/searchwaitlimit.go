@@ -59,6 +59,8 @@ type waitFacts struct {
 	reconfiguration time.Duration
 	// loginTimeout is how long the search waits in all for a pending login, or 0 if there is none.
 	loginTimeout time.Duration
+	// dialTimeout is the age of an outage up to which such a login may outlast outageWait.
+	dialTimeout time.Duration
 	// trialInterval is how soon a pending login must be looked at again.
 	trialInterval time.Duration
 }
@@ -87,7 +89,10 @@ func (l waitLimit) next(f waitFacts) (_ waitLimit, left time.Duration, limited b
 	case f.outageWait > 0:
 		// A node that comes and goes begins new outages, so the search's own wait counts too. A search that
 		// begins late in the outage has the default time, in which a trial can find a node that has recovered.
-		return l, max(f.outageWait-max(f.outage, waited), f.timeout-waited), true
+		age := max(f.outage, waited)
+		left = max(f.outageWait-age, f.timeout-waited)
+		// A short outage_wait must not fail a healthy server's slow login. No view is published if that fails.
+		return l, max(left, min(login, f.dialTimeout-age, f.trialInterval)), true
 	case f.serverFull: // its logins aren't slow, so a pending one extends nothing
 		return l, serverFullTimeout - waited, true
 	case f.reconfiguration > 0 && !f.ping:

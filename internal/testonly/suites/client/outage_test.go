@@ -380,6 +380,17 @@ func TestDenialEndsTheWaitForAnOutage(t *testing.T) {
 	}
 }
 
+func TestSlowLoginAfterASleepOutlastsOutageWait(t *testing.T) {
+	const loginTime = 5 * time.Second
+	withReplica(t, noPromotion, "", func(b *failoverBed) {
+		b.db = b.openOn(1, "outage_wait=1s", "min_idle=0")
+		require.NoError(b, b.write())
+		virtualtime.Sleep(5 * time.Second) // the pool closes its connections
+		time.AfterFunc(loginTime, b.sim.Node(1).Freeze())
+		b.isHeld(loginTime, b.write)
+	})
+}
+
 func TestOutdatedDenialEndsNoWait(t *testing.T) {
 	const outage = 10 * time.Second
 	withReplica(t, noPromotion, "", func(b *failoverBed) {

@@ -1,7 +1,10 @@
 package differential_test
 
 import (
+	"context"
+	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/testonly/longtest"
+	"github.com/anywriter/anywriter/internal/testonly/virtualtime"
 )
 
 // After a failover, the pool's first login at a slow pooler ends just before the prober finds the
@@ -64,4 +68,46 @@ func TestWaitForCrowdedPoolerEnds(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Each request waits in the pooler's queue. A question about a drain would wait there too, and double a call's time.
+func TestCallQueuesOnceAtABusyPooler(t *testing.T) {
+	const queueTime, calls = 700 * time.Millisecond, 20
+	synctest.Test(t, func(t *testing.T) {
+		env := newEnvironment(t, setup{servers: 1, targets: []target{thePrimary}, front: transactionPooler, dialer: plainDialer})
+		var isBusy atomic.Bool
+		p := openAnywriter(t, env.dsn(), func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := env.dial(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			return queuedConn{conn, &isBusy, queueTime}, nil
+		})
+		questions := func() (asked int) {
+			for id := range calls {
+				began := time.Now()
+				_, err := p.Exec(t.Context(), insertSQL, id)
+				require.NoError(t, err)
+				asked += int(time.Since(began)/queueTime) - 1
+			}
+			return asked
+		}
+		questions()
+		isBusy.Store(true)
+		require.Less(t, questions(), calls/2, "further waits in the queue; the probes cause some")
+	})
+}
+
+// queuedConn delays each request while isBusy is set.
+type queuedConn struct {
+	net.Conn
+	isBusy *atomic.Bool
+	delay  time.Duration
+}
+
+func (c queuedConn) Write(p []byte) (int, error) {
+	if c.isBusy.Load() {
+		virtualtime.Sleep(c.delay)
+	}
+	return c.Conn.Write(p)
 }
