@@ -111,3 +111,24 @@ func (c queuedConn) Write(p []byte) (int, error) {
 	}
 	return c.Conn.Write(p)
 }
+
+// The pooler stays up, and only lets its clients wait, as it does when its server is silent.
+func TestCloseEndsTheWaitForAPoolersSession(t *testing.T) {
+	const closeAfter = 5 * time.Second
+	synctest.Test(t, func(t *testing.T) {
+		env := newEnvironment(t, setup{servers: 1, targets: []target{thePrimary}, front: transactionPooler, dialer: plainDialer})
+		p := openAnywriter(t, env.dsn()+" min_idle=0", env.dial)
+		tx, err := p.BeginTx(t.Context(), pgx.TxOptions{})
+		require.NoError(t, err)
+		_, err = tx.Exec(t.Context(), insertSQL, 1)
+		require.NoError(t, err)
+		defer func() { require.NoError(t, tx.Commit(t.Context())) }()
+		env.addresses[0].pooler.exhaustPool(within(t, time.Minute), 2*time.Minute)
+
+		time.AfterFunc(closeAfter, p.Close)
+		began := time.Now()
+		_, err = p.Exec(t.Context(), insertSQL, 2)
+		require.ErrorIs(t, err, cluster.ErrClosed)
+		require.WithinRange(t, time.Now(), began.Add(closeAfter), began.Add(closeAfter+time.Second))
+	})
+}
