@@ -66,6 +66,6 @@ func choose(nodes []status.Node, host string) (string, error) {
 	case host != "":
 		return "", fmt.Errorf("the server can't be used: %s", strings.Join(others, "; "))
 	default:
-		return "", fmt.Errorf("found no primary (to drain another server, name it with --host): %s", strings.Join(others, "; "))
+		return "", fmt.Errorf("found no primary: %s; to drain a standby, name it with --host", strings.Join(others, "; "))
 	}
 }
