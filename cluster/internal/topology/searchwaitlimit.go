@@ -24,6 +24,9 @@ type waitLimit struct {
 	// after the search's beginning the last such wait ended, or 0.
 	extended      bool
 	extendedUntil time.Duration
+	// loginEndsBy is how long after the search's beginning the wait for a login ends that has outlasted
+	// outage_wait, or 0.
+	loginEndsBy time.Duration
 	// outageWait is the waitFacts.outageWait of the last wait, for the search's error.
 	outageWait time.Duration
 }
@@ -59,7 +62,8 @@ type waitFacts struct {
 	reconfiguration time.Duration
 	// loginTimeout is how long the search waits in all for a pending login, or 0 if there is none.
 	loginTimeout time.Duration
-	// dialTimeout is the age of an outage up to which such a login may outlast outageWait.
+	// dialTimeout is the age of an outage up to which such a login may outlast outageWait. It is 0 if
+	// the logins fail, and aren't only slow.
 	dialTimeout time.Duration
 	// trialInterval is how soon a pending login must be looked at again.
 	trialInterval time.Duration
@@ -91,8 +95,13 @@ func (l waitLimit) next(f waitFacts) (_ waitLimit, left time.Duration, limited b
 		// begins late in the outage has the default time, in which a trial can find a node that has recovered.
 		age := max(f.outage, waited)
 		left = max(f.outageWait-age, f.timeout-waited)
-		// A short outage_wait must not fail a healthy server's slow login. No view is published if that fails.
-		return l, max(left, min(login, f.dialTimeout-age, f.trialInterval)), true
+		// A short outage_wait must not fail a healthy server's slow login. The node comes up only a moment
+		// after that login, so the default time follows it.
+		if loginMayBeSlow := login > 0 && age < f.dialTimeout; loginMayBeSlow && left <= 0 {
+			l.loginEndsBy = f.elapsed + f.timeout
+			return l, f.trialInterval, true // no view is published if the login fails
+		}
+		return l, max(left, l.loginEndsBy-f.elapsed, 0), true
 	case f.serverFull: // its logins aren't slow, so a pending one extends nothing
 		return l, serverFullTimeout - waited, true
 	case f.reconfiguration > 0 && !f.ping:

@@ -35,6 +35,7 @@ func TestWaitLimit(t *testing.T) {
 		{"a new outage doesn't renew a search's wait", []waitFacts{{elapsed: 150 * s, outageWait: 150 * s, outage: s}}, 0},
 		{"a full server is an outage too", []waitFacts{{elapsed: time.Minute, serverFull: true, outageWait: 150 * s, outage: time.Minute}}, 90 * s},
 		{"a login may only be slow", []waitFacts{{}, {elapsed: 2 * s, outageWait: s, outage: 2 * s, loginTimeout: time.Minute, dialTimeout: 10 * s}}, 200 * ms},
+		{"its node then gets time to come up", []waitFacts{{}, {elapsed: 2 * s, outageWait: s, outage: 2 * s, loginTimeout: time.Minute, dialTimeout: 10 * s}, {elapsed: 2200 * ms, outageWait: s, outage: 2200 * ms}}, 800 * ms},
 		{"for dial_timeout at most", []waitFacts{{}, {elapsed: 10 * s, outageWait: 2 * s, outage: 10 * s, loginTimeout: time.Minute, dialTimeout: 10 * s}}, 0},
 		{"no other symptom extends outage_wait", []waitFacts{{elapsed: 2 * s, outageWait: 2 * s, outage: 2 * s, reconfiguration: 15 * s, failoverDelay: 6 * s}}, 0},
 		{"acquire_timeout overrides it", []waitFacts{{elapsed: s, outageWait: 150 * s, timeoutSet: true}}, 0},
