@@ -71,7 +71,8 @@ func (s *search) outageLimit(now int64, hasDeadline bool) (age, limit time.Durat
 		return s.elapsed(), t.OutageWait()
 	case s.skipsOutages(), !t.mayRegainNode(), s.lastLoginsDenied():
 		return 0, 0
-	case t.expectsFallback() && s.awaitsDrainedNode():
+	case t.expectsFallback() && (s.awaitedDrain || s.awaitsDrainedNode()):
+		s.awaitedDrain = true
 		return age, t.settings.OutageWait
 	case t.expectsFallback() && s.loginTimeout(hasDeadline) > 0: // a serverless standby may be resuming
 		return 0, 0
